@@ -1,5 +1,5 @@
-//! A replicated database inside an application: three nodes here in one process, each of which would be
-//! one of the application's processes on its own machine.
+//! A replicated database embedded in an application. The three nodes run in one process here; in production each would
+//! be in one of the application's processes, on its own machine.
 //!
 //! Run it with `cargo run --release -p ferrolite-node --example embed`.
 
@@ -13,8 +13,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let directory = tempfile::tempdir()?;
     let path = |id: u64| directory.path().join(format!("node-{id}"));
 
-    // The first founds the cluster, the others join it. In an application the address is fixed and reachable
-    // by the other machines; port 0 lets the system choose one for this example.
+    // The first node bootstraps the cluster, and the others join it. In an application the address is fixed and
+    // reachable by the other machines; here port 0 lets the system choose one.
     let first = Node::builder(1, "127.0.0.1:0", path(1))
         .bootstrap()
         .start()
@@ -44,7 +44,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
             .await?;
     }
 
-    // The leader goes away; the others elect another one, and the client finds it.
+    // The leader stops. Another node takes over, and the client finds it.
     let gone = Instant::now();
     first.shutdown().await?;
     let count: i64 = client

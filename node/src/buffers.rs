@@ -1,18 +1,18 @@
-//! Memory for large messages, used again and again.
+//! A buffer pool for large messages.
 //!
-//! Chunks of a snapshot follow one another a thousand times a second, each in a piece of memory of its own that another
-//! thread frees. What is freed in such pieces goes back to the system, which clears it before it gives it out
-//! again, and that costs as much as copying the bytes does. So they come back here instead. What is kept has a bound, and goes
-//! when there is no use for it: [`Buffers::shrink`].
+//! Snapshot chunks arrive a thousand times per second, each in its own allocation that another thread frees. The
+//! allocator returns such large blocks to the operating system, which zeroes them before reuse, and that costs as much
+//! as copying the data. The buffers therefore return to this pool instead. The pool is bounded, and [`Buffers::shrink`]
+//! empties it when it is not needed.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-/// So many are kept for later.
+/// Maximum number of pooled buffers.
 const MOST_KEPT: usize = 8;
-/// A buffer that is smaller is not worth keeping, and one that is larger too dear.
+/// Smaller buffers are not worth pooling, and larger ones take too much memory.
 const KEPT_BYTES: std::ops::RangeInclusive<usize> = 64 << 10..=2 << 20;
 
 /// See the [module](self).
@@ -26,7 +26,8 @@ impl Buffers {
         Arc::default()
     }
 
-    /// An empty buffer with room for `len` bytes, and not for more than twice as many: who keeps a part of it keeps all.
+    /// Returns an empty buffer with a capacity of `len` to `2 * len` bytes. The upper bound matters because a slice
+    /// keeps the whole buffer alive.
     pub(crate) fn take(&self, len: usize) -> Vec<u8> {
         let fits = |buffer: &Vec<u8>| (len..=2 * len).contains(&buffer.capacity());
         let mut free = self.free.lock();
@@ -36,7 +37,7 @@ impl Buffers {
         }
     }
 
-    /// What was read into a buffer. The memory comes back when the last part of it is dropped.
+    /// Converts a filled buffer to `Bytes`. The buffer returns to the pool when its last slice is dropped.
     pub(crate) fn lend(self: &Arc<Self>, bytes: Vec<u8>) -> Bytes {
         if !KEPT_BYTES.contains(&bytes.capacity()) {
             return Bytes::from(bytes);
@@ -47,13 +48,13 @@ impl Buffers {
         })
     }
 
-    /// Gives back to the system what is not in use.
+    /// Frees the pooled buffers.
     pub(crate) fn shrink(&self) {
         self.free.lock().clear();
     }
 }
 
-/// A buffer that is somewhere in use.
+/// A buffer in use, which returns to the pool on drop.
 #[derive(Debug)]
 struct Loan {
     bytes: Vec<u8>,
@@ -83,7 +84,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Memory is used again once nobody holds a part of it, never before, and no more of it is kept than the bound.
+    /// A buffer is reused only after its last slice is dropped, and the pool stays within its bound.
     #[test]
     fn come_back() {
         let buffers = Buffers::new();
@@ -110,7 +111,7 @@ mod tests {
         assert!(buffers.free.lock().is_empty());
     }
 
-    /// What is small or huge is ordinary memory.
+    /// Small and very large buffers are not pooled.
     #[test]
     fn of_one_size_only() {
         let buffers = Buffers::new();

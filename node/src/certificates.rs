@@ -1,7 +1,7 @@
-//! The node's certificates: read when it starts, and again when they change.
+//! The node's TLS certificates: loaded at startup and reloaded when the files change.
 //!
-//! What they are for is in [`ferrolite_tls`]. Connections that stand keep what they began with, and end when the other side's
-//! certificate is trusted no more, or expires.
+//! [`ferrolite_tls`] describes how they are used. An established connection keeps the certificates of its handshake,
+//! and is closed when the peer's certificate expires or is no longer trusted.
 
 mod node_names;
 
@@ -25,13 +25,13 @@ use self::node_names::NodeNames;
 use crate::error::Error;
 use crate::options::Options;
 
-/// How often the files are looked at.
+/// Interval at which the files are checked for changes.
 const LOOK: Duration = Duration::from_secs(60);
-/// The same if there is a file of revoked certificates.
+/// The interval if a revocation list is configured.
 const LOOK_FOR_REVOCATIONS: Duration = Duration::from_secs(2);
-/// With fewer days left the log says so each day.
+/// With fewer days left before expiry, a warning is logged daily.
 const SOON_DAYS: i64 = 30;
-/// How long a cluster that may speak TLS by now is asked so.
+/// How long TLS is tried, before falling back to clear text, with a cluster that may have switched to TLS.
 const TRY: Duration = Duration::from_secs(2);
 
 /// See the [module](self).
@@ -45,20 +45,19 @@ pub(crate) struct Certificates {
     generation: AtomicU64,
     /// Why the last reload failed, if it did.
     reload_error: Mutex<Option<String>>,
-    /// Clear text is taken as well, and spoken with members that do not speak TLS yet.
+    /// Whether clear text is also accepted, and used with members that do not support TLS yet.
     is_optional: bool,
-    /// For handshakes with those who connect, perhaps all at once: half of the processors are left to other nodes and to clients that are
-    /// in already.
+    /// Limits concurrent inbound handshakes, so that half of the processors remain for peers and established clients.
     pub(crate) turns: Semaphore,
     standing: Mutex<HashMap<u64, Connection>>,
     connections: AtomicU64,
 }
 
-/// A connection whose other side has shown a certificate.
+/// A connection whose peer has presented a certificate.
 struct Connection {
     shown: Vec<CertificateDer<'static>>,
     until: SystemTime,
-    /// Where it leads, if this node has made it.
+    /// The remote address, for an outbound connection.
     address: Option<String>,
     end: Box<dyn Fn() + Send + Sync>,
 }
@@ -72,7 +71,7 @@ impl fmt::Debug for Connection {
     }
 }
 
-/// A connection is looked after for as long as this lives.
+/// Keeps a connection registered for certificate checks until dropped.
 #[derive(Debug)]
 pub(crate) struct Standing {
     certificates: Arc<Certificates>,
@@ -80,7 +79,7 @@ pub(crate) struct Standing {
 }
 
 impl Certificates {
-    /// Reads the certificates of a node that others call by `address`, if it has any.
+    /// Loads the certificates, if any, of the node whose advertised address is `address`.
     pub(crate) fn read(
         files: Option<Files>,
         is_optional: bool,
@@ -142,18 +141,18 @@ impl Certificates {
         self.generation.load(Ordering::SeqCst)
     }
 
-    /// Whether who comes from elsewhere has to speak TLS.
+    /// Whether remote connections must use TLS.
     pub(crate) fn are_required(&self) -> bool {
         !self.is_optional
     }
 
-    /// How many days are left; less than none if the node's certificate has expired.
+    /// Days until the node's certificate expires; negative if it has expired.
     pub(crate) fn days_left(&self) -> i64 {
         self.credentials.details().days_left(SystemTime::now())
     }
 
-    /// Calls `end` once the certificates that were `shown` on a connection are trusted no more. It was made to `address` by this node,
-    /// or by somebody else to this node.
+    /// Calls `end` once the certificates `shown` on a connection are no longer trusted. `address` is the remote address
+    /// of an outbound connection, and `None` for an inbound one.
     pub(crate) fn watch_connection(
         self: &Arc<Self>,
         shown: Vec<CertificateDer<'static>>,
@@ -194,10 +193,11 @@ impl Certificates {
         }
     }
 
-    /// Ends connections whose certificates have expired, and if the files `have_changed`, those that would not be let in any more.
+    /// Closes connections whose certificates have expired and, if the files `have_changed`, those that would no longer
+    /// be accepted.
     fn review(&self, have_changed: bool) {
         let now = SystemTime::now();
-        // Many have the same certificate.
+        // Many connections share a certificate.
         let mut known: HashMap<(Option<&[u8]>, Option<&str>), bool> = HashMap::new();
         let standing = self.standing.lock();
         for connection in standing.values() {
@@ -217,7 +217,7 @@ impl Certificates {
         }
     }
 
-    /// Looks at the files now and then.
+    /// Periodically checks the files for changes.
     pub(crate) async fn keep(self: Arc<Self>) {
         let mut said = None;
         let interval = match self.revoked {
@@ -235,7 +235,7 @@ impl Certificates {
         }
     }
 
-    /// Reads the files again if they have changed.
+    /// Reloads the files if they have changed.
     pub(crate) fn look(&self) {
         // The lock also keeps two reloads from overtaking each other.
         let mut logged = self.reload_error.lock();
@@ -260,7 +260,8 @@ impl Drop for Standing {
     }
 }
 
-/// How this node connects to others as a client, which may log in: the best way first.
+/// Returns the client configurations with which this node connects to other nodes, in order of preference. They include
+/// `login`, if given.
 pub(crate) fn client_builders(
     certificates: Option<&Arc<Certificates>>,
     login: Option<&(String, Secret)>,

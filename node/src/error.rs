@@ -1,130 +1,130 @@
-//! What can go wrong in a node, sorted by what the caller may do about it.
+//! The node's error type, with predicates that classify errors by how the caller can react.
 
 use std::path::PathBuf;
 
 use ferrolite_consensus as consensus;
 use ferrolite_wal::backend::is_out_of_descriptors;
 
-/// An error of a node.
+/// An error returned by a node.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The data directory, or something in it, cannot be used.
+    /// The data directory, or a file in it, cannot be used.
     #[error(transparent)]
     Storage(#[from] ferrolite_wal::Error),
     /// The page store failed.
     #[error(transparent)]
     Pages(#[from] ferrolite_pager::Error),
-    /// The consensus refused a request.
+    /// The consensus core rejected a request.
     #[error(transparent)]
     Consensus(#[from] consensus::Error),
-    /// The SQL engine refused something.
+    /// The SQL engine returned an error.
     #[error(transparent)]
     Sql(#[from] ferrolite_sql::Error),
-    /// The node's address cannot be listened on.
+    /// The node cannot listen on its address.
     #[error("cannot listen on {address}: {source}{}", hint(.source))]
     Listen {
         /// The address.
         address: String,
-        /// The system's answer.
+        /// The operating system's error.
         source: std::io::Error,
     },
     /// The node's certificates cannot be used.
     #[error("the node's certificates cannot be used: {0}")]
     Certificates(#[from] ferrolite_tls::Error),
-    /// The options make no sense together.
+    /// The options are invalid or inconsistent.
     #[error("{0}")]
     Options(String),
-    /// There is no data directory of a node at this path.
+    /// This path is not the data directory of a node.
     #[error("{} is not the data directory of a node", .0.display())]
     NoDataDirectory(PathBuf),
     /// The data directory at this path never belonged to a cluster.
     #[error("{} never held data of a cluster: nothing can be recovered from it", .0.display())]
     NothingToRecover(PathBuf),
-    /// The data directory was [left](crate::recovery::reconfigure) for other nodes.
+    /// The data directory was [recovered](crate::recovery::reconfigure) for other nodes.
     #[error(
         "{} was recovered for the nodes {members:?}, and node {id} is none of them: have it join with an empty directory",
         .directory.display()
     )]
     NoSuccessor {
-        /// Where it is.
+        /// The path of the data directory.
         directory: PathBuf,
-        /// The node that was to start on it.
+        /// The node that tried to start on it.
         id: u64,
-        /// Those that may.
+        /// The nodes that may start on it.
         members: Vec<u64>,
     },
-    /// The files of a dqlite server cannot be read, or it runs.
+    /// The files of a dqlite server cannot be read, or the server is running.
     #[error("the files of a dqlite server cannot be taken over, and nothing was changed: {0}")]
     Dqlite(#[from] ferrolite_dqlite_files::Error),
-    /// The data of a dqlite server cannot go on here as it is.
+    /// The data of a dqlite server cannot be migrated in its current state.
     #[error("the dqlite server in {} is not taken over, and nothing was changed: {reason}", .from.display())]
     NotTakenOver {
         /// The server's directory.
         from: PathBuf,
-        /// Why not, and what to do.
+        /// The reason and the remedy.
         reason: String,
     },
-    /// The system gives no random numbers.
+    /// The operating system provides no random numbers.
     #[error("the system gives no random numbers: {0}")]
     NoRandomNumbers(String),
-    /// The node was stopped because its data conflicts with its cluster's, and does not start on that data again.
+    /// The node was stopped because its data conflicts with its cluster's, and refuses to start on that data again.
     #[error("{0}")]
     Fenced(String),
     /// Joining a cluster failed.
     #[error("cannot join the cluster through {servers}: {reason}")]
     Join {
-        /// The servers that were asked.
+        /// The servers that were contacted.
         servers: String,
-        /// What they said.
+        /// Their responses.
         reason: String,
     },
-    /// Input or output failed outside of the log and the page store.
+    /// An I/O operation failed outside the log and the page store.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: String,
-        /// The system's answer.
+        /// The operating system's error.
         source: std::io::Error,
     },
-    /// The backup cannot be had, or has not what is asked for.
+    /// The backup is unreachable, or lacks the requested data.
     #[error(transparent)]
     Backup(#[from] ferrolite_backup::Error),
-    /// The backup has not the moment that is asked for.
+    /// The backup does not cover the requested point in time.
     #[error(transparent)]
     NotInBackup(#[from] ferrolite_backup::Refusal),
     /// The backup mixes objects of two histories, so the requested state never existed.
     #[error(transparent)]
     BackupConflict(#[from] Box<ferrolite_backup::Conflict>),
-    /// What a backup brings is no sound database.
+    /// The backup does not yield a valid database.
     #[error("the backup cannot be restored: {0}")]
     Unsound(&'static str),
-    /// Nobody can be sent a snapshot now, because of damage in the log.
+    /// No snapshot can be sent now, because the log is corrupt.
     #[error("no anchor found at or before entry {done}; the log is damaged")]
     NoAnchor {
-        /// The entry up to which the database files hold everything.
+        /// The index up to which the database files are complete.
         done: u64,
     },
     /// Leadership was lost; whether the request took effect is unknown.
     #[error("leadership was lost before a quorum confirmed it; whether it took effect is unknown")]
     LeadershipLost,
-    /// A node that was to get a vote does not answer.
+    /// A node that was to become a voter does not respond.
     #[error(
         "node {id} does not answer at {address}, so it gets no vote: start it there, or remove it (ferrolite cluster remove {id})"
     )]
     Silent {
-        /// Which node.
+        /// The node's id.
         id: u64,
-        /// Where it is expected.
+        /// The address at which it is expected.
         address: String,
     },
-    /// Leadership did not arrive where it should.
+    /// Leadership was not transferred to the target in time.
     #[error("leadership was not taken over in time")]
     TransferFailed,
-    /// The node has stopped, or stopped while the request was under way.
+    /// The node has stopped, possibly while the request was in progress.
     #[error("the node has stopped")]
     Stopped,
-    /// The program contradicts itself. The node stops, because going on could lose data.
+    /// An internal invariant is violated. The node stops, because continuing could lose data.
     #[error("this is a bug of Ferrolite, please report it: {0}")]
     Bug(&'static str),
 }
@@ -144,7 +144,7 @@ fn hint(source: &std::io::Error) -> &'static str {
 }
 
 impl Error {
-    /// Whether another node may be able to do it: this one does not lead.
+    /// Whether the request failed because this node is not the leader. Another node may accept it.
     #[must_use]
     pub fn is_not_leader(&self) -> bool {
         matches!(self, Self::Consensus(error) if error.is_not_leader())
@@ -156,13 +156,14 @@ impl Error {
         matches!(self, Self::LeadershipLost)
     }
 
-    /// Whether it is a backup whose key is not at hand.
+    /// Whether the error is a backup whose encryption key is not available.
     #[must_use]
     pub fn is_locked(&self) -> bool {
         matches!(self, Self::Backup(ferrolite_backup::Error::Locked { .. }))
     }
 
-    /// Whether the disk had no room for it, or the process no file descriptor. The same may succeed once there is.
+    /// Whether the disk is full or the process is out of file descriptors. The request may succeed once that is
+    /// resolved.
     #[must_use]
     pub fn is_full(&self) -> bool {
         use std::io::ErrorKind;
@@ -180,7 +181,7 @@ impl Error {
         }
     }
 
-    /// Whether a page of a database file is not what was written.
+    /// Whether a page of a database file is corrupt.
     pub(crate) fn is_rot(&self) -> bool {
         match self {
             Self::Pages(error) => error.is_rot(),
@@ -189,7 +190,7 @@ impl Error {
         }
     }
 
-    /// Whether the same request may succeed a little later.
+    /// Whether the same request may succeed if retried shortly.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {

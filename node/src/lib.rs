@@ -1,8 +1,7 @@
-//! A Ferrolite node: a member of a cluster that holds the same SQLite databases on every node.
+//! A Ferrolite node: a member of a cluster that replicates SQLite databases to every node.
 //!
-//! Most users embed one: the application links this crate, starts a [`Node`] in its own process, and talks
-//! to the cluster with `ferrolite-client` or any dqlite client. The program `ferrolite` is the same node
-//! with a command line.
+//! Most users embed a node: the application links this crate, starts a [`Node`] in its own process, and accesses the
+//! cluster with `ferrolite-client` or any dqlite client. The `ferrolite` program is the same node with a command line.
 //!
 //! # The path of a write
 //!
@@ -12,34 +11,34 @@
 //! client ◄─ gateway ◄──────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! # The rooms, from the top to the bottom
+//! # Modules, from the top layer to the bottom
 //!
-//! | | |
+//! | Module | Purpose |
 //! |---|---|
-//! | `node` | [`Node`]: puts the parts together and runs them; the port |
-//! | `peers` | connections to the other nodes |
-//! | `web` | HTTP |
+//! | `node` | [`Node`]: assembles and runs the components; accepts connections |
+//! | `web` | the HTTP API |
+//! | `gateway` | the dqlite protocol, administration, import and export |
 //! | `context` | the node state that all front ends share |
-//! | `gateway` | the client protocol, administration, whole databases |
-//! | `changes` | who follows what changes in a database |
-//! | `users` | who has connected |
-//! | `sessions` | SQL for clients: who may write, which writes share a transaction, what an answer waits for |
-//! | `backup` | what the leader has, put away in a bucket, and brought back |
+//! | `changes` | change data capture: feeds and webhooks |
+//! | `users` | authentication and authorization |
+//! | `sessions` | SQL execution for clients: the write lock, group commit, waiting for commits |
+//! | `peers` | connections to the other nodes |
+//! | `backup` | continuous backup and point-in-time recovery |
 //! | `replica` | runs the consensus core; decides when databases may be open |
-//! | `databases` | open SQL engines, on the leader and for reads on followers; checkpoints |
-//! | `journal` | what has changed in databases that somebody follows |
+//! | `databases` | open SQL engines, on the leader and for follower reads; checkpoints |
+//! | `journal` | the row changes of databases that have change data capture enabled |
 //! | `storage` | the data directory: log writer, database files, snapshots, repair, inspection |
-//! | `scheduling` | who works when statements take long |
-//! | `liveness` | when a connection to a peer counts as silent |
-//! | `messages` | what nodes say to each other |
-//! | `certificates` | those of this node |
-//! | `counters` | what this node has done, and warned of |
-//! | `environment` | disk, clock, random numbers and threads, which a simulation replaces |
+//! | `certificates` | this node's TLS certificates |
+//! | `metrics` | counters, histograms and recent warnings |
+//! | `environment` | disk, clock, random numbers and threads, which the simulator replaces |
+//! | `scheduling` | concurrency limits for long-running statements |
+//! | `liveness` | detection of dead peer connections |
+//! | `messages` | the messages between nodes |
+//! | `sys` | operating-system calls |
 //!
 //! # Example
 //!
-//! A cluster of one node, in this process. A second and a third node would
-//! [join](NodeBuilder::join) it.
+//! A single-node cluster in this process. A second and a third node would [join](NodeBuilder::join) it.
 //!
 //! ```
 //! use ferrolite_client::{Client, params};
@@ -60,14 +59,14 @@
 //! # }
 //! ```
 //!
-//! # What a node logs
+//! # Logging
 //!
-//! goes through the crate [`log`], with keys and values, under targets that begin with `ferrolite_`. The application
-//! decides where that ends up; nothing here installs a logger. The SQL engine has much of its own to say, as
-//! traces of the crate `tracing`. Nobody needs it to look after a node, and `ferrolite` itself is compiled without it.
+//! A node logs through the [`log`] crate, with key-value pairs, under targets that begin with `ferrolite_`. This crate
+//! installs no logger; the application decides where the output goes. The SQL engine emits many events of its own
+//! through `tracing`. They are not needed to operate a node, and `ferrolite` is compiled without them.
 
-// From the bottom to the top: a room uses only those above it in this list, which tests/layers.rs checks. Without the empty lines
-// rustfmt would sort it.
+// From the bottom layer to the top: a module uses only those listed before it, which tests/node/layers.rs checks. The
+// empty lines keep rustfmt from sorting the list.
 
 mod error;
 
@@ -134,7 +133,7 @@ pub use sys::descriptors::raise_descriptor_limit;
 #[doc(hidden)]
 pub use {WarningRecorder as RemembersWarnings, WebhookConfig as Posts};
 
-/// The README's program has to compile.
+/// Compiles the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 mod readme {}

@@ -1,9 +1,9 @@
-//! When the connection to a peer has gone silent and must be replaced.
+//! Liveness detection: decides when a peer connection is dead and must be replaced.
 //!
-//! A connection can die without a reset: a machine vanishes, or a firewall drops packets. The sender then sees no error for many
-//! minutes. So a node that sends to a peer, and has received nothing from it for a while, adds a *probe*, which every node answers.
-//! If still nothing arrives, the node dials again. The answer travels on the peer's own connection, which may be the dead one, so a
-//! peer that is greeted again replaces its connection too.
+//! A connection can die without a reset, when a machine vanishes or a firewall drops packets. The sender then sees no
+//! error for many minutes. A node that sends to a peer and has received nothing from it for a while therefore adds a
+//! *probe*, which every node answers. If still nothing arrives, the node reconnects. The response travels on the peer's
+//! own connection, which may be the dead one, so a peer that receives a new handshake replaces its connection too.
 //!
 //! Probes only accompany other messages. An idle connection costs nothing, and is checked when it is next used.
 //!
@@ -19,8 +19,8 @@ const SILENT_TIMEOUTS: u64 = 3;
 pub enum Redial {
     /// The peer has not answered a probe.
     Silent,
-    /// The peer has opened a new connection. The greeting of the replacement says that it is a response, or the two nodes would
-    /// replace their connections in turn forever.
+    /// The peer has opened a new connection. The replacement's handshake is flagged as a response; otherwise the two
+    /// nodes would replace their connections in turn forever.
     Greeted,
 }
 
@@ -30,12 +30,12 @@ pub struct Liveness {
     timeout_ms: u64,
     connected_at: u64,
     received_at: u64,
-    /// When the probe was sent that is still unanswered.
+    /// When the outstanding probe was sent.
     probed_at: Option<u64>,
 }
 
 impl Liveness {
-    /// A connection that the peer has just accepted, in a cluster with this minimum election timeout.
+    /// Tracks a connection that the peer has just accepted, in a cluster with this minimum election timeout.
     #[must_use]
     pub fn new(now: u64, election_timeout_ms: u64) -> Self {
         Self {
@@ -46,13 +46,13 @@ impl Liveness {
         }
     }
 
-    /// A message, or a part of one, has arrived from the peer.
+    /// Records that a message, or part of one, has arrived from the peer.
     pub fn received(&mut self, now: u64) {
         self.received_at = now;
         self.probed_at = None;
     }
 
-    /// A message is sent to the peer. Returns whether a probe must follow it.
+    /// Records that a message is sent to the peer. Returns whether a probe must follow it.
     #[must_use]
     pub fn sent(&mut self, now: u64, is_heartbeat: bool) -> bool {
         // An idle follower answers every seventh heartbeat, which is once in 7/3 timeouts.
@@ -68,7 +68,7 @@ impl Liveness {
         probes
     }
 
-    /// When the connection counts as silent unless something arrives first.
+    /// The time at which the connection counts as silent unless something arrives first.
     #[must_use]
     pub fn deadline(&self) -> Option<u64> {
         let answer_due = self.probed_at?.saturating_add(self.timeout_ms);

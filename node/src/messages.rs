@@ -1,6 +1,6 @@
-//! What nodes say to each other: one type, and its bytes.
+//! The messages between nodes, and their encoding.
 //!
-//! A frame between nodes holds one [`PeerMessage`]. Its first byte tells the kind; numbers are little-endian.
+//! A frame between nodes holds one [`PeerMessage`]. Its first byte identifies the kind; numbers are little-endian.
 //!
 //! ```text
 //! consensus  as `ferrolite_consensus::message::codec` has it, whose first byte is neither of these
@@ -18,12 +18,12 @@
 //!
 //! Messages that begin with `H` are described in [`history`].
 //!
-//! The question with the highest number is another one: a leader asks a follower for its failure domain. A node that does not
-//! know of it takes it for a question about freshness, which only leaders answer, and says nothing. One that does answers with
-//! its domain, and whoever has asked understands that.
+//! The freshness question with the highest number has another meaning: a leader queries a follower's failure domain. An
+//! older node treats it as a freshness question, which only leaders answer, and ignores it. A newer node responds with
+//! its domain, a response that any node that sends the query understands.
 //!
-//! A kind of message that older nodes do not know is sent only to those that have said that they know it, with a bit of
-//! their abilities ([`SPEAKS_OF_FRESHNESS`]): others would take it for damage, and hang up.
+//! A message kind that older nodes do not know is sent only to nodes that have announced it with a capability bit, such
+//! as [`SUPPORTS_FRESHNESS`]. Other nodes would treat it as corrupt and disconnect.
 
 pub(crate) mod history;
 
@@ -33,19 +33,19 @@ use ferrolite_consensus::{Index, Message, NodeId};
 
 use self::history::{HISTORY, HistoryMessage};
 
-/// An ability: the node answers questions about how far the cluster is.
+/// Capability: the node answers freshness queries.
 pub(crate) const SUPPORTS_FRESHNESS: u16 = 1;
-/// An ability: the leader may give the node the role that the cluster needs.
+/// Capability: the leader may assign the node's role automatically.
 pub(crate) const AUTOMATIC_ROLE: u16 = 2;
-/// An ability: the node finds objects whose names have capitals, from any version.
+/// Capability: the node resolves objects whose names contain upper-case letters, written by any version.
 pub(crate) const SUPPORTS_NAMES: u16 = 4;
-/// An ability: the node reads transactions that say which user has committed them.
+/// Capability: the node reads transactions that record the committing user.
 pub(crate) const SUPPORTS_USERS: u16 = 8;
-/// An ability: the node accepts feed positions with a history, and serves its change feed to the leader.
+/// Capability: the node accepts feed positions with a history, and serves its change feed to the leader.
 pub(crate) const SUPPORTS_FEED_HISTORY: u16 = 256;
-/// Not an ability: the node has dialled in response to a greeting, so the receiver keeps its own connection.
+/// A flag, not a capability: the node connects in response to a handshake, so the receiver keeps its own connection.
 pub(crate) const IS_RESPONSE: u16 = 16;
-/// An ability: the node understands [`history`] messages.
+/// Capability: the node understands [`history`] messages.
 pub(crate) const SUPPORTS_HISTORY_CHECK: u16 = 32;
 
 const PAGE: u8 = b'P';
@@ -59,24 +59,24 @@ const FRESHNESS_VERSION: u8 = 1;
 const FRESHNESS_QUESTION: u8 = 0;
 const FRESHNESS_ANSWER: u8 = 1;
 const FRESHNESS_DOMAIN: u8 = 2;
-/// The number of the question for a node's failure domain. Others begin with the number of the process, and never come so far.
+/// The query number that requests a node's failure domain. Other numbers start at the process's id and never reach it.
 const DOMAIN_QUERY: u64 = u64::MAX;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum PeerMessage {
-    /// Of the consensus.
+    /// A Raft message.
     Consensus(Message),
-    /// About pages that have rotted, and about how far the database files are.
+    /// Page repair and checkpoint progress.
     Page(PageMessage),
-    /// About how far the cluster is.
+    /// Freshness and failure domain queries.
     Freshness(FreshnessMessage),
-    /// About whether two nodes share a history.
+    /// Divergence checks.
     History(HistoryMessage),
 }
 
 impl PeerMessage {
-    /// The message's bytes, in two parts: the second one may be large, and is not copied.
+    /// Encodes the message in two parts. The second may be large, and is not copied.
     pub(crate) fn encode(&self) -> (Bytes, Bytes) {
         match self {
             Self::Consensus(message) => codec::encode_in_two(message),
@@ -86,7 +86,7 @@ impl PeerMessage {
         }
     }
 
-    /// Reads what the node `from` has sent. The error is the reason why it is invalid.
+    /// Decodes a frame from the node `from`. The error describes why the frame is invalid.
     pub(crate) fn decode(from: NodeId, frame: Bytes) -> Result<Self, String> {
         match frame.first() {
             Some(&PAGE) => PageMessage::decode(frame)
@@ -107,14 +107,14 @@ impl PeerMessage {
     }
 }
 
-/// A page of a database.
+/// Identifies a page of a database.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct PageId {
     pub(crate) database: String,
     pub(crate) page_no: u32,
 }
 
-/// What a node has for it.
+/// A node's copy of a page.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct PageCopy {
     pub(crate) name: PageId,
@@ -123,7 +123,7 @@ pub(crate) struct PageCopy {
     pub(crate) bytes: Bytes,
 }
 
-/// What peers say to each other about pages.
+/// Messages for page repair and checkpoint progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PageMessage {
     Question(PageId),
@@ -161,7 +161,7 @@ impl PageMessage {
         out.freeze()
     }
 
-    /// Reads a message, which begins with [`PAGE`]; `None` if it is malformed, or of a later version.
+    /// Decodes a message that begins with [`PAGE`]. Returns `None` if it is malformed or of a later version.
     fn decode(mut bytes: Bytes) -> Option<Self> {
         let head = [bytes.try_get_u8().ok()?, bytes.try_get_u8().ok()?];
         if head != [PAGE, PAGE_VERSION] {
@@ -195,16 +195,16 @@ impl PageMessage {
     }
 }
 
-/// What nodes say to each other about how far the cluster is.
+/// Freshness and failure domain queries, and their responses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FreshnessMessage {
-    /// How far is the cluster?
+    /// Requests the leader's commit index.
     Question { number: u64 },
-    /// Everything up to this log index is committed, and when the question was asked nothing after it was.
+    /// Everything up to this index is committed, and nothing after it was when the query was sent.
     Answer { number: u64, commit: Index },
-    /// In which failure domain are you?
+    /// Requests the receiver's failure domain.
     WhichDomain,
-    /// In this one.
+    /// The sender's failure domain.
     Domain(u64),
 }
 
@@ -235,7 +235,7 @@ impl FreshnessMessage {
         out.freeze()
     }
 
-    /// Reads a message, which begins with [`FRESHNESS`]; `None` if it is malformed, or of a later version.
+    /// Decodes a message that begins with [`FRESHNESS`]. Returns `None` if it is malformed or of a later version.
     fn decode(mut bytes: &[u8]) -> Option<Self> {
         let head = [bytes.try_get_u8().ok()?, bytes.try_get_u8().ok()?];
         if head != [FRESHNESS, FRESHNESS_VERSION] {
@@ -280,7 +280,7 @@ mod tests {
         ]
     }
 
-    /// A message that claims to come from somebody else is refused, and so is a kind that nobody knows.
+    /// Messages with a wrong sender or an unknown kind are rejected.
     #[test]
     fn a_peer_speaks_for_itself() {
         let other = PeerMessage::decode(2, Bytes::from_static(&[0; 40]));
@@ -293,13 +293,13 @@ mod tests {
     }
 
     proptest! {
-        /// What is said is what is understood.
+        /// Encoding round-trips.
         #[test]
         fn page_messages_come_back(message in message()) {
             prop_assert_eq!(PageMessage::decode(message.encode()), Some(message));
         }
 
-        /// Nothing that a peer sends does harm.
+        /// Arbitrary input is decoded safely.
         #[test]
         fn any_bytes_about_pages_are_read(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let framed = [&[PAGE, PAGE_VERSION][..], &bytes].concat();
@@ -309,7 +309,7 @@ mod tests {
             prop_assert_eq!(PageMessage::decode(Bytes::from_static(&[PAGE, PAGE_VERSION + 1, 0, 0, 0, 0, 0])), None);
         }
 
-        /// What is said is what is understood.
+        /// Encoding round-trips.
         #[test]
         fn freshness_messages_come_back(number in ..u64::MAX, commit in any::<u64>()) {
             for message in [
@@ -322,7 +322,7 @@ mod tests {
             }
         }
 
-        /// Nothing that a peer sends does harm, and what is understood was said in full.
+        /// Arbitrary input is decoded safely, and only complete messages are accepted.
         #[test]
         fn any_bytes_about_freshness_are_read(bytes in proptest::collection::vec(any::<u8>(), 0..24), kind in 0..4_u8) {
             let framed = [&[FRESHNESS, FRESHNESS_VERSION, kind][..], &bytes].concat();

@@ -1,7 +1,7 @@
-//! What this node has done, and how long it took.
+//! Metrics: counters and latency histograms of this node.
 //!
-//! Whoever does something counts it here, with a few additions that wait for nobody. Whoever wants to know takes a [`Reading`], and
-//! compares it with an earlier one.
+//! Recording takes a few atomic additions and never blocks. A consumer takes a [`HistogramSnapshot`] and compares it with an
+//! earlier one.
 
 mod catch_up;
 mod round_trips;
@@ -23,42 +23,42 @@ pub(crate) use self::transactions::{Client, Transactions};
 pub(crate) struct Counters {
     pub(crate) reads: Statements,
     pub(crate) writes: Statements,
-    /// How long the log took to be durable, each time.
+    /// The latency of log syncs.
     pub(crate) syncs: Histogram,
     pub(crate) round_trips: RoundTrips,
     pub(crate) catch_up: CatchUp,
     pub(crate) sizes: Sizes,
-    /// Pages that had changed on the disk and were put back.
+    /// The number of corrupt pages that were repaired.
     pub(crate) repaired_pages: AtomicU64,
     pub(crate) transactions: Transactions,
-    /// When a client last got all of a database, in seconds since 1970. Nothing: since the start of the node none has.
+    /// The Unix time of the last complete export to a client, or 0 if there has been none since the node started.
     copied: AtomicU64,
-    /// Clients that are connected, by what they speak.
+    /// Connected clients, by protocol.
     pub(crate) dqlite: Present,
     pub(crate) http: Present,
 }
 
 impl Counters {
-    /// A client has got all of a database.
+    /// Records that a client has received a complete export.
     pub(crate) fn copied(&self) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.unwrap_or_default().as_secs();
         self.copied.store(now, Ordering::Relaxed);
     }
 
-    /// When that was last, if it was.
+    /// The time of the last complete export, if any.
     pub(crate) fn copied_at(&self) -> Option<SystemTime> {
         let seconds = self.copied.load(Ordering::Relaxed);
         (seconds > 0).then(|| UNIX_EPOCH + Duration::from_secs(seconds))
     }
 }
 
-/// How many are there at the same time.
+/// A gauge of concurrent users of a resource.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Present(Arc<AtomicU64>);
 
 impl Present {
-    /// One more, for as long as what is returned lives.
+    /// Increments the gauge until the returned guard is dropped.
     pub(crate) fn enter(&self) -> Entered {
         self.0.fetch_add(1, Ordering::Relaxed);
         Entered(self.clone())
@@ -79,22 +79,22 @@ impl Drop for Entered {
     }
 }
 
-/// Statements of one kind.
+/// Metrics of one kind of statement.
 #[derive(Debug, Default)]
 pub(crate) struct Statements {
-    /// How long those took that have succeeded.
+    /// The latency of successful statements.
     pub(crate) times: Histogram,
     pub(crate) errors: AtomicU64,
-    /// Leadership was lost over them: they may have taken effect.
+    /// Statements whose outcome is unknown because leadership was lost.
     pub(crate) unknown: AtomicU64,
 }
 
-/// So many buckets for each time that a duration doubles: what is read off them is at most a quarter too long.
+/// Buckets per power of two. A reported duration is thus at most 25% too high.
 const STEPS: usize = 4;
-/// Durations of 2²⁷ µs, more than two minutes, and longer ones are in the last bucket.
+/// The last bucket holds durations of 2²⁷ µs (over two minutes) and more.
 const BUCKETS: usize = 27 * STEPS + 1;
 
-/// How long something took, each time.
+/// A latency histogram.
 #[derive(Debug)]
 pub(crate) struct Histogram {
     buckets: [AtomicU64; BUCKETS],
@@ -110,7 +110,7 @@ impl Default for Histogram {
     }
 }
 
-/// The bucket of a duration: the power of two below it, and the two bits after the first.
+/// The bucket of a duration, from its highest set bit and the two bits after it.
 fn bucket(micros: u64) -> usize {
     let micros = micros.max(1);
     let doublings = micros.ilog2();
@@ -119,14 +119,14 @@ fn bucket(micros: u64) -> usize {
     bucket.min(BUCKETS - 1)
 }
 
-/// The shortest duration, in microseconds, that is not in this bucket any more.
+/// The exclusive upper bound of a bucket, in microseconds.
 fn end(bucket: usize) -> u64 {
     let (doublings, after) = (bucket / STEPS, bucket % STEPS + 1);
     (((STEPS + after) as u64) << doublings).div_ceil(STEPS as u64)
 }
 
 impl Histogram {
-    /// Counts one that took so long.
+    /// Records one duration.
     pub(crate) fn record(&self, took: Duration) {
         let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         if let Some(bucket) = self.buckets.get(bucket(micros)) {
@@ -135,7 +135,7 @@ impl Histogram {
         self.sum_micros.fetch_add(micros, Ordering::Relaxed);
     }
 
-    /// All that was counted so far.
+    /// Takes a snapshot of the counts.
     pub(crate) fn read(&self) -> HistogramSnapshot {
         let buckets = self.buckets.iter();
         HistogramSnapshot {
@@ -145,7 +145,7 @@ impl Histogram {
     }
 }
 
-/// What a [`Histogram`] had counted at some time.
+/// A snapshot of a [`Histogram`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct HistogramSnapshot {
     buckets: Vec<u64>,
@@ -153,7 +153,7 @@ pub(crate) struct HistogramSnapshot {
 }
 
 impl HistogramSnapshot {
-    /// What was counted after `earlier`.
+    /// The counts recorded after `earlier`.
     pub(crate) fn since(&self, earlier: &Self) -> Self {
         let before = earlier.buckets.iter().copied().chain(std::iter::repeat(0));
         let buckets = self.buckets.iter().zip(before);
@@ -169,7 +169,7 @@ impl HistogramSnapshot {
         self.buckets.iter().sum()
     }
 
-    /// How long `share` of 100 took at most, in microseconds. Nothing, if there were none.
+    /// An upper bound of the `share`th percentile, in microseconds; `None` if there are no samples.
     pub(crate) fn percentile(&self, share: u64) -> Option<u64> {
         let wanted = (self.count() * share).div_ceil(100);
         let mut seen = 0;
@@ -180,7 +180,7 @@ impl HistogramSnapshot {
         found.map(end)
     }
 
-    /// How many took less than 2ⁿ µs, and not less than the half of it.
+    /// The number of durations from 2ⁿ⁻¹ µs up to, but excluding, 2ⁿ µs.
     pub(crate) fn doubling(&self, n: usize) -> u64 {
         let from = n.saturating_sub(1) * STEPS;
         self.buckets.iter().skip(from).take(STEPS).sum()
@@ -192,7 +192,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// What a bucket holds is what `end` says of it, from the shortest duration to the longest.
+    /// `bucket` and `end` agree, from the shortest duration to the longest.
     #[test]
     fn buckets_meet() {
         for micros in (0..5000).chain([1 << 20, (1 << 27) - 1]) {
@@ -203,7 +203,7 @@ mod tests {
         assert_eq!(bucket(u64::MAX), BUCKETS - 1);
     }
 
-    /// Percentiles are those of what came since the last look, and at most a quarter too long.
+    /// Percentiles cover the interval since the last reading, and are at most 25% too high.
     #[test]
     fn percentiles_of_a_span() {
         let times = Histogram::default();

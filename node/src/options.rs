@@ -1,16 +1,16 @@
-//! A node's settings.
+//! Node configuration.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use ferrolite_backup::Config as Backup;
 
-/// Voters that a cluster has by default.
+/// The default number of voters.
 pub(crate) const VOTERS: usize = 3;
-/// Standbys beside them.
+/// The default number of standbys.
 const STANDBYS: usize = 3;
 
-/// Settings of a node beyond its identity. Start from the default and change what is to be different.
+/// The settings of a node, other than its identity. Start from the default and change fields as needed.
 ///
 /// ```
 /// use ferrolite_node::Options;
@@ -22,98 +22,98 @@ const STANDBYS: usize = 3;
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Options {
-    /// Latency of the network between the nodes, one way. Heartbeats come every ten latencies, elections
-    /// begin after forty to eighty without one. 10 ms by default.
+    /// One-way network latency between the nodes. Heartbeats are sent every 10 latencies, and an election begins after
+    /// 40 to 80 without one. Default: 10 ms.
     pub latency: Duration,
-    /// The node's failure domain: a number that nodes share which may fail together.
+    /// The node's failure domain: a number shared by nodes that may fail together.
     pub failure_domain: u64,
-    /// The wish not to lead: of several nodes the one with the lowest weight does.
+    /// Election weight. The node with the lowest weight is preferred as the leader.
     pub weight: u32,
-    /// Voters that this node, when it leads, sees to, as far as there are nodes for them. More are left as they are. An odd
-    /// number is best: four survive no more than three. All nodes should have the same. 3 by default.
+    /// The number of voters that this node maintains as the leader, if there are enough nodes. Surplus voters are not
+    /// demoted. An odd number is best: four tolerate no more failures than three. Use the same value on all nodes.
+    /// Default: 3.
     pub voters: usize,
-    /// Standbys that it sees to beside them: nodes that have all data, so that they can take a voter's place at once. With 0 a
-    /// node that does not vote gets its data when a voter is gone. 3 by default.
+    /// The number of standbys that this node maintains as the leader. A standby has all data, so it can replace a voter
+    /// immediately. With 0, a non-voter receives the data only once a voter has failed. Default: 3.
     pub standbys: usize,
-    /// Whether this node, when it leads, gives roles to the members that leave them to the cluster. Without it roles are what
-    /// clients assign, as programs do that use go-dqlite's `app`. On by default.
+    /// Whether this node, as the leader, assigns roles to the members that allow it. If off, only clients assign roles,
+    /// as programs that use go-dqlite's `app` package do. Default: on.
     pub manage_roles: bool,
-    /// How long a member may say nothing before another takes its place; two election timeouts at least. Whoever is started again
-    /// sooner keeps it. 5 s by default.
+    /// How long a member may be unresponsive before another replaces it; at least two election timeouts. A node that
+    /// restarts sooner keeps its role. Default: 5 s.
     pub absence: Duration,
-    /// How long a writer waits for its turn before it gets SQLITE_BUSY. 5 s by default.
+    /// How long a writer waits for the write lock before it gets SQLITE_BUSY. Default: 5 s.
     pub busy_timeout: Duration,
-    /// How long a client may leave a transaction open, or an import unfinished, without sending anything; then its connection
-    /// is closed and the transaction rolled back, so that others can go on. 60 s by default; zero: for ever.
+    /// Idle timeout for a client with an open transaction or an unfinished import. Its connection is then closed and
+    /// the transaction rolled back, so that others can proceed. Zero disables it. Default: 60 s.
     pub idle_transaction: Duration,
-    /// How long a client that has the write lock may say nothing while others wait for the write lock; then its connection is
-    /// closed and the transaction rolled back. 10 s by default; zero: only `idle_transaction` counts.
+    /// Idle timeout for a client that holds the write lock while others wait for it. Its connection is then closed and
+    /// the transaction rolled back. With zero, only `idle_transaction` applies. Default: 10 s.
     pub idle_writer: Duration,
-    /// Whether reads are answered under a lease: without asking other nodes, for as long as no other can have been elected.
-    /// That trusts the monotonic clocks of the voters to run at rates that differ by at most one part in a hundred, and not to
-    /// stand still (as those of a suspended virtual machine do) for more than half of a heartbeat. Without it a quorum is asked,
-    /// once for all reads that arrive together. On by default.
+    /// Whether reads are served under a leader lease: without contacting other nodes, as long as no other leader can
+    /// have been elected. This assumes that the rates of the voters' monotonic clocks differ by at most 1%, and that no
+    /// clock stops (as in a suspended virtual machine) for more than half a heartbeat. If off, a quorum confirms
+    /// leadership once for each batch of concurrent reads. Default: on.
     pub read_lease: bool,
-    /// A database that is open for stale reads on a node that follows is closed when nobody has read it for so long. 30 s by
-    /// default.
+    /// A database that a follower has open for stale reads is closed after this long without a read. Default: 30 s.
     pub stale_idle: Duration,
-    /// The largest message of a client, in bytes. 256 MiB by default.
+    /// Maximum size of a client message, in bytes. Default: 256 MiB.
     pub max_message_bytes: u64,
-    /// The most pages that one transaction may change, in bytes. 512 MiB by default.
+    /// Maximum total size of the pages that one transaction changes, in bytes. Default: 512 MiB.
     pub max_transaction_bytes: u64,
-    /// The largest string or blob that a statement may be given or produce, in bytes; at most 1,000,000,000. By default a sixteenth
-    /// of the node's memory, and at least 16 MiB. The node's memory is the lowest of the machine's memory, the limit of its cgroup,
-    /// and the limits of the process.
+    /// Maximum size of a string or blob that a statement receives or produces, in bytes; at most 1,000,000,000.
+    /// Default: a sixteenth of the node's memory, and at least 16 MiB. The node's memory is the lowest of the machine's
+    /// memory, the limit of its cgroup, and the limits of the process.
     pub max_value_bytes: Option<u64>,
-    /// The memory of one statement, in bytes. Measured on Linux only. By default a third of the node's memory, and at least 96 MiB.
+    /// Maximum memory of one statement, in bytes. Measured on Linux only. Default: a third of the node's memory, and at
+    /// least 96 MiB.
     pub max_statement_bytes: Option<u64>,
-    /// The temporary files of all statements together, and the temporary tables of each session, in bytes. By default half of the
-    /// node's memory or four times the size of the statement's database, whichever is more. In any case they get at most half of
-    /// the free space in the temporary directory.
+    /// Maximum size of the temporary files of all statements together, and of the temporary tables of each session, in
+    /// bytes. Default: half of the node's memory or four times the size of the statement's database, whichever is more.
+    /// They never get more than half of the free space in the temporary directory.
     pub max_temporary_bytes: Option<u64>,
-    /// The time from the start of a statement to its last row. Unlimited by default.
+    /// Maximum time from the start of a statement to its last row. Default: unlimited.
     pub max_statement_time: Option<Duration>,
-    /// So much log is kept, in bytes, for nodes that were away or are slow: one that misses more gets the databases
-    /// instead. What is not in the database files yet comes on top, and up to a half, 32 MiB at most, that this may refer
-    /// to. Of what all others have, at most 32,768 entries are kept. 64 MiB by default.
+    /// Log retention for offline or slow nodes, in bytes. A node that is further behind receives a snapshot instead. In
+    /// addition, the log keeps the entries that are not checkpointed yet, and the entries that retained deltas may
+    /// refer to: up to half as much again, and at most 32 MiB. Of the entries that all nodes have, at most 32,768 are
+    /// kept. Default: 64 MiB.
     pub log_bytes: u64,
-    /// So much log may be kept, in bytes, only because a reader has its snapshot open for long; then readers are told that
-    /// their snapshots are too old, and have to begin again. 1 GiB by default.
+    /// Maximum amount of log that long-running read snapshots may pin, in bytes. Beyond it, readers fail because their
+    /// snapshots are too old, and must start again. Default: 1 GiB.
     pub reader_log_bytes: u64,
-    /// So many bytes of log may gather before they are written into the database files; an entry counts as 512 bytes at
-    /// least. 8 MiB by default.
+    /// The amount of log that triggers a checkpoint, in bytes. Each entry counts as at least 512 bytes. Default: 8 MiB.
     pub checkpoint_bytes: u64,
-    /// So many bytes may the changes take that are kept on this node for those who follow a database; then the oldest go. 1 GiB by
-    /// default.
+    /// Maximum size of the row changes that this node retains for change data capture, in bytes. The oldest are dropped
+    /// first. Default: 1 GiB.
     pub changes_bytes: u64,
-    /// So long are they kept. A week by default.
+    /// How long these changes are retained. Default: one week.
     pub changes_age: Duration,
-    /// So many bytes of the disk stay free: with less, the leader refuses to begin writes. Never more than a quarter of the
-    /// file system. 32 MiB by default.
+    /// Disk space to keep free, in bytes. With less, the leader rejects new writes. Capped at a quarter of the file
+    /// system. Default: 32 MiB.
     pub reserve_bytes: u64,
-    /// Size of a page in bytes, the same for all databases of a cluster. 4096.
+    /// The page size in bytes, the same for all databases of a cluster. Default: 4096.
     pub page_size: u32,
-    /// So much memory, in bytes, may the sessions of all clients together use for pages that they have read, beyond a few
-    /// for each. 64 MiB by default.
+    /// Total page cache of all client sessions, in bytes, beyond a few pages for each. Default: 64 MiB.
     pub cache_bytes: u64,
-    /// The number of databases that stay open for SQL; beyond it the least recently used are closed. By default as many as fit into
-    /// 128 MiB or a quarter of the node's memory. Never more than a fifth of the descriptor limit.
+    /// Maximum number of databases that stay open for SQL; beyond it the least recently used are closed. Never more
+    /// than a fifth of the descriptor limit. Default: as many as fit into 128 MiB or a quarter of the node's memory.
     pub max_open_databases: Option<usize>,
-    /// Where the cluster is backed up all the time, by the node that leads; all nodes should have the same. Nowhere by default.
+    /// Continuous backup, which the leader uploads. Use the same value on all nodes. Default: none.
     pub backup: Option<Backup>,
-    /// Threads that serve sockets, and run statements that take little. As many as there are processors by default.
+    /// The number of threads that serve sockets and run short statements. Default: the number of processors.
     pub network_threads: usize,
-    /// Origins whose web pages may use the HTTP APIs, such as `https://app.example`. None by default.
+    /// Origins whose web pages may use the HTTP APIs, such as `https://app.example`. Default: none.
     pub allowed_origins: Vec<String>,
-    /// Host names under which browsers may reach this node, in addition to IP addresses, `localhost` and the names of the
-    /// cluster's members. Clients that are not browsers may use any name. None by default.
+    /// Host names under which browsers may reach this node, in addition to IP addresses, `localhost` and the names of
+    /// the cluster's members. Clients that are not browsers may use any name. Default: none.
     pub allowed_hosts: Vec<String>,
-    /// Accepted values of a JSON Web Token's `aud` claim. None by default, so a token that names an audience is rejected.
+    /// Accepted values of a JSON Web Token's `aud` claim. Default: none, so a token that names an audience is rejected.
     pub jwt_audiences: Vec<String>,
     /// Certificate names that identify nodes. If the list is empty, which is the default, every trusted server certificate whose
     /// name is not a user's identifies a node.
     pub node_names: Vec<String>,
-    /// A PEM file of revoked certificates, which is reloaded when it changes. None by default.
+    /// A PEM file of revoked certificates, which is reloaded when it changes. Default: none.
     pub revoked_certificates: Option<PathBuf>,
     /// Sets all internal size thresholds very low. For tests: results must not change.
     #[doc(hidden)]
@@ -163,13 +163,13 @@ impl Default for Options {
 }
 
 impl Options {
-    /// Time between two heartbeats of a leader.
+    /// The interval between a leader's heartbeats.
     #[must_use]
     pub fn heartbeat(&self) -> Duration {
         self.latency.max(Duration::from_millis(1)) * 10
     }
 
-    /// The least and the most time without a heartbeat before an election begins.
+    /// The minimum and maximum time without a heartbeat before an election begins.
     #[must_use]
     pub fn election_timeout(&self) -> (Duration, Duration) {
         (self.heartbeat() * 4, self.heartbeat() * 8)

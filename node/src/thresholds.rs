@@ -1,7 +1,7 @@
-//! The sizes at which a node changes how it runs a statement or ships a transaction.
+//! Size thresholds at which a node changes how it runs a statement or replicates a transaction.
 //!
-//! They trade speed against memory and fairness, and must never change a result. Tests check that by running the same SQL with
-//! [`Thresholds::TINY`], under which a few rows take the paths that otherwise need thousands.
+//! They trade speed against memory and fairness, and must never change a result. Tests check that by running the same
+//! SQL with [`Thresholds::TINY`], under which a few rows take the paths that otherwise need thousands.
 
 use ferrolite_wal::frames::PART_BYTES;
 

@@ -13,10 +13,10 @@ use super::upload_record::{UploadRecord, Uploaded};
 use crate::storage::pages::TransactionIds;
 use crate::storage::store::Store;
 
-/// A piece is shipped at once when it has so many bytes; and no piece has more, unless a single entry does.
+/// A log object is uploaded immediately when it reaches this size. Only a single large entry can exceed it.
 pub(super) const PIECE_BYTES: u64 = 2 << 20;
 
-/// A moment on both clocks.
+/// A point in time on both the wall clock and the monotonic clock.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Timestamp {
     pub(super) time: Time,
@@ -24,7 +24,7 @@ pub(super) struct Timestamp {
 }
 
 impl Timestamp {
-    /// When the entry `index` was committed, if that happened since the process started.
+    /// Returns the commit time of entry `index`, if it was committed since the process started.
     pub(super) fn of_commit(store: &Store, index: Index) -> Option<Self> {
         let times = store.times.as_ref()?;
         Some(Self {
@@ -33,7 +33,7 @@ impl Timestamp {
         })
     }
 
-    /// This moment by the wall clock as it is set at `later`, if the clock was stepped in between.
+    /// Returns this time on the wall clock as it is set at `later`, if the clock was stepped in between.
     pub(super) fn after_step(self, later: Self) -> Option<Time> {
         let time = later.time.before(later.instant - self.instant);
         (time.is_step_after(self.time) || self.time.is_step_after(time)).then_some(time)
@@ -55,7 +55,7 @@ pub(super) struct Request {
     pub(super) times: Times,
 }
 
-/// Where the entries' times come from.
+/// The source of the entries' timestamps.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Times {
     /// The recorded commit times, or `now` where there is none. `previous` is the time of the preceding entry, and `term` is this
@@ -82,7 +82,7 @@ pub(super) struct Batch {
 }
 
 impl Request {
-    /// `None` if the entries are not in the log.
+    /// Returns `None` if the entries are not in the log.
     pub(super) fn read(self) -> Result<Option<Batch>, String> {
         let before = self.after.through;
         let read = || {
@@ -124,7 +124,7 @@ impl Request {
         }))
     }
 
-    /// Their times ascend: the entries end at a clock step, so that object names reveal it.
+    /// Reads entries with ascending times. The batch ends at a clock step, so that object names reveal the step.
     fn entries(&self, indexes: Range<Index>) -> Result<Vec<Entry>, ferrolite_wal::Error> {
         let most = usize::try_from(PIECE_BYTES).unwrap_or(usize::MAX);
         let mut records = self.store.log.read(indexes.start, indexes.end, most)?;

@@ -1,4 +1,4 @@
-//! Checks every object of a backup, and the chain between them, without restoring anything.
+//! Backup verification: checks every object and the chain between objects, without restoring anything.
 
 use ferrolite_backup::{Archive, ChainCheck, Cluster, Conflict, Name};
 
@@ -6,27 +6,28 @@ use super::restore::{Backup, Event};
 use super::summary;
 use crate::error::Error;
 
-/// What is left of a backup when everything in it was looked at.
+/// The result of verifying a backup.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Checked {
-    /// What can be brought back.
+    /// The part of the backup that can be restored.
     pub archive: Archive,
     /// The number of objects that were read.
     pub objects: u64,
-    /// How many of them are damaged, missing, or contradict an earlier one.
+    /// The number of objects that are corrupt, missing, or contradict an earlier object.
     pub damaged: u64,
-    /// Bytes of all of them.
+    /// The total size of the objects, in bytes.
     pub bytes: u64,
     /// Objects that belong to different histories.
     pub conflicts: Vec<Conflict>,
 }
 
 impl Backup {
-    /// [`check_history`](Self::check_history) for a cluster's history; of several, for the one that was written to last.
+    /// Runs [`check_history`](Self::check_history) on a cluster's history. If there are several, uses the most recently
+    /// written.
     ///
     /// # Errors
-    /// Those of `check_history`, and when there is no backup of the cluster.
+    /// Returns the errors of `check_history`, or an error if there is no backup of the cluster.
     pub async fn check(
         &self,
         cluster: Cluster,
@@ -35,10 +36,11 @@ impl Backup {
         self.check_history(self.archive(cluster)?, tell).await
     }
 
-    /// Reads every object of a history, and verifies its checksums and the chain. Damaged objects are reported to `tell`.
+    /// Reads every object of a history, and verifies its checksums and the chain. Corrupt objects are reported to
+    /// `tell`.
     ///
     /// # Errors
-    /// When the bucket cannot be reached, or the key is missing.
+    /// Returns an error if the bucket is unreachable or the encryption key is missing.
     pub async fn check_history(
         &self,
         archive: &Archive,

@@ -1,6 +1,7 @@
-//! Decides whether objects in the backup belong to this node's log.
+//! Fork detection: decides whether objects in the backup belong to this node's log.
 //!
-//! Only evidence that Raft rules out within one cluster counts as a fork, so a failover, a restart or a snapshot install never does.
+//! Only evidence that Raft rules out within one cluster counts as a fork, so a failover, a restart or a snapshot
+//! install never does.
 
 use std::fmt;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use super::upload_record::Uploaded;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     Same,
-    /// The entries have left the log, cannot be read, or would be equal in any copy of the cluster.
+    /// The entries have been compacted, cannot be read, or would be equal in any copy of the cluster.
     Unknown,
     Forked(Fork),
 }
@@ -24,7 +25,7 @@ pub(super) enum Verdict {
 /// Why a history is not this node's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fork {
-    /// The backup has another entry at this index.
+    /// The backup has a different entry at this index.
     Differs(Index),
     /// The backup has this entry, which the cluster has not committed.
     Ahead(Index),
@@ -67,7 +68,7 @@ impl fmt::Display for Fork {
 }
 
 impl Shipper {
-    /// Reads a log object; `None` if it is missing, damaged, or encrypted with another key.
+    /// Reads a log object. Returns `None` if it is missing, corrupt, or encrypted with another key.
     pub(super) async fn read_object(
         &self,
         codec: &Arc<Codec>,
@@ -106,7 +107,7 @@ impl Shipper {
             .await
     }
 
-    /// What this node has recorded of its uploads.
+    /// Returns this node's record of its uploads.
     pub(super) async fn uploaded(&self, cluster: Cluster) -> Result<Option<Uploaded>, String> {
         let (store, record) = (Arc::clone(&self.handle.store), Arc::clone(&self.record));
         self.compute(move || record.read(store.directory(), cluster))

@@ -1,4 +1,4 @@
-//! Ships snapshots of the database files: those pages that have changed since the last one, and now and then all.
+//! Snapshot upload: incremental snapshots of the changed pages, and periodic full snapshots.
 
 use std::convert::Infallible;
 use std::fmt::Display;
@@ -15,17 +15,19 @@ use crate::replica::event::Event;
 use crate::replica::handle::Handle;
 use crate::storage::snapshot::{CopiedChunk, CopyChunk};
 
-/// A snapshot is due when the log since the last one has as many bytes as the settings say, and a quarter of what the databases took
-/// then: so whoever restores reads little more log than pages, and shipping costs little more than the log does.
+/// A snapshot is due when the log since the previous one reaches both the configured size and a quarter of the
+/// databases' size at that time. A restore thus reads little more log than pages, and snapshots cost little more than
+/// uploading the log.
 const PART_OF_SNAPSHOT: u64 = 4;
-/// It is also due when the log has so many pieces since: each is a request for whoever restores, and little has changed in all of them.
+/// A snapshot is also due after this many log objects. Each costs a request during a restore, even if it holds few
+/// changes.
 const MOST_LOG_PIECES: u64 = 1000;
-/// Snapshots of changes between two of all pages.
+/// Maximum number of incremental snapshots between two full snapshots.
 const MOST_CHANGES: u32 = 8;
-/// How long to wait when the databases cannot be read.
+/// Retry delay when the databases cannot be read.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// A snapshot that this node reads for itself; the checkpointer forgets it when it is dropped.
+/// A snapshot that this node reads locally. Dropping it closes the snapshot in the checkpointer.
 struct Reading<'a> {
     handle: &'a Handle,
     id: Option<u64>,
@@ -40,7 +42,7 @@ impl Drop for Reading<'_> {
 }
 
 impl Reading<'_> {
-    /// The chunk at `offset`; nothing if it cannot be read now, or the snapshot had to be begun again.
+    /// Reads the chunk at `offset`. Returns `None` if it cannot be read now or the snapshot was restarted.
     async fn read(&mut self, base: Index, offset: u64) -> Result<Option<CopiedChunk>, Error> {
         let (answer, copied) = oneshot::channel();
         self.handle.send(Event::CopySnapshot(CopyChunk {
@@ -60,7 +62,7 @@ impl Reading<'_> {
 }
 
 impl Shipper {
-    /// Ships snapshots when they are due, for as long as this node leads.
+    /// Uploads snapshots when they are due, as long as this node is the leader.
     pub(super) async fn ship_databases(&self, leading: &Leading) -> Infallible {
         loop {
             let Some(base) = self.due_since(leading) else {
@@ -75,7 +77,8 @@ impl Shipper {
         }
     }
 
-    /// The entry since which pages have changed that are to be shipped, if it is time for that; 0 for all pages.
+    /// If a snapshot is due, returns its base: the index after which changed pages are included, or 0 for a full
+    /// snapshot.
     fn due_since(&self, leading: &Leading) -> Option<Index> {
         let chain = leading.chain();
         let Some(newest) = chain.newest.filter(|_| !chain.needs_full_snapshot) else {
@@ -93,9 +96,9 @@ impl Shipper {
         })
     }
 
-    /// Ships one. If the databases cannot be read to the end, nothing comes of it, and another is begun later.
+    /// Uploads one snapshot. If the databases cannot be read to the end, it is abandoned and another one starts later.
     async fn ship_snapshot(&self, leading: &Leading, base: Index) -> Option<()> {
-        // Those that come later are for the next one.
+        // Log objects uploaded after this point count towards the next snapshot.
         let (log_bytes, log_pieces) = {
             let mut chain = leading.chain();
             chain.has_gap = false;

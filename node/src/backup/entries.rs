@@ -1,4 +1,4 @@
-//! Uploads the log's entries when they are due.
+//! Log upload: uploads committed entries when they are due.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use super::shipper::{Interruption, Leading, Shipper};
 use super::tail::Upload;
 use super::upload_record::Uploaded;
 
-/// How often it is looked whether what waits is due: so many times in the time that it may wait.
+/// How many times pending entries are checked within the configured upload delay.
 const LOOKS: u32 = 10;
 const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
 /// After a clock step, an idle leader watches for the clock to be corrected: at this interval, and for this long.
@@ -57,7 +57,8 @@ impl Shipper {
         }
     }
 
-    /// Entries that left the log before they were uploaded can only be replaced by a snapshot. The entries after them are uploaded at once.
+    /// Detects entries that were compacted before they were uploaded. Only a snapshot can replace them. The entries
+    /// after them are uploaded immediately.
     fn look_for_gap(&self, leading: &Leading) {
         let store = &self.handle.store;
         let before = store.log.first_index().saturating_sub(1);

@@ -1,6 +1,7 @@
-//! Tells a follower's replica how far the backup is, while an [erasure](crate::storage::backup_hold) waits for it.
+//! Backup tracking on followers: reports the backup position to the replica while a
+//! [purge](crate::storage::backup_hold) waits for it.
 //!
-//! A follower that erased its log before the leader had uploaded it could not upload it after a failover.
+//! A follower that purged its log before the leader had uploaded it could not upload it after a failover.
 
 use std::time::Duration;
 
@@ -10,11 +11,11 @@ use tokio::sync::watch;
 
 use super::shipper::{LISTING_PATIENCE, Shipper};
 
-/// The first and the longest pause between two listings.
+/// The initial and the maximum delay between two listings.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 impl Shipper {
-    /// Lists the backup whenever an erasure waits for it. Never returns.
+    /// Lists the backup whenever a purge waits for it. Never returns.
     pub(super) async fn follow(&self, cluster: &watch::Receiver<ClusterId>) {
         let hold = &self.handle.store.backup_hold;
         let (shortest, longest) = PAUSES;

@@ -1,5 +1,5 @@
-//! Removes a backup that nobody wants any more. No node does that: it cannot know whether a cluster that has written nothing for long is
-//! gone, or at rest.
+//! Backup deletion. A node never deletes a backup by itself, because it cannot know whether a cluster that has written
+//! nothing for a long time is gone or only idle.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use ferrolite_backup::{Archive, Cluster};
 use super::restore::Backup;
 use crate::error::Error;
 
-/// Requests that are under way at the same time.
+/// Maximum number of concurrent delete requests.
 const ABREAST: usize = 16;
 
 impl Backup {
-    /// Deletes everything that a cluster has put away, and returns how many objects there were. If that fails, what is left can be deleted
-    /// in the same way.
+    /// Deletes all objects of a cluster and returns their number. After a failure, call it again to delete the rest.
     ///
     /// # Errors
-    /// When there is nothing of this cluster, it has several histories, or the bucket cannot be reached, or refuses.
+    /// Returns an error if the cluster has no backup or several histories, or if the bucket is unreachable or rejects a
+    /// request.
     pub async fn forget(&self, cluster: Cluster) -> Result<u64, Error> {
         if self.catalogue().histories(cluster).len() > 1 {
             return Err(Error::Options(format!(
@@ -27,10 +27,10 @@ impl Backup {
         self.forget_history(self.archive(cluster)?).await
     }
 
-    /// The same for one history. Other histories of the cluster are not affected.
+    /// Deletes one history and returns the number of objects. Other histories of the cluster are not affected.
     ///
     /// # Errors
-    /// When the bucket cannot be reached, or refuses.
+    /// Returns an error if the bucket is unreachable or rejects a request.
     pub async fn forget_history(&self, archive: &Archive) -> Result<u64, Error> {
         let names = archive.everything();
         let mut coming = VecDeque::new();

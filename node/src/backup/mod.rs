@@ -1,8 +1,8 @@
-//! The backup: what the cluster holds, put away where any moment can be had back from.
+//! Continuous backup and point-in-time recovery.
 //!
-//! A bucket is a follower that only writes down. A node that is new gets a [snapshot](ferrolite_pager::snapshot) of the database files,
-//! and then the log's entries; a backup is the same two, as objects. Restoring them is what every start does: install a snapshot, and
-//! redo the log up to an index.
+//! The bucket acts as a write-only follower. A new node receives a [snapshot](ferrolite_pager::snapshot) of the
+//! database files and then the log entries; a backup stores the same two things as objects. A restore does what every
+//! node start does: install a snapshot, and redo the log up to an index.
 //!
 //! ```text
 //!            leader                                  bucket                          restore
@@ -11,16 +11,19 @@
 //! files ─────► databases ──── parts of a snapshot ──────►─┘
 //! ```
 //!
-//! - Only the leader ships. Entries go out as they stand in the log, so no page is encoded anew: a transaction is some hundred
-//!   bytes. What is committed never changes, so two nodes that both believe to lead can only write the same.
-//! - A new leader compares the end of the backup with its own log (`resume`, `compare`) and continues from there. If they differ, the cluster
-//!   was cloned or restored from a disk image, and the leader starts a separate [`History`]. It keeps watching for another writer (`tail`).
-//! - Each node notes when entries were committed, and the pieces say it.
-//! - Nothing waits for the bucket. A log that grows too long lets go of entries that are not shipped, as it does for nodes that are away; then
-//!   a new snapshot of the pages that have changed since the last one closes the gap.
-//! - A snapshot is of several moments at once until the log is redone up to its newest page. So a moment can be had back that lies after that.
+//! - Only the leader uploads. Entries are uploaded as they are stored in the log, so no page is encoded again, and a
+//!   transaction takes a few hundred bytes. Committed entries never change, so two nodes that both consider themselves
+//!   the leader can only write the same data.
+//! - A new leader compares the end of the backup with its own log (`resume`, `compare`) and continues from there. If
+//!   they differ, the cluster was cloned or restored from a disk image, and the leader starts a separate [`History`].
+//!   It keeps watching for another writer (`tail`).
+//! - Each node records when entries were committed, and the log objects include these times.
+//! - Nothing waits for the bucket. If the log grows too long, entries are dropped even though they have not been
+//!   uploaded, as they are for an offline node. An incremental snapshot then closes the gap.
+//! - A snapshot is inconsistent until the log is redone up to its newest page, so only points after that can be
+//!   restored.
 //!
-//! What the objects are made of, and which of them a moment needs, is told in the crate `ferrolite-backup`.
+//! The crate `ferrolite-backup` describes the format of the objects and which of them a restore needs.
 
 mod batch;
 mod check;

@@ -1,4 +1,4 @@
-//! How the backup is doing, for whoever asks this node, or waits for it.
+//! Backup progress, for status reports and for callers that wait for the backup to catch up.
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -13,27 +13,27 @@ use tokio::time::Instant;
 
 use crate::replica::handle::Handle;
 
-/// So many different reasons are remembered, so that each is told once.
+/// Maximum number of distinct failure reasons that are remembered so that each is logged only once.
 const MOST_REASONS: usize = 32;
 
-/// What a node has done for the backup since it was started.
+/// Backup state and statistics since this node started.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct BackupStatus {
-    /// This node leads, so it is the one that ships.
+    /// Whether this node is the leader, and therefore uploads.
     pub(crate) ships: bool,
-    /// Everything up to this entry is outside, but for what only the next snapshot can bring.
+    /// All entries up to this index are uploaded, except for gaps that only the next snapshot can fill.
     pub(crate) through: Index,
-    /// There is a snapshot, so something can be restored.
+    /// Whether a snapshot exists, so that a restore is possible.
     pub(crate) is_whole: bool,
-    /// When the bucket last did what it was asked for.
+    /// The time of the last successful request to the bucket.
     pub(crate) last_success: Option<Time>,
-    /// When the last snapshot was complete.
+    /// When the last snapshot was completed.
     pub(crate) last_snapshot: Option<Time>,
     pub(crate) failures: u64,
     pub(crate) bytes: u64,
-    /// Why it does not go on, if it does not.
+    /// Why the backup is stalled, if it is.
     pub(crate) trouble: Option<String>,
-    /// The history that this node uploads to, or did when it last led.
+    /// The history that this node uploads to, or did when it was last the leader.
     pub(crate) history: Option<History>,
     /// How many histories of this cluster the leader last saw in the location.
     pub(crate) histories: usize,
@@ -42,19 +42,19 @@ pub(crate) struct BackupStatus {
     pub(crate) fork: Option<String>,
     /// Since when this leader's latest state cannot be restored for lack of a snapshot.
     incomplete_since: Option<Instant>,
-    /// What was told since it worked last.
+    /// The failure reasons logged since the last success.
     told: BTreeSet<String>,
 }
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Progress {
-    /// Where the backup goes.
+    /// The backup location.
     pub(crate) place: String,
     doing: watch::Sender<BackupStatus>,
-    /// Nothing is to wait for more.
+    /// Whether entries are uploaded immediately instead of being batched.
     hurries: AtomicBool,
-    /// Rings when that begins.
+    /// Notified when immediate uploads begin.
     pub(super) bell: Notify,
 }
 
@@ -85,18 +85,18 @@ impl Progress {
         self.hurries.load(Ordering::Relaxed)
     }
 
-    /// Waits until everything is outside that is committed now, if this node ships. From then on it ships at once.
+    /// If this node uploads, waits until everything committed so far is uploaded. Disables batching from then on.
     pub(crate) async fn settle(&self, handle: &Handle) {
         self.hurries.store(true, Ordering::Relaxed);
         self.bell.notify_one();
         let committed = handle.committed();
         let is_settled =
             |doing: &BackupStatus| !doing.ships || (doing.is_whole && doing.through >= committed);
-        // The sender is here.
+        // Cannot fail: `self` owns the sender.
         drop(self.doing.subscribe().wait_for(is_settled).await);
     }
 
-    /// The bucket has answered as it should.
+    /// Records a successful request to the bucket.
     pub(super) fn worked(&self, now: Time) {
         self.change(|doing| {
             doing.last_success = Some(now);
@@ -107,7 +107,7 @@ impl Progress {
         });
     }
 
-    /// Something went wrong, and is tried again. That is told once for each reason.
+    /// Records a failure that will be retried. Each distinct reason is logged once.
     pub(super) fn failed(&self, reason: &dyn Display) {
         let reason = reason.to_string();
         self.change(|doing| {
@@ -119,7 +119,7 @@ impl Progress {
         });
     }
 
-    /// This node starts a separate history.
+    /// Records that this node starts a separate history.
     pub(super) fn forked(&self, history: History, reason: &dyn Display) {
         log::warn!(
             to:% = self.place, history:%, reason:%;
@@ -133,7 +133,7 @@ impl Progress {
         });
     }
 
-    /// This node does not lead any more.
+    /// Records that this node is no longer the leader.
     pub(super) fn rest(&self) {
         self.change(|doing| {
             doing.ships = false;
@@ -159,7 +159,7 @@ impl Progress {
         age.max(incomplete).unwrap_or_default()
     }
 
-    /// For the node's status.
+    /// Returns the backup section of the node's status.
     pub(crate) fn to_json(&self, handle: &Handle) -> Json {
         let doing = self.doing();
         json!({

@@ -1,5 +1,5 @@
-//! Databases out of a backup's pieces: a data directory aside, into which a snapshot is installed and the log redone, as on a node
-//! that has been away.
+//! Rebuilds databases from backup objects. It installs a snapshot into a temporary data directory and redoes the log,
+//! as a node does after being offline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -19,15 +19,15 @@ use crate::storage::snapshot::{ChunkWritten, Snapshots, Write, last_chunk};
 use crate::storage::store::Store;
 use crate::sys::fs::FileExt;
 
-/// The number of the node whose directory it would be.
+/// The node id of the temporary data directory.
 const NODE: u64 = 1;
-/// Where an SQLite file says which versions of the format write and read it, and those with a rollback journal.
+/// Offset of the write and read format versions in an SQLite header, and their values for a rollback journal.
 const VERSIONS_AT: u64 = 18;
 const ROLLBACK_JOURNAL: [u8; 2] = [1, 1];
-/// So much of the log is redone at a time, and then dropped.
+/// The amount of log that is redone, and then dropped, at a time.
 const REDO_BYTES: u64 = 64 << 20;
 
-/// An entry of the log, and when it was committed.
+/// A log index and its commit time.
 pub(crate) type Moment = (Index, Time);
 
 /// See the [module](self).
@@ -35,20 +35,20 @@ pub(crate) type Moment = (Index, Time);
 pub(crate) struct Rebuild {
     store: Arc<Store>,
     snapshots: Snapshots,
-    /// The snapshot that is being taken in, and how much of it has come.
+    /// The snapshot being installed, and the number of bytes received.
     meta: Option<SnapshotMeta>,
     offset: u64,
-    /// Bytes of entries that have come since the last redo.
+    /// Bytes of entries received since the last redo.
     fresh_bytes: u64,
-    /// The last entry that the databases have, and the last that committed something in each.
+    /// The last entry that the databases contain, and the last commit of each database.
     last: Option<Moment>,
     commits: BTreeMap<String, Moment>,
-    /// The databases that the snapshots had.
+    /// The databases that the snapshots contained.
     known: BTreeSet<String>,
 }
 
 impl Rebuild {
-    /// In a directory that is empty, or was not there, with all databases or `only` one.
+    /// Starts a rebuild of all databases, or `only` one, in an empty or new directory.
     pub(crate) fn begin(
         environment: Environment,
         page_size: u32,
@@ -74,9 +74,9 @@ impl Rebuild {
         })
     }
 
-    /// A snapshot comes now: one of all pages, or of those that have changed since the one before.
+    /// Begins a full or incremental snapshot.
     pub(crate) fn begin_snapshot(&mut self, end: &End, summary: &Summary) -> Result<(), Error> {
-        // The store wants to know whose it is.
+        // The store requires a configuration.
         let member = Member::new(NODE, Role::Voter, "restored");
         let configuration = Configuration::new(vec![member]);
         self.meta = Some(SnapshotMeta {
@@ -105,7 +105,7 @@ impl Rebuild {
         })
     }
 
-    /// The next part of it.
+    /// Writes the next part of the snapshot.
     pub(crate) fn snapshot_part(&mut self, part: Bytes) -> Result<(), Error> {
         match self.write(part, false)? {
             ChunkWritten::Kept { .. } => Ok(()),
@@ -115,7 +115,7 @@ impl Rebuild {
         }
     }
 
-    /// It is complete.
+    /// Completes and installs the snapshot.
     pub(crate) fn end_snapshot(&mut self, end: &End) -> Result<(), Error> {
         let ChunkWritten::Ready { install, .. } = self.write(last_chunk(end.newest), true)? else {
             return Err(Error::Unsound("a snapshot is not complete"));
@@ -124,7 +124,7 @@ impl Rebuild {
         install.finish(&self.store)
     }
 
-    /// The next entries of the log. Those that are here already are left out.
+    /// Appends log entries, skipping those that are already present.
     pub(crate) fn entries(&mut self, entries: Vec<Entry>) -> Result<(), Error> {
         let known = self.store.log.last_index();
         let new = entries.into_iter().filter(|entry| entry.index > known);
@@ -155,7 +155,7 @@ impl Rebuild {
         Ok(())
     }
 
-    /// Writes what has come into the database files, and lets go of the log as far as nothing refers to it.
+    /// Writes the received entries into the database files, and drops the part of the log that is no longer referenced.
     fn redo(&mut self) -> Result<(), Error> {
         let only = self.snapshots.only.as_deref();
         let is_wanted = |name: &str| only.is_none_or(|only| only == name);
@@ -167,13 +167,13 @@ impl Rebuild {
         Ok(())
     }
 
-    /// The last entry that has come.
+    /// The index of the last entry received.
     pub(crate) fn last_index(&self) -> Index {
         self.store.log.last_index()
     }
 
-    /// All entries have come, and with them those up to the newest page of the snapshot: the databases are as they were after the last
-    /// of them.
+    /// Finishes the rebuild, leaving the databases as they were after the last entry. All entries must have been
+    /// received, including those up to the snapshot's newest page.
     pub(crate) fn finish(mut self) -> Result<Rebuilt, Error> {
         self.redo()?;
         let mut databases = Vec::new();
@@ -196,37 +196,37 @@ impl Rebuild {
     }
 }
 
-/// A database that a backup has brought back.
+/// A database restored from a backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Database {
-    /// Its name.
+    /// The database name.
     pub name: String,
-    /// Its size.
+    /// The size in bytes.
     pub bytes: u64,
-    /// The last transaction that changed it: its log index, and when it was committed. `None` if that was before the snapshot from which
-    /// it was restored.
+    /// The log index and commit time of the last transaction that changed the database. `None` if that transaction
+    /// precedes the snapshot from which the database was restored.
     pub commit: Option<(u64, Time)>,
 }
 
-/// All databases as they were at one moment.
+/// The restored databases, all at the same point in time.
 #[derive(Debug)]
 pub struct Rebuilt {
     store: Arc<Store>,
-    /// The last entry of the log that they have, and when it was committed.
+    /// The index and commit time of the last log entry that the databases contain.
     pub last: Option<(u64, Time)>,
-    /// The databases, by their names.
+    /// The databases, sorted by name.
     pub databases: Vec<Database>,
-    /// The names of all that there were around that moment.
+    /// The names of all databases that existed around that point in time.
     pub known: Vec<String>,
 }
 
 impl Rebuilt {
-    /// The file of a database, which is there until this is dropped. As in an export, its header says "rollback journal", so that it opens
-    /// anywhere.
+    /// Returns the path of a database file, which exists until this value is dropped. As in an export, its header is
+    /// set to rollback journal mode, so that any SQLite can open it.
     ///
     /// # Errors
-    /// When there is no such database, or the file system refuses.
+    /// Returns an error if the database does not exist or the file cannot be written.
     pub fn file(&self, database: &str) -> Result<PathBuf, Error> {
         let name = ferrolite_pager::file_name(database)?;
         let path = self.store.databases.path().join(name);
@@ -242,10 +242,11 @@ impl Rebuilt {
         Ok(path)
     }
 
-    /// Makes the file of a database that at `to`, in the same file system, where a file is replaced. Durable on return.
+    /// Moves a database file to `to`, replacing any file there. `to` must be on the same file system. The move is
+    /// durable on return.
     ///
     /// # Errors
-    /// When the file system refuses.
+    /// Returns an error if a file system operation fails.
     pub fn take(&self, database: &str, to: &Path) -> Result<(), Error> {
         let from = self.file(database)?;
         let failed = |source| Error::Io {
@@ -261,7 +262,7 @@ impl Rebuilt {
             .map_err(failed)
     }
 
-    /// The pages of a database, in a simulation.
+    /// Returns the pages of a database, for the simulator.
     #[cfg(feature = "simulation")]
     pub(crate) fn pages(&self, database: &str) -> Result<Vec<u8>, Error> {
         let file = self.store.file(database)?;

@@ -1,4 +1,4 @@
-//! What a backup has, brought back: no node and no cluster is needed for it.
+//! Restore from a backup. It needs neither a node nor a cluster.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -15,12 +15,13 @@ use super::summary;
 use crate::environment::Environment;
 use crate::error::Error;
 
-/// Objects that are fetched at the same time: a busy day has thousands, and each takes its way.
+/// Maximum number of objects fetched concurrently. A busy day produces thousands, and each costs a round trip.
 const AHEAD: usize = 8;
-/// The most bytes that they have together, unless it is a single one: a large database takes no more memory than a small one.
+/// Maximum total size of the objects in flight, unless there is only one. Memory use thus does not grow with the
+/// database.
 const AHEAD_BYTES: u64 = 4 << 20;
 
-/// A backup that can be looked into, and restored.
+/// A backup that can be inspected and restored.
 #[derive(Debug)]
 pub struct Backup {
     config: Config,
@@ -29,18 +30,18 @@ pub struct Backup {
 }
 
 impl Backup {
-    /// Lists what is in the bucket.
+    /// Opens the backup and lists the bucket's contents.
     ///
     /// # Errors
-    /// When the bucket cannot be reached, or refuses.
+    /// Returns an error if the bucket is unreachable or rejects the request.
     pub async fn open(config: &Config) -> Result<Self, Error> {
         Self::in_bucket(config, config.open()?).await
     }
 
-    /// [`open`](Self::open) with a bucket that is given.
+    /// Like [`open`](Self::open), with a bucket provided by the caller.
     ///
     /// # Errors
-    /// Those of `open`.
+    /// Returns the same errors as `open`.
     pub async fn in_bucket(config: &Config, bucket: Arc<dyn Bucket>) -> Result<Self, Error> {
         let catalogue = Catalogue::read(&*bucket, "").await?;
         Ok(Self {
@@ -50,19 +51,21 @@ impl Backup {
         })
     }
 
-    /// What it has.
+    /// Returns the contents of the backup.
     #[must_use]
     pub fn catalogue(&self) -> &Catalogue {
         &self.catalogue
     }
 
-    /// Brings the databases of a cluster back, all or `only` one, as they were at `target`, in `directory`, which is made, and needs as much
-    /// room as they take. Damaged objects are named to `tell`, and left out if the same moment can be had without them.
+    /// Restores all databases of a cluster, or `only` one, as they were at `target`. `directory` is created and needs
+    /// as much free space as the databases take. Corrupt objects are reported to `tell`, and skipped if the target can
+    /// be reached without them.
     ///
-    /// Of several histories of the cluster, the one that was written to last is used; [`restore_history`](Self::restore_history) selects one.
+    /// If the cluster has several histories, the most recently written one is used;
+    /// [`restore_history`](Self::restore_history) selects another.
     ///
     /// # Errors
-    /// When the backup has not what is asked for, or not whole; when the bucket cannot be reached, or the disk is full.
+    /// Returns an error if the backup does not fully cover the target, the bucket is unreachable, or the disk is full.
     pub async fn restore(
         &self,
         cluster: Cluster,
@@ -76,10 +79,10 @@ impl Backup {
             .await
     }
 
-    /// [`restore`](Self::restore) from one of the [catalogue](Self::catalogue)'s histories.
+    /// Like [`restore`](Self::restore), from one of the [catalogue](Self::catalogue)'s histories.
     ///
     /// # Errors
-    /// Those of `restore`.
+    /// Returns the same errors as `restore`.
     pub async fn restore_history(
         &self,
         archive: &Archive,
@@ -118,7 +121,7 @@ impl Backup {
                 Ok((rebuild, plan)) if rebuild.last_index() >= plan.needs => {
                     return rebuild.finish();
                 }
-                // By the clocks of several nodes the snapshot seemed to be old enough.
+                // The snapshot only seemed old enough because the times came from the clocks of different nodes.
                 Ok((_, plan)) => plan.snapshots.last().map(|end| Name::End(*end)),
                 Err(Error::Backup(error)) => {
                     let Some(object) = error.lost() else {
@@ -135,13 +138,13 @@ impl Backup {
     }
 }
 
-/// What is told while something is restored or checked.
+/// A progress event of a restore or a verification.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Event<'a> {
-    /// So many bytes have come from the bucket since the last time.
+    /// This many bytes were read from the bucket since the previous event.
     Read(u64),
-    /// An object is missing or damaged.
+    /// An object is missing or corrupt.
     Lost(&'a ferrolite_backup::Error),
 }
 
@@ -150,8 +153,8 @@ impl Backup {
         Ok(self.config.codec(cluster)?)
     }
 
-    /// Refuses a backup whose newest snapshot cannot be read for want of the key: that is no damage. Of what is older, another key may have
-    /// been lost.
+    /// Fails if the newest snapshot cannot be read because the key is missing, which must not be mistaken for
+    /// corruption. Older objects may use another key that has been lost.
     pub(super) async fn unlock(&self, archive: &Archive, codec: &Codec) -> Result<(), Error> {
         let Some(frontier) = archive.frontier() else {
             return Ok(());
@@ -268,7 +271,7 @@ impl Backup {
         Ok(rebuild)
     }
 
-    /// Gives objects to `take`, in their order, while the next ones are on their way.
+    /// Passes objects to `take` in order, while prefetching the next ones.
     pub(super) async fn fetch(
         &self,
         archive: &Archive,

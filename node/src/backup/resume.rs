@@ -9,7 +9,7 @@ use super::compare::{Fork, Verdict};
 use super::shipper::{Chain, Shipper};
 use super::tail::Tail;
 
-/// The most log objects of a history that are read to find a transaction to compare.
+/// Maximum number of log objects of a history that are read to find a transaction to compare.
 const MOST_COMPARED: usize = 100;
 
 /// Where a leader uploads.
@@ -115,7 +115,7 @@ impl Shipper {
         })
     }
 
-    /// What a history has that can be continued.
+    /// Returns the position from which a history can be continued.
     async fn position_in(&self, archive: &Archive, codec: &Arc<Codec>) -> Result<Chain, String> {
         let history = archive.history();
         let Some(frontier) = archive.frontier() else {
@@ -125,7 +125,7 @@ impl Shipper {
             .await
         {
             Ok(summary) => summary,
-            // It is damaged, or the key has changed.
+            // The snapshot is corrupt, or the key has changed.
             Err(error) if error.lost().is_some() => {
                 log::warn!(error:%; "cannot read the newest snapshot of the backup; uploading a full snapshot");
                 return Ok(Chain::default());

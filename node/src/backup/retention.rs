@@ -1,4 +1,4 @@
-//! Keeps the bucket in order: removes what is not needed any more, and notices what others have removed.
+//! Backup retention: deletes obsolete objects, and detects objects that were deleted externally.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -7,13 +7,14 @@ use ferrolite_backup::{Archive, Catalogue, History, Name};
 
 use super::shipper::{Chain, Interruption, LISTING_PATIENCE, Leading, PATIENCE, Shipper};
 
-/// The bucket is looked through so often, or so many times in the time for which moments are kept if that is more often.
+/// Bounds on the interval between two scans of the bucket. Within them, the bucket is scanned `ROUNDS` times per
+/// retention period.
 const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3600));
 const ROUNDS: u32 = 10;
 
 impl Shipper {
-    /// Removes what is too old, and what leaders have left that did not get to an end. Returns when something is missing of what was
-    /// shipped: a rule of the bucket may delete what is old by its date, and needed.
+    /// Deletes expired objects and the incomplete uploads of earlier leaders. Returns when an uploaded object is
+    /// missing: a lifecycle rule of the bucket may delete old objects that are still needed.
     pub(super) async fn tidy(&self, leading: &Leading) -> Result<Infallible, Interruption> {
         let (least, most) = PAUSES;
         let keep = self.config.keep;
@@ -56,8 +57,7 @@ impl Shipper {
             .map_or(0, |keep| archive.expired_through(keep, age))
     }
 
-    /// Removes objects in their order. What the bucket does not let go of is tried again with the next round: the backup itself does not
-    /// suffer.
+    /// Deletes objects in order. A failed deletion does not harm the backup, and is retried in the next round.
     async fn remove(&self, history: History, names: Vec<Name>) {
         for name in names {
             let name = history.key(&name);
@@ -73,10 +73,10 @@ impl Shipper {
     }
 }
 
-/// Whether everything is still there that was shipped when `before` was noted.
+/// Whether everything that had been uploaded at the time of `before` still exists.
 fn has_all(archive: Option<&Archive>, before: &Chain) -> bool {
     let Some(newest) = before.newest.filter(|_| !before.has_gap) else {
-        // The next snapshot is on its way.
+        // A new snapshot is already pending.
         return true;
     };
     let frontier = archive.and_then(Archive::frontier);

@@ -1,7 +1,7 @@
-//! Puts away what the leader has: see the [room](super).
+//! The backup uploader, which runs on the leader; see the [parent module](super).
 //!
-//! While a node leads, three loops run side by side. One ships [entries](super::entries), one the [databases](super::databases),
-//! and one keeps the bucket [in order](super::retention). Each waits for the bucket by itself, and nobody waits for them.
+//! Three loops run concurrently. They upload [entries](super::entries), upload [snapshots](super::databases), and
+//! enforce [retention](super::retention). Each waits for the bucket independently, and nothing waits for them.
 
 use std::fmt::Display;
 use std::future::Future;
@@ -23,15 +23,15 @@ use super::tail::Tail;
 use super::upload_record::UploadRecord;
 use crate::replica::handle::Handle;
 
-/// The pauses after a failure: the first, and the longest. Each is twice the one before.
+/// The initial and the maximum delay after a failure. The delay doubles each time.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
-/// How long the bucket may take for one piece.
+/// Timeout for one request to the bucket.
 pub(super) const PATIENCE: Duration = Duration::from_secs(60);
-/// The same for a list of many.
+/// Timeout for listing the bucket.
 pub(super) const LISTING_PATIENCE: Duration = Duration::from_secs(600);
 /// The pause before missing objects are replaced, so that a bucket that loses every object is not flooded.
 const RESUME_PAUSE: Duration = Duration::from_secs(1);
-/// When entries were committed is written down so often.
+/// Interval at which commit times are persisted.
 const TIMES_PAUSE: Duration = Duration::from_secs(1);
 
 /// See the [module](self).
@@ -47,13 +47,13 @@ pub(crate) struct Shipper {
 /// Why a leader cannot continue from its position.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Interruption {
-    /// Uploaded objects were deleted or damaged.
+    /// Uploaded objects were deleted or corrupted.
     ObjectsMissing,
     /// Another copy of the cluster writes to the same history.
     Fork(Fork),
 }
 
-/// What this node knows of the backup while it leads.
+/// The backup state of one period of leadership.
 #[derive(Debug)]
 pub(super) struct Leading {
     pub(super) cluster: Cluster,
@@ -63,23 +63,23 @@ pub(super) struct Leading {
     tail: Mutex<Tail>,
     /// The link after the last [confirmed](super::tail) entry.
     pub(super) confirmed: watch::Sender<Option<Link>>,
-    /// Rings when a snapshot may be due.
+    /// Notified when a snapshot may be due.
     pub(super) bell: Notify,
 }
 
-/// What is outside already.
+/// What has been uploaded so far.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Chain {
-    /// The newest complete snapshot, how many snapshots of changes it stands on, and the bytes of all of them.
+    /// The newest complete snapshot, the number of incremental snapshots in its chain, and their total size.
     pub(super) newest: Option<Snapshot>,
     pub(super) changes: u32,
     pub(super) snapshot_bytes: u64,
-    /// Bytes of the log since then, and in how many pieces.
+    /// Bytes and objects of log uploaded since that snapshot.
     pub(super) log_bytes: u64,
     pub(super) log_pieces: u64,
-    /// Entries are missing that this node has not any more.
+    /// Whether the backup lacks entries that this node no longer has.
     pub(super) has_gap: bool,
-    /// The last entry that is outside, and its time.
+    /// The last uploaded entry, and its time.
     pub(super) through: Index,
     pub(super) time: Option<Time>,
     /// The link after that entry; `None` if the next object starts a chain.
@@ -87,7 +87,7 @@ pub(super) struct Chain {
     pub(super) last_entry: Option<LastEntry>,
     /// The newest snapshot is not known to belong to this log, so no incremental one may build on it.
     pub(super) needs_full_snapshot: bool,
-    /// The snapshot that is being shipped.
+    /// The snapshot being uploaded.
     pub(super) under_way: Option<Snapshot>,
     /// That snapshot can be completed once this entry is confirmed.
     pub(super) awaited: Option<Index>,
@@ -136,12 +136,12 @@ impl Shipper {
         }
     }
 
-    /// How it is doing, from now on.
+    /// Returns the shared progress state.
     pub(crate) fn progress(&self) -> Arc<Progress> {
         Arc::clone(&self.progress)
     }
 
-    /// Ships whenever this node leads, until the replica is gone.
+    /// Uploads whenever this node is the leader, until the replica stops.
     pub(crate) async fn run(self, cluster: watch::Receiver<ClusterId>) {
         tokio::select! {
             biased;
@@ -150,7 +150,7 @@ impl Shipper {
         }
     }
 
-    /// Writes down now and then when entries were committed. Without that a backup would have them as of this node's next start.
+    /// Persists commit times periodically. Otherwise the backup would date these entries to the node's next start.
     async fn keep_times(&self) {
         let mut kept = 0;
         loop {
@@ -173,10 +173,11 @@ impl Shipper {
         }
     }
 
-    /// Waits until an entry behind `index` is applied, and then for some more to gather. So a node at rest is not woken.
+    /// Waits until an entry after `index` is applied, and then for `pause` so that more accumulate. An idle node is
+    /// thus never woken.
     pub(super) async fn pause_after(&self, index: Index, pause: Duration) {
         let mut applied = self.handle.journal.progress();
-        // The sender is in the handle.
+        // Cannot fail: the handle owns the sender.
         drop(applied.wait_for(|applied| *applied > index).await);
         tokio::time::sleep(pause).await;
     }
@@ -194,8 +195,8 @@ impl Shipper {
             }
             let cluster = Cluster(*cluster.borrow());
             self.progress.change(|doing| doing.ships = true);
-            // What the status is stays locked as long as somebody looks at it; and to give a snapshot up is to tell the replica, which may
-            // change the status on the spot.
+            // The status stays locked while it is borrowed, so drop the borrow first: abandoning a snapshot notifies
+            // the replica, which may update the status synchronously.
             let ended = async { drop(status.wait_for(|status| !status.serves).await) };
             tokio::select! {
                 biased;
@@ -271,13 +272,13 @@ impl Shipper {
         interruption
     }
 
-    /// Reads the key, which takes a moment.
+    /// Creates the codec. Reading the key blocks briefly.
     async fn codec(&self, cluster: Cluster) -> Result<Codec, String> {
         let config = self.config.clone();
         self.compute(move || config.codec(cluster)).await
     }
 
-    /// Has `work` done where that holds up nobody, and says why nothing came of it if it failed.
+    /// Runs `work` on a worker thread, and converts an error or a panic to a message.
     pub(super) async fn compute<T: Send + 'static, E: Display + Send + 'static>(
         &self,
         work: impl FnOnce() -> Result<T, E> + Send + 'static,
@@ -288,7 +289,7 @@ impl Shipper {
         }
     }
 
-    /// Tries until it works, with growing pauses.
+    /// Retries `attempt` with exponential backoff until it succeeds.
     pub(super) async fn persist<T, E: Display, F: Future<Output = Result<T, E>>>(
         &self,
         patience: Duration,
@@ -309,18 +310,18 @@ impl Shipper {
         }
     }
 
-    /// Puts a piece away, however long that takes.
+    /// Uploads an object, retrying indefinitely.
     pub(super) async fn put(&self, leading: &Leading, piece: Piece) {
         let (name, bytes) = (leading.history.key(&piece.name), piece.bytes);
         let put = || self.bucket.put(&name, bytes.clone());
         let len = bytes.len() as u64;
-        // The HTTP client detects silence itself, so this limit must allow for a slow link: 8 KiB/s.
+        // The HTTP client detects a stalled connection itself, so this limit must allow for a slow link: 8 KiB/s.
         let transfer = Duration::from_secs(len / (8 << 10));
         self.persist(PATIENCE + transfer, put).await;
         self.progress.change(|doing| doing.bytes += len);
     }
 
-    /// The time by this node's clock.
+    /// The current time on this node's wall clock.
     pub(super) fn now(&self) -> Time {
         let now = self.handle.store.wall_clock().as_micros();
         Time::from_micros(u64::try_from(now).unwrap_or(u64::MAX))

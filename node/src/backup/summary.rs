@@ -5,7 +5,7 @@ use ferrolite_backup::{Bucket, ChainCheck, Codec, End, History, Link, Summary};
 
 use crate::error::Error;
 
-/// Reads the summary in the end of a snapshot.
+/// Reads the summary from the end object of a snapshot.
 pub(super) async fn read(
     bucket: &dyn Bucket,
     codec: &Codec,
@@ -34,7 +34,7 @@ pub(super) fn link(summary: &Summary) -> Option<Link> {
     Link::decode(&mut summary.more.get(size_of::<u32>()..)?)
 }
 
-/// Has `check` compare the log with everything that the summary says about it.
+/// Makes `check` compare the log with the links that the summary records.
 pub(super) fn add_to(check: &mut ChainCheck, end: End, summary: &Summary) {
     check.add_snapshot(end, Link::start(end.snapshot.index, summary.term));
     if let Some(link) = link(summary) {

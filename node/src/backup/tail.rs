@@ -34,7 +34,7 @@ pub(super) struct Upload {
 pub(super) struct Tail {
     /// Objects that begin at this index or later are listed.
     from: Index,
-    /// Those of them that were compared or uploaded.
+    /// The listed objects that were already compared, or uploaded by this leader.
     known: BTreeSet<Stretch>,
     last: Option<Upload>,
     unconfirmed: Vec<Upload>,

@@ -27,7 +27,7 @@ impl NodeNames {
         self.listed.is_empty() || names.iter().any(is_listed)
     }
 
-    /// Whether the list has this very name, and not only a wildcard that covers it.
+    /// Whether the list contains this exact name, and not only a wildcard that covers it.
     pub(crate) fn lists(&self, name: &str) -> bool {
         let mut listed = self.listed.iter();
         listed.any(|entry| entry.eq_ignore_ascii_case(name))
@@ -46,7 +46,7 @@ impl NodeNames {
     }
 }
 
-/// A leading `*` stands for one label of a DNS name.
+/// A leading `*` matches one label of a DNS name.
 fn matches(entry: &str, name: &str) -> bool {
     match (entry.strip_prefix("*."), name.split_once('.')) {
         (Some(domain), Some((_, rest))) => domain.eq_ignore_ascii_case(rest),

@@ -1,18 +1,17 @@
-//! The thread that brings pages from the log into the database files.
+//! The checkpointer: the thread that copies pages from the log into the database files.
 //!
-//! There are two ways, and at any moment only one of them is used for a database:
+//! There are two methods, and only one of them is used for a database at any time:
 //!
-//! - On a node that does not lead, no engine has the files open. The pages of the committed entries are
-//!   written over the old ones: [*redo*](crate::storage::redo). Doing it twice changes nothing, so a crash in the middle needs no
-//!   other answer than to do it again.
-//! - On the leader, sessions read old snapshots, and only the engine knows which pages they still need. So
-//!   the engine checkpoints, as far as its readers let it. It is the same with a database that is open for
-//!   [stale reads](crate::databases::follower_reads) on a node that follows.
+//! - On a follower, no engine has the files open. The pages of committed entries overwrite the old pages:
+//!   [*redo*](crate::storage::redo). Redo is idempotent, so after a crash it is simply repeated.
+//! - On the leader, sessions read old snapshots, and only the engine knows which pages they still need. The engine
+//!   therefore checkpoints, as far as its readers allow. The same applies to a database that is open for
+//!   [stale reads](crate::databases::follower_reads) on a follower.
 //!
-//! Either way the order is the same: the mark says how far the files may get (`begin`), the pages are
-//! written and synced, the mark says how far they have got (`finish`), and only then may the log let go of
-//! the entries, back to the last [anchor](crate::storage::anchors). All jobs of a node run here, one at a time, so the two ways
-//! never meet.
+//! Both follow the same order: the checkpoint mark records the target (`begin`), the pages are written and synced, the
+//! mark records the result (`finish`), and only then may the log drop entries, up to the last
+//! [anchor](crate::storage::anchors). All jobs of a node run on this thread, one at a time, so the two methods never
+//! overlap.
 
 mod engine;
 
@@ -38,23 +37,23 @@ use crate::storage::{Completions, FULL_PAUSE, Next};
 /// A job for the checkpointer.
 #[derive(Debug)]
 pub(crate) enum Job {
-    /// No engine is open: write everything committed up to `to` into the files, and move the mark.
+    /// With no engine open, write everything committed up to `to` into the files, and advance the mark.
     Redo { to: Index },
-    /// The same, faster, because clients wait: the files are complete but not synced, and a later checkpoint moves the mark.
-    /// `term` comes back with the result.
+    /// Like `Redo`, but faster because clients are waiting: the files are not synced, and a later checkpoint advances
+    /// the mark. `term` is returned with the result.
     TakeOver { to: Index, term: Term },
-    /// These engines are open: have them checkpoint. They, and the files, have everything up to `applied`;
-    /// nothing from `open_from` on may be counted as done, because its transaction is not complete.
+    /// Checkpoint these open engines. Together with the files they contain everything up to `applied`. Entries from
+    /// `open_from` onward must not count as done, because their transaction is incomplete.
     Checkpoint {
         databases: Vec<Arc<LiveDatabase>>,
         applied: Index,
         open_from: Option<Index>,
     },
-    /// Write what is committed up to `to` of one database, which no engine has open.
+    /// Redo one database, which no engine has open, up to `to`.
     RedoOne { name: String, to: Index, token: u64 },
     /// Close databases, because too many are open.
     Evict,
-    /// Find out how much of the log is needed for the files as they are.
+    /// Determine how much of the log the files need in their current state.
     Retain,
     /// Read a chunk of a snapshot for a peer.
     ReadSnapshot(snapshot::Read),
@@ -62,19 +61,19 @@ pub(crate) enum Job {
     CopySnapshot(snapshot::CopyChunk),
     /// Write a chunk of a snapshot from the leader.
     WriteSnapshot(snapshot::Write),
-    /// A peer needs no more of a snapshot.
+    /// Close a snapshot that its receiver no longer needs.
     CloseSnapshot(u64),
     /// Remove an incomplete snapshot from before this entry: it is no longer useful, and may hold deleted databases.
     ForgetSnapshot { before: Index },
     /// Open a database for stale reads.
     Follow(Follow),
-    /// Read a page of this node's files, for a peer whose own has rotted.
+    /// Read a page of this node's files for a peer whose copy is corrupt.
     ReadPage {
         to: NodeId,
         page: PageId,
         applied: Index,
     },
-    /// Put back a page of this node that a peer has sent.
+    /// Repair a page with a copy that a peer has sent.
     RepairPage { from: NodeId, page: PageCopy },
 }
 
@@ -85,11 +84,11 @@ pub(crate) enum Outcome {
     Redone { done: Index, keep: Index },
     /// The files are complete.
     TakenOver { term: Term },
-    /// The same on the leader.
+    /// Like `Redone`, on the leader.
     Checkpointed { done: Index, keep: Index },
-    /// The files are as they were: they hold everything up to `done`, and the log must be kept from `keep` on.
+    /// The files are unchanged: they hold everything up to `done`, and the log must be kept from `keep` on.
     Retained { done: Index, keep: Index },
-    /// The one database's file is complete.
+    /// The file of one database is complete.
     RedoneOne { name: String, token: u64 },
     /// A chunk for a peer.
     Read(ChunkRead),
@@ -97,19 +96,19 @@ pub(crate) enum Outcome {
     Unavailable { token: u64 },
     /// A chunk from the leader.
     Written(ChunkWritten),
-    /// A page has rotted, and this node's log does not have it: peers are to be asked.
+    /// A page is corrupt and not in this node's log, so it must be requested from peers.
     Wanted(PageId),
     /// Copies of a page for a peer, from the log and the file.
     Given { to: NodeId, pages: Vec<PageCopy> },
-    /// The files cannot be written any more.
+    /// The files can no longer be written.
     Failed(String),
 }
 
-/// Does the jobs; see the [module](self).
+/// Runs the jobs; see the [module](self).
 pub(crate) struct Checkpointer {
     store: Arc<Store>,
     jobs: Receiver<Job>,
-    /// What was taken out of the queue and is not done yet.
+    /// The job that was dequeued and is not finished yet.
     job: Option<Job>,
     following: Arc<FollowerReads>,
     registry: Arc<Registry>,
@@ -137,7 +136,7 @@ impl Checkpointer {
         }
     }
 
-    /// The thread: works until the replica is gone, or the files cannot be written any more.
+    /// The thread's main loop. Runs until the replica stops or the files can no longer be written.
     pub(crate) fn run(mut self, replica: &impl Completions<Outcome>) {
         loop {
             match self.jobs.recv_timeout(self.maintenance_due_in()) {
@@ -154,7 +153,7 @@ impl Checkpointer {
         }
     }
 
-    /// The job that the next [`step`](Self::step) does.
+    /// The job that the next [`step`](Self::step) runs.
     #[cfg(feature = "simulation")]
     pub(crate) fn next_job(&mut self) -> Option<&Job> {
         if self.job.is_none() {
@@ -163,7 +162,7 @@ impl Checkpointer {
         self.job.as_ref()
     }
 
-    /// Does the job that was taken out of the queue, if there is one, and then the regular tasks that are due.
+    /// Runs the dequeued job, if any, and then the periodic tasks that are due.
     pub(crate) fn step(&mut self, replica: &impl Completions<Outcome>) -> Next {
         if let Some(job) = self.job.take() {
             let next = self.attempt(job, replica);
@@ -175,8 +174,8 @@ impl Checkpointer {
         Next::Wait
     }
 
-    /// Does a job, and sends the replica its result. One that finds no room on the disk is kept: every job can be done
-    /// again.
+    /// Runs a job and sends the result to the replica. A job that finds the disk full is kept for a retry; all jobs are
+    /// repeatable.
     fn attempt(&mut self, job: Job, replica: &impl Completions<Outcome>) -> Next {
         let job = match job {
             Job::Follow(follow) => {
@@ -213,7 +212,7 @@ impl Checkpointer {
                     self.following.evict(&self.store, &self.registry);
                     self.idle.evict(&self.store);
                 }
-                // What was done before may have left log that nobody needs: room enough, perhaps.
+                // Earlier jobs may have made part of the log unnecessary, which may free enough space.
                 if let Some(retained) = retain(&self.store) {
                     replica.send(retained);
                 }
@@ -237,24 +236,24 @@ impl Checkpointer {
         }
     }
 
-    /// What looks for rot.
+    /// Returns the scrubber and its store.
     #[cfg(feature = "simulation")]
     pub(crate) fn rounds(&mut self) -> (&mut Scrub, &Store) {
         (&mut self.scrub, &self.store)
     }
 
-    /// How long until the next regular task: a look for rot, or for databases that nobody uses.
+    /// Time until the next periodic task: scrubbing, or closing idle databases.
     pub(crate) fn maintenance_due_in(&self) -> Duration {
         self.scrub.due_in().min(self.idle.due_in())
     }
 
-    /// Looks at some pages for rot, and closes databases that nobody uses, if it is time.
+    /// Scrubs some pages and closes idle databases, if due.
     fn tidy(&mut self, replica: &impl Completions<Outcome>) {
         let is_idle_due = self.idle.due_in().is_zero();
         if is_idle_due {
             self.idle.step(&self.store);
         }
-        // What is not urgent is done together.
+        // Tasks that are not urgent share a wake-up.
         if is_idle_due || self.scrub.due_in().is_zero() {
             for wanted in self.scrub.step(&self.store, replica.is_quiet()) {
                 replica.send(Outcome::Wanted(wanted));
@@ -272,10 +271,10 @@ fn work(
     Ok(match job {
         Job::Redo { to } => {
             let done = follower_reads::redo(store, following, *to)?;
-            // An incomplete transaction may hold the mark back; what was interrupted has been repeated all the same.
+            // An incomplete transaction may hold the mark back, but an interrupted checkpoint has still been repeated.
             store.mark.settle_through(*to);
             match store.examine(done) {
-                // It will be put back, and the databases looked at once more.
+                // The page will be repaired, and the databases checked again.
                 Err(error) if error.is_rot() => {
                     log::error!(error:%; "the databases of the snapshot are not sound yet");
                 }
@@ -288,7 +287,7 @@ fn work(
             store.awaits_takeover.store(false, Ordering::Relaxed);
             begin(store, *to)?;
             store.write_pages(store.mark.done(), *to, |_| true)?;
-            // That has also repeated what an interrupted checkpoint had left, even if it failed earlier for lack of space.
+            // This has also repeated an interrupted checkpoint, even one that failed earlier for lack of space.
             store.mark.settle_through(*to);
             Some(Outcome::TakenOver { term: *term })
         }
@@ -316,7 +315,7 @@ fn work(
         Job::ReadSnapshot(read) => Some(match snapshots.read(read) {
             Ok(Some(chunk)) => Outcome::Read(chunk),
             Ok(None) => Outcome::Unavailable { token: read.token },
-            // A page has rotted, or an entry: it will be put back, and the snapshot started over.
+            // A page or an entry is corrupt. It will be repaired, and the snapshot restarted.
             Err(error) if error.is_rot() || matches!(error, Error::NoAnchor { .. }) => {
                 log::error!(error:%; "a snapshot cannot be sent now");
                 Outcome::Unavailable { token: read.token }
@@ -352,14 +351,15 @@ fn work(
     })
 }
 
-/// Says that pages of the entries up to `to` are written, which are applied, and so in the log.
+/// Records in the mark that pages of entries up to `to` are about to be written. These entries are applied, and
+/// therefore in the log.
 fn begin(store: &Store, to: Index) -> Result<(), Error> {
     let may = store.begin(to)?;
     may.then_some(())
         .ok_or(Error::Bug("the log lacks entries that are applied"))
 }
 
-/// What is needed of the log as long as the files stay as they are; nothing if that cannot be told.
+/// Reports how much of the log the files need in their current state, or `None` if that cannot be determined.
 fn retain(store: &Store) -> Option<Outcome> {
     let done = store.mark.done();
     match kept_from(store, done) {
@@ -371,7 +371,7 @@ fn retain(store: &Store) -> Option<Outcome> {
     }
 }
 
-/// The entry from which on the log must be kept when the files hold everything up to `done`.
+/// The first entry that the log must keep when the files hold everything up to `done`.
 fn kept_from(store: &Store, done: Index) -> Result<Index, Error> {
     Ok(store.anchors.last(done)?.unwrap_or(0))
 }

@@ -1,8 +1,8 @@
-//! The databases that are open on a node that follows, for clients whose reads may be stale.
+//! Follower reads: the databases that a follower has open for stale reads.
 //!
-//! A node that follows needs no engine, and as long as nobody reads from it, it has none. The first client that wants to read
-//! a database here has it opened: its file is brought up to what is applied, and an engine is put on it, with an empty view
-//! of the log. From then on the database's transactions reach the file *through the engine alone*:
+//! A follower needs no engine, and has none until a client reads from it. The first read opens the database: its file
+//! is brought up to the applied index, and an engine is opened on it with an empty log view. From then on the
+//! database's transactions reach the file *only through the engine*:
 //!
 //! ```text
 //!                        ┌────────► log ◄───────────────┐ where the pages are
@@ -12,24 +12,24 @@
 //!                                             stale readers
 //! ```
 //!
-//! The *feed* is a thread of its own. It reads the log up to what the replica has applied, puts the transactions into the
-//! engines ([`ferrolite_sql::Applier`]), and tells the views where in the log the pages are, so that they need not be kept in
-//! memory. The replica only says how far it is, and never waits. Readers have snapshots, as on the leader, and so may keep some
-//! of the log, within the same limit ([`reader_log_bytes`](crate::Options::reader_log_bytes)); the checkpointer treats them as
-//! it does on the leader.
+//! The *feed* is a dedicated thread. It reads the log up to the replica's applied index, applies the transactions to
+//! the engines ([`ferrolite_sql::Applier`]), and gives the views the log positions of the pages, so that the pages need
+//! not stay in memory. The replica only publishes its applied index and never waits. As on the leader, readers hold
+//! snapshots and may therefore pin part of the log, within the same limit
+//! ([`reader_log_bytes`](crate::Options::reader_log_bytes)). The checkpointer treats them as it does on the leader.
 //!
-//! Everything here is committed, so there is nothing to undo, and to close such a database loses nothing: what only its view
-//! knew is in the log, after the checkpoint mark, and redo writes it into the file. So all is closed whenever something
-//! else is about to write to the files, and in doubt:
+//! Everything here is committed, so there is nothing to undo, and closing a database loses nothing: pages that only its
+//! view knew are in the log after the checkpoint mark, and redo writes them to the file. Databases are therefore closed
+//! whenever something else is about to write to the files, and in case of doubt:
 //!
-//! - before the node takes over as leader, or its files are replaced by a snapshot: [`FollowerReads::close_all`];
-//! - when a database is replaced by an import, which the engine could not take for a change of it, or
-//!   [deleted](crate::storage::deletion);
-//! - when an engine fails, or cannot take a transaction;
-//! - when it has been unused for a while, or is the least recently used of [too many](crate::storage::capacity).
+//! - before the node takes over as leader, or a snapshot replaces its files: [`FollowerReads::close_all`];
+//! - when a database is [deleted](crate::storage::deletion), or replaced by an import, which the engine cannot apply as
+//!   a change;
+//! - when an engine fails, or cannot apply a transaction;
+//! - when a database has been idle for a while, or is the least recently used of [too many](crate::storage::capacity).
 //!
-//! Readers notice, and have it opened again. A database that is being opened at such a moment must not stay open. So each
-//! closing counts the *generation* up, and requests of an earlier generation are refused.
+//! Readers detect this and reopen the database. A database that is being opened at that moment must not stay open, so
+//! each close increments the *generation*, and requests of an earlier generation are rejected.
 
 mod feed;
 mod redo;
@@ -53,7 +53,7 @@ use crate::storage::store::Store;
 pub(crate) use self::feed::run;
 pub(crate) use self::redo::redo;
 
-/// How often it is looked whether somebody still uses the databases that are open.
+/// Interval between checks for idle databases.
 const IDLE_PAUSE: Duration = Duration::from_millis(500);
 
 /// A database that is open for stale reads; see the [module](self).
@@ -61,7 +61,7 @@ const IDLE_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) struct FollowedDatabase {
     pub(crate) live: Arc<LiveDatabase>,
     feed: Mutex<Feed>,
-    /// The first entry that the feed still needs the log for.
+    /// The first log entry that the feed still needs.
     needed_from: AtomicU64,
     /// Highest log index visible to readers.
     applied: watch::Sender<Index>,
@@ -75,23 +75,23 @@ struct Usage {
 }
 
 impl FollowedDatabase {
-    /// The log index up to which readers have everything.
+    /// The log index up to which all transactions are visible to readers.
     pub(crate) fn applied(&self) -> Index {
         *self.applied.borrow()
     }
 
-    /// Calls `read` with that index, and applies no transaction meanwhile. Blocks.
+    /// Calls `read` with the applied index, and applies no transaction until it returns. Blocks.
     pub(crate) fn paused<T>(&self, read: impl FnOnce(Index) -> T) -> T {
         let _feed = self.feed.lock();
         read(self.applied())
     }
 
-    /// Sees how that moves on.
+    /// Subscribes to changes of the applied index.
     pub(crate) fn progress(&self) -> watch::Receiver<Index> {
         self.applied.subscribe()
     }
 
-    /// The first entry that is not, or not as a whole, in the engine.
+    /// The first entry that is not completely applied to the engine.
     pub(crate) fn needed_from(&self) -> Index {
         self.needed_from.load(Ordering::Acquire)
     }
@@ -102,7 +102,7 @@ impl FollowedDatabase {
     }
 }
 
-/// A session's hold on a database, which is not closed for idleness meanwhile.
+/// A session's reference to a database. It prevents the database from being closed as idle.
 #[derive(Debug)]
 pub(crate) struct Attached(Arc<FollowedDatabase>);
 
@@ -112,12 +112,12 @@ impl Attached {
         Self(Arc::clone(database))
     }
 
-    /// The database, for another thread.
+    /// Returns the database, for use on another thread.
     pub(crate) fn shared(&self) -> Arc<FollowedDatabase> {
         Arc::clone(&self.0)
     }
 
-    /// The session does something.
+    /// Records activity of the session.
     pub(crate) fn touch(&self) {
         self.0.usage.lock().last = Instant::now();
     }
@@ -140,11 +140,11 @@ impl Drop for Attached {
 /// Why a database cannot be opened for stale reads now.
 #[derive(Debug)]
 pub(crate) enum Unopened {
-    /// The node is between two states, and will soon be able to.
+    /// The node is in a state transition; a retry will soon succeed.
     NotNow,
-    /// There is no database of that name, as far as this node has applied the log.
+    /// No database of that name exists at this node's applied index.
     Missing,
-    /// The engine or the disk said no.
+    /// The engine or the disk failed.
     Failed(Error),
 }
 
@@ -168,7 +168,8 @@ pub(crate) struct FollowerReads {
 }
 
 impl FollowerReads {
-    /// No database is open, and none can be before [`admit`](Self::admit). One that nobody uses is closed after `idle`.
+    /// Creates an empty set. No database can be opened before [`admit`](Self::admit). An unused database is closed
+    /// after `idle`.
     pub(crate) fn new(idle: Duration) -> Self {
         Self {
             state: Mutex::default(),
@@ -178,18 +179,18 @@ impl FollowerReads {
         }
     }
 
-    /// How long a session may do nothing before it lets go of its database.
+    /// How long a session may be inactive before it releases its database.
     pub(crate) fn idle(&self) -> Duration {
         self.idle
     }
 
-    /// From now on databases may be opened.
+    /// Allows databases to be opened.
     pub(crate) fn admit(&self) {
         self.state.lock().admits = true;
     }
 
-    /// Closes all databases, and keeps them closed until the next [`admit`](Self::admit). Nothing reads from their files any
-    /// more once this returns.
+    /// Closes all databases, and keeps them closed until the next [`admit`](Self::admit). On return, their files are no
+    /// longer read.
     pub(crate) fn close_all(&self) {
         let databases = {
             let mut state = self.state.lock();
@@ -203,19 +204,19 @@ impl FollowerReads {
         }
     }
 
-    /// The generation of a database that is opened now; `None` if none may be opened.
+    /// The generation for a database opened now, or `None` if none may be opened.
     pub(crate) fn generation(&self) -> Option<u64> {
         let state = self.state.lock();
         state.admits.then_some(state.generation)
     }
 
-    /// A database that is open.
+    /// Attaches to a database if it is open.
     pub(crate) fn get(&self, name: &str) -> Option<Attached> {
         let state = self.state.lock();
         state.databases.get(name).map(Attached::to)
     }
 
-    /// The databases that are open.
+    /// Returns the open databases.
     pub(crate) fn all(&self) -> Vec<Arc<FollowedDatabase>> {
         self.state
             .lock()
@@ -225,7 +226,7 @@ impl FollowerReads {
             .collect()
     }
 
-    /// The replica has applied the log up to `index`.
+    /// Records that the replica has applied the log up to `index`.
     pub(crate) fn applied(&self, index: Index) {
         let mut state = self.state.lock();
         state.applied = index;
@@ -234,7 +235,7 @@ impl FollowerReads {
         }
     }
 
-    /// Ends the feed.
+    /// Stops the feed.
     pub(crate) fn end(&self) {
         self.state.lock().ends = true;
         self.changed.notify_one();
@@ -276,7 +277,8 @@ impl FollowerReads {
         database.live.close();
     }
 
-    /// Makes room for another database: closes the least recently used, or asks their sessions to release them.
+    /// Frees capacity for another database: closes the least recently used, or requests their release by their
+    /// sessions.
     pub(crate) fn evict(&self, store: &Store, registry: &Registry) {
         let is_tight = store.capacity.is_tight();
         let mut state = self.state.lock();
@@ -299,7 +301,7 @@ impl FollowerReads {
             if excess == 0 {
                 break;
             }
-            // No session can attach meanwhile: that takes the lock.
+            // No session can attach in the meantime, because attaching takes the lock.
             if database.usage.lock().sessions == 0 {
                 unused.extend(state.databases.remove(&database.live.name));
                 excess -= 1;
@@ -330,8 +332,8 @@ impl FollowerReads {
         }
     }
 
-    /// Waits until there is something for the feed, or it is time to look who is idle: the open databases, and what they
-    /// may be given. Nothing comes once the feed is to end.
+    /// Waits until the feed has work or an idle check is due. Returns the open databases and the index to feed them up
+    /// to, or `None` once the feed must stop.
     fn next(&self) -> Option<(Vec<Arc<FollowedDatabase>>, Index)> {
         let mut state = self.state.lock();
         let deadline = Instant::now() + IDLE_PAUSE;
@@ -357,7 +359,7 @@ impl FollowerReads {
     }
 }
 
-/// Somebody wants to read a database of which everything up to `to` is applied.
+/// A request to open a database for reading, with everything up to `to` applied.
 #[derive(Debug)]
 pub(crate) struct Follow {
     pub(crate) name: String,
@@ -367,18 +369,18 @@ pub(crate) struct Follow {
 }
 
 impl Follow {
-    /// Opens it, on the thread that writes to the files.
+    /// Opens the database. Runs on the thread that writes to the files.
     pub(crate) fn answer(self, store: &Store, following: &FollowerReads, registry: &Registry) {
         let opened = open(store, following, &self.name, self.to, self.generation);
         if let Ok(attached) = &opened {
             registry.touch_new(&attached.live);
         }
-        // If nobody waits any more, nobody uses it, and it is closed again in a while.
+        // If the requester has gone, the database stays unused and is closed later.
         drop(self.reply_to.send(opened));
     }
 }
 
-/// Opens a database whose file nothing else writes to meanwhile, with all that is applied up to `to`.
+/// Opens a database with everything up to `to` applied. Nothing else may write to its file in the meantime.
 fn open(
     store: &Store,
     following: &FollowerReads,

@@ -1,16 +1,16 @@
-//! How old a read on a follower may be, in the worst case: Raft's ReadIndex for followers.
+//! Bounded staleness of follower reads: Raft's ReadIndex for followers.
 //!
-//! Nobody compares clocks for that. A node that follows notes the time, by its own clock, and asks the leader how far the
-//! cluster is; the leader answers with its commit index, once it is certain that it led *after* it was asked. What was
-//! committed before the question is then not after that index. So as soon as this node has applied it, what it has is at
-//! least as new as the moment in which it asked. How long question and answer took, and whether they were overtaken, does not
-//! matter, and clocks that differ or are set do not either: two readings of one monotonic clock are compared.
+//! No clocks are compared between nodes. A follower notes the time on its own clock and queries the leader. The leader
+//! responds with its commit index once it has confirmed that it was the leader *after* it received the query.
+//! Everything committed before the query is thus at or below that index. Once the follower has applied the index, its
+//! state is at least as recent as the time of the query. Message delay, reordering, clock skew and clock steps do not
+//! matter, because only two readings of one monotonic clock are compared.
 //!
-//! A leader knows without asking: from each round of heartbeats that a quorum has answered.
+//! A leader needs no query: it learns the same from each round of heartbeats that a quorum acknowledges.
 //!
-//! Nobody is asked unless a reader wants to know. A reader that finds the last answer too old for it asks, and those that come
-//! meanwhile share the answer; one that finds it only half as old as it may be asks as well, but does not wait. So as long as
-//! there are readers, and the leader answers, they do not wait for anything.
+//! Queries are sent only on behalf of readers. A reader for which the last response is too old sends a query, and
+//! concurrent readers share the response. A reader that finds the last response half as old as its bound also sends a
+//! query, but does not wait. Under a steady stream of reads, with a responsive leader, readers therefore never wait.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;
@@ -22,19 +22,19 @@ use tokio::time::Instant;
 
 use crate::messages::SUPPORTS_FRESHNESS;
 
-/// Questions whose answers may still come, and answers that are remembered; of more, the oldest are forgotten.
+/// Maximum number of outstanding queries, and of remembered responses. The oldest are dropped first.
 const REMEMBERED: usize = 64;
-/// Minimum time between two questions.
+/// Minimum interval between two queries.
 pub(crate) const MIN_QUERY_INTERVAL: Duration = Duration::from_millis(1);
 
 #[derive(Debug)]
 struct State {
     next_number: u64,
-    /// Questions, the oldest first, and when they were asked.
+    /// Outstanding queries and their send times, oldest first.
     asked: VecDeque<(u64, Instant)>,
-    /// When a question was asked, the oldest first, and its answer.
+    /// The send times of answered queries and the commit indexes received, oldest first.
     known: VecDeque<(Instant, Index)>,
-    /// What nodes can do that have connected.
+    /// The capabilities of the peers that have connected.
     capabilities: HashMap<NodeId, u16>,
 }
 
@@ -48,28 +48,29 @@ impl State {
     }
 }
 
-/// What to do for a reader that needs to know more.
+/// The action for a reader that needs more recent information.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Question {
-    /// Ask the leader, with this number.
+    /// Send the leader a query with this number.
     Ask(u64),
-    /// Wait for the answer to what was asked already.
+    /// Wait for the response to an outstanding query.
     IsAsked,
-    /// One was asked only just now, but too early; look again after the [pause](LEAST_PAUSE).
+    /// A query was just sent, but too early for this reader. Retry after the [minimum interval](MIN_QUERY_INTERVAL).
     TooSoon,
 }
 
-/// What this node knows of how far the cluster is; see the [module](self).
+/// This node's knowledge of the cluster's commit index over time; see the [module](self).
 #[derive(Debug)]
 pub(crate) struct Freshness {
     began: Instant,
     state: Mutex<State>,
-    /// Counts the answers.
+    /// Counts the responses.
     answers: watch::Sender<u64>,
 }
 
 impl Freshness {
-    /// Nothing is known. The questions' numbers begin with `first`, which no earlier process of this node has come near to.
+    /// Creates an empty state. Query numbers start at `first`, which must be far from those of any earlier process of
+    /// this node.
     pub(crate) fn new(first: u64) -> Self {
         Self {
             began: Instant::now(),
@@ -83,30 +84,30 @@ impl Freshness {
         }
     }
 
-    /// A moment before which nothing was ever known.
+    /// The creation time. Nothing is known about earlier times.
     pub(crate) fn began(&self) -> Instant {
         self.began
     }
 
-    /// A peer has connected, and said what it can do.
+    /// Records the capabilities of a peer that has connected.
     pub(crate) fn note_peer(&self, peer: NodeId, capabilities: u16) {
         self.state.lock().capabilities.insert(peer, capabilities);
     }
 
-    /// Whether a peer understands questions.
+    /// Whether a peer supports freshness queries.
     pub(crate) fn can_ask(&self, peer: NodeId) -> bool {
         self.has_capability(peer, SUPPORTS_FRESHNESS)
     }
 
-    /// Whether a peer has said that it can do something.
+    /// Whether a peer has announced a capability.
     pub(crate) fn has_capability(&self, peer: NodeId, capability: u16) -> bool {
         let state = self.state.lock();
         let capabilities = state.capabilities.get(&peer);
         capabilities.is_some_and(|capabilities| capabilities & capability != 0)
     }
 
-    /// What to do for a reader that needs to know of a moment after `since`. A question that was not answered
-    /// within `patience` is taken for lost.
+    /// Decides the action for a reader that needs information more recent than `since`. A query without a response
+    /// within `patience` is considered lost.
     pub(crate) fn question(&self, since: Instant, patience: Duration) -> Question {
         let mut state = self.state.lock();
         let now = Instant::now();
@@ -128,7 +129,7 @@ impl Freshness {
         Question::Ask(number)
     }
 
-    /// A leader has answered a question.
+    /// Records the leader's response to a query.
     pub(crate) fn answered(&self, number: u64, commit: Index) {
         let mut state = self.state.lock();
         let asked = state.asked.iter().position(|(asked, _)| *asked == number);
@@ -141,17 +142,17 @@ impl Freshness {
         self.answers.send_modify(|count| *count += 1);
     }
 
-    /// It is known without a question: nothing after `commit` was committed at the moment `at`.
+    /// Records, without a query, that nothing after `commit` was committed at the time `at`.
     pub(crate) fn note(&self, at: Instant, commit: Index) {
         self.state.lock().note(at, commit);
     }
 
-    /// Sees each further answer.
+    /// Subscribes to further responses.
     pub(crate) fn answers(&self) -> watch::Receiver<u64> {
         self.answers.subscribe()
     }
 
-    /// The moment that what was applied up to `applied` is at least as new as, if anything is known of that.
+    /// The latest known time at which the state applied up to `applied` was current.
     pub(crate) fn as_of(&self, applied: Index) -> Option<Instant> {
         let state = self.state.lock();
         let mut known = state.known.iter().rev();
@@ -160,7 +161,8 @@ impl Freshness {
             .map(|(at, _)| *at)
     }
 
-    /// What has to be applied to be as new as the moment `since`, by the first answer that tells.
+    /// The index that must be applied to be as recent as `since`, according to the first response that is recent
+    /// enough.
     pub(crate) fn needed(&self, since: Instant) -> Option<Index> {
         let state = self.state.lock();
         let mut known = state.known.iter();
@@ -187,7 +189,7 @@ mod tests {
         }
     }
 
-    /// What is known counts from when it was asked, and for those who have applied it.
+    /// A response counts from the time of its query, and only once its index is applied.
     #[test]
     fn as_new_as_the_question() {
         let freshness = Freshness::new(u64::MAX);
@@ -208,13 +210,13 @@ mod tests {
         assert_eq!(freshness.needed(before), Some(10));
         assert_eq!(freshness.needed(between), Some(20));
         assert_eq!(freshness.needed(Instant::now()), None);
-        // Again, and what was not asked.
+        // Duplicate and unsolicited responses are ignored.
         freshness.answered(second, 0);
         freshness.answered(second.wrapping_add(1), 0);
         assert_eq!(as_of(9), None);
     }
 
-    /// A question that was asked late enough is not asked again before there is reason to think that it is lost.
+    /// A sufficiently recent query is not repeated until it is considered lost.
     #[test]
     fn questions_are_shared() {
         let freshness = Freshness::new(0);
@@ -232,7 +234,7 @@ mod tests {
         );
     }
 
-    /// However much is asked, and whatever is answered, memory is bounded.
+    /// Memory is bounded for any sequence of queries and responses.
     #[test]
     fn memory_is_bounded() {
         let freshness = Freshness::new(0);
@@ -247,7 +249,7 @@ mod tests {
         assert_eq!(freshness.state.lock().known.len(), REMEMBERED);
     }
 
-    /// Only peers that announced support are asked.
+    /// Only peers that announced support are queried.
     #[test]
     fn capabilities() {
         let freshness = Freshness::new(0);

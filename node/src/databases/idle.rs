@@ -1,12 +1,12 @@
-//! Closes databases on the leader: those that have been unused for a while, and the least recently used when
+//! Closes databases on the leader: those that have been idle for a while, and the least recently used when
 //! [too many](crate::storage::capacity) are open.
 //!
-//! The engine writes all that it has into the file first, because an engine is opened on complete files only. Whether a database is
-//! in use needs no book-keeping: its users have references to it, and new ones come from the [`Registry`] alone, whose lock is held
-//! while a database is closed.
+//! The engine first checkpoints everything, because an engine can only be opened on a complete file. Use needs no
+//! separate tracking: users hold references to the database, and new references come only from the [`Registry`], whose
+//! lock is held while a database is closed.
 //!
-//! The file of a database in which nothing was ever written, for example because of a misspelt name, is removed with it. After a
-//! refused import, or when this node no longer leads, that happens without delay.
+//! If nothing was ever written to a database, for example because of a misspelt name, its file is removed when it is
+//! closed. After a rejected import, or when this node is no longer the leader, that happens immediately.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,9 +17,9 @@ use crate::databases::live::{LiveDatabase, Registry};
 use crate::error::Error;
 use crate::storage::store::Store;
 
-/// Between two checks.
+/// Interval between two checks.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Maximum databases that are closed for their age in one step: the thread has other work, too.
+/// Maximum number of idle databases closed in one step, because the thread has other work.
 const AT_ONCE: usize = 64;
 
 /// See the [module](self).
@@ -31,7 +31,7 @@ pub(crate) struct Idle {
 }
 
 impl Idle {
-    /// Closes what is idle for `limit`.
+    /// Creates a closer for databases that have been idle for `limit`.
     pub(crate) fn new(registry: Arc<Registry>, limit: Duration) -> Self {
         Self {
             registry,
@@ -40,7 +40,7 @@ impl Idle {
         }
     }
 
-    /// How long until the next check.
+    /// Time until the next check.
     pub(crate) fn due_in(&self) -> Duration {
         self.due.saturating_duration_since(Instant::now())
     }
@@ -85,7 +85,7 @@ impl Idle {
                     log::debug!(database = database.name; "closed an unused database");
                 }
                 Ok(false) => {}
-                // Leadership was lost meanwhile.
+                // Leadership was lost in the meantime.
                 Err(_) if database.sql.is_closed() => {}
                 Err(error) => {
                     log::warn!(database = database.name, error:%; "an unused database stays open");
@@ -95,8 +95,7 @@ impl Idle {
         count
     }
 
-    /// Removes the files of databases in which nothing was ever written, of those that are [doubtful](Registry::doubtful) and
-    /// unused.
+    /// Removes the files of unused [possibly blank](Registry::maybe_blank) databases to which nothing was ever written.
     pub(crate) fn remove_blank(&self, store: &Store) {
         for name in self.registry.maybe_blank() {
             let removed = self
@@ -109,7 +108,7 @@ impl Idle {
     }
 }
 
-/// Has the engines write what is committed into their files, as far as that is possible now. Returns one result for each.
+/// Checkpoints the engines as far as is currently possible. Returns one result per database.
 fn write_all(
     store: &Store,
     databases: &[Arc<LiveDatabase>],

@@ -1,17 +1,16 @@
-//! The databases of the node that leads, and what its clients wait for.
+//! The leader's open databases, and the commit progress that its clients wait for.
 //!
-//! A [`LiveDatabase`] is an open engine together with two counters that carry the promise of the whole
-//! product:
+//! A [`LiveDatabase`] is an open engine and two counters, on which the consistency guarantee rests:
 //!
-//! - [`observable`](LiveDatabase::observable): how many transactions the engine has committed, so that
-//!   others can read them;
-//! - [`CommitWatermark`]: how many of those a quorum holds.
+//! - [`observable`](LiveDatabase::observable): the number of transactions that the engine has committed and made
+//!   visible;
+//! - [`CommitWatermark`]: how many of those a quorum has stored.
 //!
-//! The engine runs ahead: a transaction that is submitted is visible to the next statement at once. But no
-//! answer leaves the node before everything that it *produced or could have observed* is committed. So every
-//! answer, of a write or a read, of a success or a failure, waits until the line has reached the value that
-//! the first had when the statement was done. When the node no longer leads, the [`Registry`] closes every
-//! database, and all who wait learn that the outcome is unknown.
+//! The engine runs ahead: a submitted transaction is immediately visible to the next statement. But no response leaves
+//! the node before everything that the statement *produced or could have observed* is committed. Every response, to a
+//! write or a read, successful or not, therefore waits until the watermark reaches the value that `observable` had when
+//! the statement finished. When the node loses leadership, the [`Registry`] closes every database, and all waiters
+//! learn that the outcome is unknown.
 
 mod commit_watermark;
 mod registry;
@@ -39,11 +38,11 @@ pub(crate) use self::write_predictor::{Opening, WritePredictor};
 struct Pending {
     last_frame: u64,
     first_index: u64,
-    /// Pages that the database has after it.
+    /// The size of the database after the transaction, in pages.
     pages: u32,
 }
 
-/// How far the engine's frames are committed.
+/// The commit position of the engine's frames.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Committed {
     /// The last frame of the last transaction.
@@ -58,13 +57,13 @@ struct Unwritten {
     pending: VecDeque<Pending>,
 }
 
-/// A value of a room above this one, which exists for as long as the database is open.
+/// A value owned by a higher layer, which lives as long as the database is open.
 #[derive(Default)]
 struct Extension(OnceLock<Arc<dyn Any + Send + Sync>>);
 
 impl fmt::Debug for Extension {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Companion")
+        f.write_str("Extension")
     }
 }
 
@@ -75,22 +74,22 @@ pub(crate) struct LiveDatabase {
     pub(crate) sql: Arc<Database>,
     pub(crate) commits: CommitWatermark,
     pages: AtomicU64,
-    /// Runs of entries that are committed, and whose pages the log view is yet to be told the places of.
+    /// The number of committed runs of entries whose page positions the log view has not received yet.
     unbound: AtomicU64,
     unwritten: Mutex<Unwritten>,
-    /// Snapshots from before this was counted up are given up.
+    /// The snapshot generation. Snapshots taken before an increment are revoked.
     snapshots: AtomicU64,
-    /// Tells those whose snapshots are given up.
+    /// Notified when snapshots are revoked.
     snapshots_revoked: Notify,
-    /// Tells those who wait for the end of the database.
+    /// Notified when the database is closed.
     closing: Notify,
-    /// Tells those who wait for somebody to want the write lock.
+    /// Notified when a writer queues for the write lock.
     joining: Notify,
-    /// It was closed because it is deleted.
+    /// Whether the database was closed because it is being deleted.
     is_deleted: AtomicBool,
-    /// See [`companion`](Self::companion).
+    /// See [`extension`](Self::extension).
     extension: Extension,
-    /// Which transactions write after they have read.
+    /// Predicts which transactions write after they have read.
     pub(crate) write_predictor: WritePredictor,
     pub(crate) usage: Usage,
 }
@@ -115,20 +114,20 @@ impl LiveDatabase {
         }
     }
 
-    /// What the sessions of this database have in common, made when it is first asked for. `None` if it was made as another
-    /// type.
+    /// Returns state shared by the sessions of this database, creating it on first use. Returns `None` if it was
+    /// created with another type.
     pub(crate) fn extension<T: Any + Default + Send + Sync>(&self) -> Option<Arc<T>> {
         let extension = self.extension.0.get_or_init(|| Arc::new(T::default()));
         Arc::clone(extension).downcast().ok()
     }
 
-    /// The number of the last transaction that a statement which ends now can have observed.
+    /// The number of the last transaction that a statement finishing now can have observed.
     pub(crate) fn observable(&self) -> u64 {
         self.sql.view().commits()
     }
 
-    /// Says that transaction `number`, which ends with the frame and the log entry of `last` and begins in log entry
-    /// `first_index`, is committed.
+    /// Records that transaction `number` is committed. It begins in log entry `first_index`, and ends with the frame
+    /// and the log entry of `last`.
     pub(crate) fn committed(&self, number: u64, last: Committed, first_index: u64, pages: u32) {
         self.pages.store(u64::from(pages), Ordering::Release);
         {
@@ -147,39 +146,40 @@ impl LiveDatabase {
         self.commits.advance(number);
     }
 
-    /// How far the frames are committed now.
+    /// The current commit position.
     pub(crate) fn committed_through(&self) -> Committed {
         self.unwritten.lock().committed
     }
 
-    /// Pages of the database after the last committed transaction; 0 if there was none since it was opened.
+    /// The size of the database in pages after the last committed transaction; 0 if there has been none since it was
+    /// opened.
     pub(crate) fn pages(&self) -> u64 {
         self.pages.load(Ordering::Acquire)
     }
 
-    /// Whether every transaction that was submitted is committed.
+    /// Whether every submitted transaction is committed.
     pub(crate) fn is_settled(&self) -> bool {
         self.commits.is_reached(self.observable())
     }
 
-    /// Says that entries are committed whose pages the log view will be [told](Self::bound) the places of.
+    /// Records committed entries whose page positions the log view will [receive](Self::bound) later.
     pub(crate) fn binding(&self) {
         self.unbound.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Says that the log view knows the places of their pages.
+    /// Records that the log view has received these positions.
     pub(crate) fn bound(&self) {
         self.unbound.fetch_sub(1, Ordering::AcqRel);
     }
 
-    /// Whether the log view knows the places of all committed pages. Before that it may not start over: places that it is
-    /// told of old frames would be taken for those of new ones.
+    /// Whether the log view knows the positions of all committed pages. Until then it must not be restarted: the
+    /// positions of old frames would be assigned to new frames.
     pub(crate) fn is_bound(&self) -> bool {
         self.unbound.load(Ordering::Acquire) == 0
     }
 
-    /// Copies frames up to `frame`, all of them committed, into the database file. Returns the first log index that is
-    /// still needed because its pages are not all there, if there is one.
+    /// Copies the frames up to `frame`, which must be committed, into the database file. Returns the first log index
+    /// whose pages are not all in the file, if any.
     pub(crate) fn checkpoint(&self, frame: u64) -> Result<Option<u64>, ferrolite_sql::Error> {
         let done = self.sql.checkpoint(frame)?;
         let (last, needed) = {
@@ -197,21 +197,21 @@ impl LiveDatabase {
             }),
             "the log view needs entries from before {needed:?}"
         );
-        // After a VACUUM the file is longer than the database, and the engine leaves it so.
+        // After a VACUUM the file is longer than the database, and the engine does not truncate it.
         if let Some(last) = last.filter(|last| last.last_frame == done) {
             self.sql.shrink_file(last.pages)?;
         }
         Ok(needed)
     }
 
-    /// The first log index that is needed because its pages are not all in the database file, as of the last checkpoint.
+    /// The first log index whose pages are not all in the database file, as of the last checkpoint.
     pub(crate) fn needed_from(&self) -> Option<u64> {
         let pending = &self.unwritten.lock().pending;
         pending.front().map(|pending| pending.first_index)
     }
 
-    /// Starts the log view over, if nobody reads from it. The caller has the write lock, and
-    /// everything is [settled](Self::is_settled) and [bound](Self::is_bound).
+    /// Restarts the log view if it has no readers. The caller holds the write lock, and the database must be
+    /// [settled](Self::is_settled) and [bound](Self::is_bound).
     pub(crate) fn start_over(
         &self,
         lock: &ferrolite_sql::WriteLock,
@@ -230,30 +230,29 @@ impl LiveDatabase {
         Ok(over)
     }
 
-    /// Which snapshots are kept: a session notes the number before it takes one, and gives its snapshot up once
-    /// there is another number.
+    /// The snapshot generation. A session reads it before taking a snapshot, and releases the snapshot once it changes.
     pub(crate) fn snapshots(&self) -> u64 {
         self.snapshots.load(Ordering::Acquire)
     }
 
-    /// Has all readers give their snapshots up, so that the log can let go of what they keep.
+    /// Makes all readers release their snapshots, so that the log can drop the entries that they pin.
     pub(crate) fn revoke_snapshots(&self) {
         self.snapshots.fetch_add(1, Ordering::AcqRel);
         self.snapshots_revoked.notify_waiters();
     }
 
-    /// Is told when snapshots are [given up](Self::give_up_snapshots) the next time.
+    /// Completes the next time snapshots are [revoked](Self::revoke_snapshots).
     pub(crate) fn snapshots_revoked(&self) -> tokio::sync::futures::Notified<'_> {
         self.snapshots_revoked.notified()
     }
 
-    /// Closes the database under its sessions. Those who wait for a commit still learn of it.
+    /// Closes the database even if sessions use it. Tasks that wait for a commit are still notified of it.
     pub(crate) fn close(&self) {
         self.sql.close();
         self.closing.notify_waiters();
     }
 
-    /// Stands in line for the write lock; `ahead` of those who have not read yet.
+    /// Queues for the write lock. With `ahead`, goes before the writers that have not read yet.
     pub(crate) fn join(
         &self,
         ahead: bool,
@@ -269,7 +268,7 @@ impl LiveDatabase {
         waiter
     }
 
-    /// Waits until somebody stands in line for the write lock.
+    /// Waits until a writer is queued for the write lock.
     pub(crate) async fn wanted(&self) {
         loop {
             let mut joining = pin!(self.joining.notified());
@@ -281,13 +280,13 @@ impl LiveDatabase {
         }
     }
 
-    /// [Closes](Self::close) the database because it is deleted.
+    /// [Closes](Self::close) the database because it is being deleted.
     pub(crate) fn delete(&self) {
         self.is_deleted.store(true, Ordering::Release);
         self.close();
     }
 
-    /// Whether the database was closed because it is deleted.
+    /// Whether the database was closed because it is being deleted.
     pub(crate) fn is_deleted(&self) -> bool {
         self.is_deleted.load(Ordering::Acquire)
     }
@@ -295,7 +294,7 @@ impl LiveDatabase {
     /// Waits until the database is closed.
     pub(crate) async fn closed(&self) {
         let mut closing = pin!(self.closing.notified());
-        // From here on it is told.
+        // Register before checking, so that no notification is missed.
         closing.as_mut().enable();
         if !self.sql.is_closed() {
             closing.await;

@@ -1,6 +1,6 @@
-//! Databases that an SQL engine has open: those of the [leader](live), and those that a follower reads ([`follower_reads`]),
-//! with how old such a read may be ([`freshness`]). [`checkpoint`] brings their pages from the log into the files, and [`idle`]
-//! closes those that are unused or too many.
+//! Open databases: those of the [leader](live), and those that a follower reads ([`follower_reads`]) with bounded
+//! staleness ([`freshness`]). [`checkpoint`] copies their pages from the log into the files, and [`idle`] closes idle
+//! and surplus databases.
 
 pub(crate) mod checkpoint;
 pub(crate) mod follower_reads;

@@ -1,4 +1,4 @@
-//! The memory and temporary space that this process really has, and the statement limits that follow from them.
+//! Resource limits of statements, derived from the memory and temporary space available to this process.
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Weak};
@@ -43,7 +43,7 @@ pub(crate) fn sql_stack_bytes() -> usize {
     usize::try_from(share.clamp(*STACK_BYTES.start(), *STACK_BYTES.end())).unwrap_or(usize::MAX)
 }
 
-/// The limits that `options` set for statements. With `on_this_machine`, those that it leaves open follow the machine.
+/// The statement limits that `options` set. With `on_this_machine`, unset limits are derived from the machine.
 pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limits {
     if !on_this_machine {
         return limits_for(options, None);

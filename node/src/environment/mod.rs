@@ -1,8 +1,8 @@
-//! What a node has of the world around it: a disk, a clock, random numbers, and threads to work on.
+//! The node's environment: disk, clock, random numbers and worker threads.
 //!
-//! A replica decides nothing by itself that is not in here: the same events at the same times, with the same random numbers
-//! and the same answers of the disk, lead to the same messages and the same bytes. In a process all of it is the system's
-//! ([`Environment::system`]). A simulation gives many nodes in one thread its own.
+//! These are a replica's only sources of nondeterminism: the same events at the same times, with the same random
+//! numbers and the same disk results, produce the same messages and the same bytes. In production they come from the
+//! operating system ([`Environment::system`]). The simulator supplies its own, to run many nodes on one thread.
 
 pub(crate) mod machine;
 
@@ -20,10 +20,10 @@ use tokio::time::Instant;
 use crate::error::Error;
 use crate::sys;
 
-/// The file that says whose data directory it is. Where it is gone, the directory was deleted.
+/// The file that identifies the owner of a data directory. If it is missing, the directory was deleted.
 pub(crate) const IDENTITY_FILE: &str = "identity";
 
-/// More batches of rows than any result of a simulation has.
+/// More batches of rows than any result in a simulation has.
 const MANY: usize = 1 << 16;
 
 /// See the [module](self).
@@ -32,12 +32,12 @@ pub(crate) struct Environment {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) random: Arc<dyn Random>,
-    /// What SQL asks for; that of the system if there is none.
+    /// The environment of the SQL engine; the system's if `None`.
     pub(crate) engine: Option<Engine>,
     pub(crate) workers: Workers,
 }
 
-/// Where SQL has its time and its random numbers from.
+/// The source of time and random numbers for SQL.
 #[derive(Clone)]
 pub(crate) struct Engine(pub(crate) Arc<dyn Surroundings>);
 
@@ -47,7 +47,7 @@ impl fmt::Debug for Engine {
     }
 }
 
-/// What a file system has, in bytes.
+/// The capacity of a file system, in bytes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Space {
     pub(crate) total: u64,
@@ -56,53 +56,53 @@ pub(crate) struct Space {
 
 /// A data directory.
 pub(crate) trait Disk: fmt::Debug + Send + Sync {
-    /// Where it is, as messages say it.
+    /// The path, as shown in messages.
     fn path(&self) -> &Path;
 
-    /// The directory itself; locked for as long as this or a part of it is kept.
+    /// The directory itself. It stays locked as long as this value or a subdirectory is held.
     fn root(&self) -> Arc<dyn Backend>;
 
-    /// A directory in it, made if it is not there.
+    /// A subdirectory, created if it does not exist.
     fn part(&self, name: &str) -> Result<Arc<dyn Backend>, Error>;
 
-    /// The directory in which directories of database files are.
+    /// The parent of the directories of database files.
     fn pages(&self) -> Directory;
 
-    /// Whether it is there still. What cannot be told is taken for a yes.
+    /// Whether the directory still exists. Returns true if that cannot be determined.
     fn exists(&self) -> bool {
         true
     }
 
-    /// How much room there is.
+    /// The total and free space.
     fn space(&self) -> std::io::Result<Space>;
 }
 
 /// A node's monotonic clock.
 pub(crate) trait Clock: fmt::Debug + Send + Sync {
-    /// Milliseconds since the node was started, rounded down.
+    /// Milliseconds since the node started, rounded down.
     fn now_ms(&self) -> u64;
 
-    /// A time of this clock as one that can be compared with others.
+    /// Converts a time of this clock to an `Instant`.
     fn instant(&self, ms: u64) -> Instant;
 }
 
 /// A source of random numbers.
 pub(crate) trait Random: fmt::Debug + Send + Sync {
-    /// The next one.
+    /// Returns the next random number.
     fn next(&self) -> Result<u64, Error>;
 }
 
-/// Who does work that may take long.
+/// The executor of potentially long-running work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Workers {
     /// Threads that may block.
     Threads,
-    /// Whoever asks for it, at once. Nothing may be waited for then, because nobody else would bring it about.
+    /// The caller runs the work inline. The work must not wait, because no other thread could make progress.
     #[cfg(feature = "simulation")]
     Caller,
 }
 
-/// Work has panicked.
+/// The work panicked.
 #[derive(Debug)]
 pub(crate) struct Panicked(String);
 
@@ -113,8 +113,8 @@ impl fmt::Display for Panicked {
 }
 
 impl Workers {
-    /// Has `work` done, and waits for it. It is done even if nobody waits any more. In a node that stops it is not begun, and whoever
-    /// waits for it ends with the node: nobody is told that it failed.
+    /// Runs `work` and waits for it. The work completes even if the caller stops waiting. In a node that is stopping,
+    /// it does not start and the future stays pending until the node ends, so no client sees a failure.
     pub(crate) async fn run<T: Send + 'static>(
         self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -130,13 +130,13 @@ impl Workers {
         }
     }
 
-    /// How many things a queue has to have room for that work fills and its asker empties, if `few` are enough where one can
-    /// wait for the other.
+    /// The capacity for a queue that work fills and its caller drains: `few` if the producer can block, and otherwise
+    /// enough for everything.
     pub(crate) fn queue_capacity(self, few: usize) -> usize {
         if self.may_wait() { few } else { MANY }
     }
 
-    /// Puts something into such a queue. Work that nobody listens to any more is interrupted.
+    /// Sends an item to such a queue. The work is interrupted if the receiver is gone.
     pub(crate) fn send<T>(
         self,
         queue: &tokio::sync::mpsc::Sender<T>,
@@ -154,14 +154,14 @@ impl Workers {
         }
     }
 
-    /// Whether work may wait for something.
+    /// Whether work may block.
     pub(crate) fn may_wait(self) -> bool {
         self == Self::Threads
     }
 }
 
 impl Environment {
-    /// The system's, with the data directory at `path`, which is made if it is not there.
+    /// The operating system's environment, with the data directory at `path`, which is created if it does not exist.
     pub(crate) fn system(path: &Path) -> Result<Self, Error> {
         Ok(Self {
             disk: Arc::new(SystemDisk::open(path)?),
@@ -257,7 +257,7 @@ mod tests {
 
     use super::*;
 
-    /// Protects: clients of a node that stops, which must not be told that their statements have failed.
+    /// Clients of a stopping node must not see their statements fail.
     #[test]
     fn work_for_a_node_that_stops_does_not_fail() {
         let runtime = tokio::runtime::Runtime::new().unwrap();

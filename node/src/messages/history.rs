@@ -13,7 +13,7 @@ pub(super) const HISTORY: u8 = b'H';
 const VERSION: u8 = 1;
 const CHECK: u8 = 0;
 const REPORT: u8 = 1;
-/// The most samples in a check. The leader reads an entry for each.
+/// Maximum number of samples in a check. The leader reads an entry for each.
 const MAX_SAMPLES: usize = 2;
 
 /// See the [module](self).
@@ -29,7 +29,7 @@ pub(crate) struct HistoryMessage {
 pub(crate) enum HistoryBody {
     /// From a follower: entries that it held before it heard from this leader.
     Check(Vec<Sample>),
-    /// The leader's answer.
+    /// The leader's response.
     Report {
         /// A sample that the leader should have, and does not.
         fork: Option<Index>,

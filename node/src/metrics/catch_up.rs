@@ -16,7 +16,7 @@ pub(crate) struct CatchUp {
 }
 
 impl CatchUp {
-    /// Learns from a message of another node.
+    /// Updates the goal from a peer's message.
     pub(crate) fn note(&self, message: &Body) {
         let (goal, is_fixed) = match message {
             Body::Append { commit, .. } if !self.is_fixed.load(Ordering::Relaxed) => {

@@ -1,6 +1,7 @@
-//! How long other nodes take to answer the heartbeats of this one, while it leads.
+//! Round-trip times of the leader's heartbeats to each peer.
 //!
-//! An idle leader repeats a round of heartbeats, and a follower answers each round once. So only the first heartbeat of a round is timed.
+//! An idle leader repeats a round of heartbeats, and a follower answers each round once, so only the first heartbeat of
+//! a round is timed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use ferrolite_consensus::NodeId;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A node that has not answered for so long has no round-trip time.
+/// A peer that has not responded within this time has no round-trip time.
 const SILENT: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
@@ -27,7 +28,7 @@ struct Peer {
 }
 
 impl RoundTrips {
-    /// A heartbeat is sent. One round is timed at a time.
+    /// Records that a heartbeat is sent. One round is timed at a time.
     pub(crate) fn asked(&self, peer: NodeId, round: u64) {
         let mut peers = self.0.lock();
         let peer = peers.entry(peer).or_default();
@@ -39,7 +40,8 @@ impl RoundTrips {
         }
     }
 
-    /// A heartbeat is answered. If that is a later one, the timed one was lost, which is no measurement.
+    /// Records a heartbeat response. A response to a later round means that the timed one was lost, and yields no
+    /// measurement.
     pub(crate) fn answered(&self, peer: NodeId, round: u64) {
         let mut peers = self.0.lock();
         if let Some(peer) = peers.get_mut(&peer)
@@ -62,7 +64,7 @@ impl RoundTrips {
         known.map(|(id, (average, _))| (id, average)).collect()
     }
 
-    /// This node is no longer the leader.
+    /// Clears the measurements when this node is no longer the leader.
     pub(crate) fn forget(&self) {
         self.0.lock().clear();
     }
@@ -76,7 +78,7 @@ mod tests {
 
     const MS: Duration = Duration::from_millis(1);
 
-    /// Protects: the alert for a slow network, which every idle cluster would raise.
+    /// Otherwise every idle cluster would raise the alert for a slow network.
     #[tokio::test(start_paused = true)]
     async fn repeated_heartbeats_are_not_timed() {
         let trips = RoundTrips::default();

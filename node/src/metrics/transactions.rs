@@ -1,7 +1,7 @@
-//! Transactions that are open, as those see them who look after a node, and how they are ended.
+//! The list of open transactions, which operators can inspect and abort.
 //!
-//! Whoever may have one registers once, and notes what it is at. A small statement that is a transaction of its own is over
-//! before anybody could look: it is not noted, and costs nothing here.
+//! Each client registers once and then records its current statement. A small autocommit statement finishes before it
+//! could be observed, so it is not recorded and costs nothing here.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The most that is kept of a statement, in bytes.
+/// Maximum length of the recorded statement text, in bytes.
 const LONGEST: usize = 300;
 
 /// See the [module](self).
@@ -20,14 +20,14 @@ pub(crate) struct Transactions {
     all: Mutex<Vec<Weak<Client>>>,
 }
 
-/// Somebody who may have a transaction open in a database.
+/// A client that may have a transaction open in a database.
 pub(crate) struct Client {
     pub(crate) id: u64,
     pub(crate) database: String,
-    /// Who it is, once that is known.
+    /// The client's name, once known.
     name: OnceLock<String>,
     open: Mutex<Option<Open>>,
-    /// Ends its transaction, soon.
+    /// Aborts the client's transaction asynchronously.
     end: Box<dyn Fn() + Send + Sync>,
 }
 
@@ -40,20 +40,20 @@ impl fmt::Debug for Client {
     }
 }
 
-/// A transaction that is open.
+/// An open transaction.
 #[derive(Debug, Clone)]
 pub(crate) struct Open {
     pub(crate) since: Instant,
     /// The beginning of its last statement.
     pub(crate) sql: String,
-    /// Whether it has the write lock.
+    /// Whether it holds the write lock.
     pub(crate) writes: bool,
-    /// The statement was expected to be small, so its beginning was not noted and its end will not be.
+    /// The statement was expected to be small, so neither its start nor its end is recorded in the usual way.
     is_unexpected: bool,
 }
 
 impl Transactions {
-    /// Somebody opens a database, whose transaction `end` ends.
+    /// Registers a client that opens a database. `end` aborts its transaction.
     pub(crate) fn register(
         &self,
         database: String,
@@ -74,7 +74,7 @@ impl Transactions {
         client
     }
 
-    /// Those that are open, the oldest first.
+    /// Returns the open transactions, oldest first.
     pub(crate) fn open(&self) -> Vec<(Arc<Client>, Open)> {
         let clients: Vec<_> = self.all.lock().iter().filter_map(Weak::upgrade).collect();
         let open = |client: Arc<Client>| {
@@ -86,7 +86,7 @@ impl Transactions {
         open
     }
 
-    /// Ends one. Says whether it was open.
+    /// Aborts the transaction of client `id`. Returns whether one was open.
     pub(crate) fn end(&self, id: u64) -> bool {
         let mut open = self.open().into_iter();
         let Some((client, _)) = open.find(|(client, _)| client.id == id) else {
@@ -103,7 +103,7 @@ impl Transactions {
 }
 
 impl Client {
-    /// A statement begins, in a transaction that is open or one of its own.
+    /// Records the start of a statement, in an open transaction or in autocommit mode.
     pub(crate) fn begins(&self, sql: &str) {
         let mut open = self.open.lock();
         let (since, writes) = match &*open {
@@ -118,7 +118,7 @@ impl Client {
         });
     }
 
-    /// A statement that may take long is about to run, with or without the write lock.
+    /// Records that a potentially long statement is about to run, with or without the write lock.
     pub(crate) fn runs_long(&self, sql: &str, writes: bool) {
         let mut open = self.open.lock();
         let open = open.get_or_insert_with(|| Open {
@@ -130,12 +130,12 @@ impl Client {
         open.writes = writes;
     }
 
-    /// That statement has ended.
+    /// Records the end of that statement.
     pub(crate) fn long_run_ends(&self) {
         self.open.lock().take_if(|open| open.is_unexpected);
     }
 
-    /// A statement has ended. If its transaction goes on, it may have the write lock by now.
+    /// Records the end of a statement. If its transaction continues, it may now hold the write lock.
     pub(crate) fn ends(&self, in_transaction: bool, writes: bool) {
         let mut open = self.open.lock();
         if !in_transaction {
@@ -145,9 +145,9 @@ impl Client {
         }
     }
 
-    /// Says who it is.
+    /// Sets the client's name.
     pub(crate) fn is(&self, name: String) {
-        // Nobody becomes somebody else.
+        // The name never changes once set.
         let _ = self.name.set(name);
     }
 
@@ -166,7 +166,8 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// What is open is told with its last statement and since when; what has ended, or whose client has gone, is not, and ends nobody.
+    /// An open transaction is listed with its start time and last statement. Finished transactions and those of
+    /// departed clients are neither listed nor aborted.
     #[test]
     fn what_is_open() {
         let (transactions, ended) = (Transactions::default(), Arc::new(AtomicU64::new(0)));

@@ -1,4 +1,4 @@
-//! The last warnings, for those who look at a node and not into its log.
+//! Recent warnings, kept in memory for the status page.
 
 use std::collections::VecDeque;
 use std::fmt::Write;
@@ -8,31 +8,31 @@ use log::{Level, Log, Metadata, Record};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-/// As many are kept.
+/// Maximum number of warnings kept.
 const KEPT: usize = 20;
-/// The most that one of them may take, in bytes: part of it may come from strangers.
+/// Maximum length of a warning in bytes, because part of it may come from untrusted clients.
 const LONGEST: usize = 500;
 
-/// Those of all nodes in this process. Warnings are rare, so nobody waits for this lock.
+/// The warnings of all nodes in this process. Warnings are rare, so the lock is uncontended.
 static LAST: Mutex<VecDeque<Warning>> = Mutex::new(VecDeque::new());
 
 fn last() -> MutexGuard<'static, VecDeque<Warning>> {
     LAST.lock()
 }
 
-/// What was logged.
+/// A logged warning.
 #[derive(Debug, Clone)]
 pub(crate) struct Warning {
     pub(crate) at: Instant,
     pub(crate) text: String,
 }
 
-/// The last ones, the newest first.
+/// Returns the recent warnings, newest first.
 pub(crate) fn all() -> Vec<Warning> {
     last().iter().rev().cloned().collect()
 }
 
-/// A logger that also remembers the last warnings of Ferrolite, so that a node's status page can show them.
+/// A logger wrapper that also records Ferrolite's recent warnings, so that a node's status page can show them.
 ///
 /// ```
 /// # struct Own;
@@ -41,7 +41,7 @@ pub(crate) fn all() -> Vec<Warning> {
 /// #     fn log(&self, _: &log::Record) {}
 /// #     fn flush(&self) {}
 /// # }
-/// log::set_boxed_logger(Box::new(ferrolite_node::RemembersWarnings(Own)))?;
+/// log::set_boxed_logger(Box::new(ferrolite_node::WarningRecorder(Own)))?;
 /// log::set_max_level(log::LevelFilter::Info);
 /// # Ok::<(), log::SetLoggerError>(())
 /// ```
@@ -73,14 +73,14 @@ impl<L: Log> Log for WarningRecorder<L> {
 
 fn remember(record: &Record<'_>) {
     let mut text = record.args().to_string();
-    // A value that cannot be shown is left out, and what cannot be shown of a text is shown by the reader.
+    // A value that cannot be formatted is omitted. Unprintable characters are left to the code that displays the text.
     let _ = record.key_values().visit(&mut Fields(&mut text));
     if text.len() > LONGEST {
         text.truncate(text.floor_char_boundary(LONGEST));
         text.push('…');
     }
     let mut last = last();
-    // What is said again and again should not push out the rest.
+    // A repeated warning must not push out the others.
     last.retain(|known| known.text != text);
     if last.len() >= KEPT {
         last.pop_front();
@@ -119,7 +119,8 @@ mod tests {
         fn flush(&self) {}
     }
 
-    /// Warnings of this program are remembered whatever its log shows, each once, bounded, and those of others are not.
+    /// Ferrolite's warnings are recorded regardless of the log level, deduplicated and bounded. Those of other crates
+    /// are not.
     #[test]
     fn the_last_warnings() {
         let logger = WarningRecorder(Silent);

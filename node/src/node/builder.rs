@@ -1,4 +1,4 @@
-//! How a node is to start.
+//! The builder that configures and starts a node.
 
 use std::io;
 use std::net::ToSocketAddrs;
@@ -18,7 +18,7 @@ use crate::storage::dqlite_migration::DqliteMigration;
 use crate::sys::listener::Listener;
 use crate::sys::stream::OwnedFd;
 
-/// How a node is to start; see [`Node::builder`].
+/// Configures and starts a node; see [`Node::builder`].
 #[derive(Debug, Clone)]
 #[must_use = "a builder does nothing until it is started"]
 pub struct NodeBuilder {
@@ -27,7 +27,7 @@ pub struct NodeBuilder {
     pub(super) directory: PathBuf,
     pub(super) bootstrap: bool,
     pub(super) join: Vec<String>,
-    /// A user and the password, or no name and a token.
+    /// A user name and password, or an empty name and a token.
     pub(super) login: Option<(String, Secret)>,
     pub(super) take_over: DqliteMigration,
     pub(super) options: Options,
@@ -59,63 +59,67 @@ impl NodeBuilder {
         }
     }
 
-    /// Founds a new cluster of which this node is the only member so far. Has no effect on a directory that
-    /// belongs to a cluster already, so it may stay in a program's start-up code.
+    /// Bootstraps a new cluster with this node as its only member. Has no effect on a directory that already belongs to
+    /// a cluster, so it may stay in a program's startup code.
     ///
-    /// Together with [`join`](Self::join), the node asks those servers first, and joins if one of them has a cluster. It bootstraps
-    /// only after all of them have answered that they have none, and only if none with a lower id may bootstrap too. Give every node
-    /// both, with the addresses of all nodes: then a lost data directory never creates a second cluster.
+    /// Together with [`join`](Self::join), the node first queries those servers, and joins if one of them has a
+    /// cluster. It bootstraps only after all of them have responded that they have none, and only if no node with a
+    /// lower id may bootstrap too. Give every node both options, with the addresses of all nodes: then a lost data
+    /// directory never creates a second cluster.
     pub fn bootstrap(mut self) -> Self {
         self.bootstrap = true;
         self
     }
 
-    /// Joins the cluster that any of `servers` belongs to, and leaves its role to the cluster: it becomes a voter while there
-    /// are fewer than three, at once or later, and a standby otherwise. A node that is a member already only looks for the
-    /// others there, should it find none where it knows them.
+    /// Joins the cluster that any of `servers` belongs to, with an automatically assigned role: the node becomes a
+    /// voter, immediately or later, while there are fewer than three, and a standby otherwise. A node that is already a
+    /// member uses `servers` only if it cannot reach any member at its known address.
     pub fn join<S: Into<String>>(mut self, servers: impl IntoIterator<Item = S>) -> Self {
         self.join = servers.into_iter().map(Into::into).collect();
         self
     }
 
-    /// Joins as this user, who has to administer the cluster. Of a node with [certificates](Self::certificates) they say enough.
+    /// Joins as this user, who must be a cluster administrator. A node with [certificates](Self::certificates) needs no
+    /// user.
     pub fn user(mut self, name: impl Into<String>, password: impl Into<String>) -> Self {
         self.login = Some((name.into(), Secret(password.into())));
         self
     }
 
-    /// The same with a token, which says itself whose it is.
+    /// Like [`user`](Self::user), with a token, which identifies its user.
     pub fn token(self, token: impl Into<String>) -> Self {
         self.user("", token)
     }
 
-    /// Takes over the databases of the dqlite or cowsql server whose files are in this directory, and that does not run, if this node
-    /// has no data yet. It founds a cluster with them. The files stay, and play no part any more. Without this a node looks for such
-    /// files in its own data directory; one that [joins](Self::join) does not look.
+    /// Migrates the databases of the stopped dqlite or cowsql server whose files are in this directory, if this node
+    /// has no data yet. The node bootstraps a cluster with them. The dqlite files are kept but no longer used. By
+    /// default a node looks for such files in its own data directory, unless it [joins](Self::join) a cluster.
     ///
-    /// If there were several servers, the node refuses to start, unless somebody has decided whose data goes on: by
-    /// [`take_over_alone`](Self::take_over_alone), or by naming the [members](crate::recovery::reconfigure) of the new cluster.
+    /// If the dqlite cluster had several servers, the node refuses to start until the operator chooses whose data to
+    /// keep: with [`take_over_alone`](Self::take_over_alone), or by naming the [members](crate::recovery::reconfigure)
+    /// of the new cluster.
     pub fn take_over(mut self, dqlite_directory: impl Into<PathBuf>) -> Self {
         self.take_over.from = Some(dqlite_directory.into());
         self
     }
 
-    /// Takes over what a dqlite server has though it was one of several. The cluster goes on with that; the other nodes
-    /// [join](Self::join) it. So do this on the server whose last entry has the highest term, and among those the highest number
-    /// (`ferrolite import-dqlite DIR --list`), and on no other.
+    /// Migrates a dqlite server's data even though it was one of several servers. The cluster continues with this data,
+    /// and the other nodes [join](Self::join) it. Use this only on the server whose last entry has the highest term
+    /// and, among those, the highest index (`ferrolite import-dqlite DIR --list`).
     pub fn take_over_alone(mut self) -> Self {
         self.take_over.alone = true;
         self
     }
 
-    /// Settings beyond the defaults.
+    /// Overrides the default settings.
     pub fn options(mut self, options: Options) -> Self {
         self.options = options;
         self
     }
 
-    /// Listens on these instead of on the node's address. That is then a name by which the others find this node: behind NAT, in
-    /// a container, or through a tunnel. Nothing here resolves it, so with [`dial`](Self::dial) it may be any text.
+    /// Listens on these listeners instead of on the node's address. The address is then only advertised to the other
+    /// nodes, for use behind NAT, in a container, or through a tunnel. This node does not resolve it, so with
+    /// [`dial`](Self::dial) it may be any string.
     ///
     /// ```no_run
     /// # fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -131,15 +135,16 @@ impl NodeBuilder {
         self
     }
 
-    /// Connects to the other members by `dial`, which is given a member's address, as the cluster knows it, and returns a connected
-    /// stream socket, TCP or Unix: one end of a tunnel, for example. The node closes it.
+    /// Connects to the other members through `dial`, which receives a member's advertised address and returns a
+    /// connected TCP or Unix stream socket, for example one end of a tunnel. The node closes the socket.
     ///
-    /// `dial` is called on threads that may block, by several at once for several members, and decides itself how long it tries. A
-    /// node that [stops](Node::close) makes no more calls and waits for those under way, but for no more than five seconds: what
-    /// they bring later is closed, and until they return their threads stay, and what `dial` has captured.
+    /// `dial` is called on threads that may block, concurrently for different members, and applies its own timeout. A
+    /// node that [stops](Node::close) makes no more calls, and waits up to five seconds for those in progress. Sockets
+    /// returned after that are closed. Until such calls return, their threads and the values that `dial` has captured
+    /// stay alive.
     ///
-    /// With [certificates](Self::certificates) the node speaks TLS on such a stream as well; the address has to be one that a
-    /// certificate can name then. The servers of [`join`](Self::join) are asked by TCP.
+    /// With [certificates](Self::certificates) the node uses TLS on these streams too, so the address must be one that
+    /// a certificate can name. The servers of [`join`](Self::join) are contacted over TCP.
     pub fn dial(
         mut self,
         dial: impl Fn(&str) -> io::Result<OwnedFd> + Send + Sync + 'static,
@@ -148,59 +153,60 @@ impl NodeBuilder {
         self
     }
 
-    /// Speaks TLS with everybody: with other nodes, whose certificates have to be nodes', with clients, and over HTTP. Clear text is
-    /// left to Unix sockets in the file system, and to those for the [own process](Listener::own_process_only). The files are read
-    /// again when they change.
+    /// Requires TLS on all connections: from clients, over HTTP, and between nodes, which must present node
+    /// certificates. Clear text remains allowed on Unix sockets in the file system and on those restricted to the
+    /// [own process](Listener::own_process_only). The files are reloaded when they change.
     pub fn certificates(mut self, files: Files) -> Self {
         self.certificates = Some(files);
         self
     }
 
-    /// Takes clear text as well, and speaks it with members that do not answer TLS: for a cluster that changes over, node by node.
-    /// Once all nodes have certificates, start each again without this, since until then nothing is protected.
+    /// Also accepts clear text, and uses it with members that do not support TLS, so that a cluster can switch to TLS
+    /// node by node. Nothing is protected in this mode: once all nodes have certificates, restart each without it.
     pub fn tls_optional(mut self) -> Self {
         self.tls_optional = true;
         self
     }
 
-    /// Listens for HTTP here, beside the ports where it is spoken as well.
+    /// Adds listeners for HTTP. The main listeners also continue to serve HTTP.
     pub fn http(mut self, on: impl IntoIterator<Item = Listener>) -> Self {
         self.web.extend(on);
         self
     }
 
-    /// Posts what changes in a database to a URL, as rqlite's CDC does, whenever this node leads. All nodes should have the same.
+    /// Posts a database's changes to a URL in the format of rqlite's CDC, whenever this node is the leader. All nodes
+    /// should have the same configuration.
     pub fn post_changes(mut self, posts: WebhookConfig) -> Self {
         self.posts = Some(posts);
         self
     }
 
-    /// Starts the node and waits until it can be talked to: a node that founds a cluster, or is the only voter of one, until it
-    /// leads, a joining node until it is a member, any other until it listens. A node that may either bootstrap or join waits for as
-    /// long as it cannot tell whether a cluster exists.
+    /// Starts the node and waits until it is usable. A node that bootstraps a cluster, or is its only voter, waits
+    /// until it is the leader; a joining node until it is a member; any other node until it listens. A node that may
+    /// either bootstrap or join waits until it can determine whether a cluster exists.
     ///
     /// # Errors
-    /// When the data directory is another node's or another cluster's, damaged, in use or not writable;
-    /// when the port cannot be had; when the cluster to join does not answer or refuses.
+    /// Returns an error if the data directory belongs to another node or cluster, or is corrupt, in use or not
+    /// writable; if the port cannot be bound; or if the cluster to join does not respond or rejects the node.
     pub async fn start(self) -> Result<Node, Error> {
         let node = self.begin(Environment::system)?;
         match node.settle_in(&self).await {
             Ok(()) => Ok(node),
             Err(error) => {
-                // Why it could not start is all that is of interest.
+                // Only the error that prevented the start is of interest.
                 drop(node.end(false).await);
                 Err(error)
             }
         }
     }
 
-    /// Starts the node from an ordinary thread, and returns when it listens. If it is the only voter of its cluster, it leads by then,
-    /// unless its disk takes no writes. Another one may not have a leader yet, and goes on trying to [join](Self::join) until it is a
-    /// member.
+    /// Starts the node from synchronous code, and returns once it listens. The only voter of a cluster is the leader by
+    /// then, unless its disk accepts no writes. Any other node may not have a leader yet, and keeps trying to
+    /// [join](Self::join) in the background until it is a member.
     ///
     /// # Errors
-    /// When the data directory is another node's or another cluster's, damaged, in use or not writable; when the port cannot be
-    /// had.
+    /// Returns an error if the data directory belongs to another node or cluster, or is corrupt, in use or not
+    /// writable; or if the port cannot be bound.
     pub fn launch(self) -> Result<Node, Error> {
         self.launch_in(Environment::system)
     }
@@ -217,7 +223,7 @@ impl NodeBuilder {
             webhook::until_begun(&handle, posting).await;
             let _ = told.send(());
         });
-        // If it says nothing, the node has stopped.
+        // A closed channel means that the node has stopped.
         let _ = decided.recv();
         if !self.join.is_empty() && !node.is_member() {
             node.in_background(Joining::of(&node, &self).persist());
@@ -225,7 +231,7 @@ impl NodeBuilder {
         Ok(node)
     }
 
-    /// Refuses what cannot be meant.
+    /// Rejects invalid configurations.
     pub(super) fn check(&self) -> Result<(), Error> {
         if self.id == 0 {
             return Err(Error::Options("a node's id cannot be 0".to_owned()));
@@ -252,14 +258,14 @@ impl NodeBuilder {
     }
 }
 
-/// Whether an address names no machine, however it is spelt.
+/// Whether an address resolves to the unspecified address, however it is spelt.
 fn is_unspecified(address: &str) -> bool {
     let found = address.to_socket_addrs();
-    // What cannot be resolved is refused when the node is to listen there.
+    // An unresolvable address is rejected later, when the node binds it.
     found.is_ok_and(|mut found| found.any(|found| found.ip().to_canonical().is_unspecified()))
 }
 
-/// The same for an address that is not to be resolved, because it may be known elsewhere only.
+/// Like [`is_unspecified`], for an address that must not be resolved because it may only be known elsewhere.
 fn is_written_as_zeros(address: &str) -> bool {
     let Some((host, _)) = address.rsplit_once(':') else {
         return false;
@@ -270,7 +276,7 @@ fn is_written_as_zeros(address: &str) -> bool {
     if let Ok(ip) = v6.unwrap_or(host).parse::<std::net::IpAddr>() {
         return ip.to_canonical().is_unspecified();
     }
-    // 0:9001 is one as well, and so is 0x0.0:9001.
+    // 0:9001 and 0x0.0:9001 are unspecified too.
     let mut parts = host.split('.');
     parts.all(|part| {
         let digits = part.strip_prefix("0x").unwrap_or(part);

@@ -1,8 +1,8 @@
-//! The part of a node that is the same in a process and in a simulation, put together: the store, the replica on it, and the
-//! [`Handle`] by which everyone else talks to both.
+//! The core of a node, shared by production and simulation: the store, the replica, and the [`Handle`] through which
+//! the rest of the node accesses both.
 //!
-//! The caller adds what differs: where messages to other nodes go ([`Transport`](crate::replica::transport::Transport)), and the threads or
-//! tasks that take from its [work queues](crate::replica::work_queue).
+//! The caller adds the parts that differ: the [`Transport`](crate::replica::transport::Transport) to other nodes, and
+//! the threads or tasks that consume the [work queues](crate::replica::work_queue).
 
 use std::sync::Arc;
 
@@ -33,9 +33,9 @@ pub(crate) struct Parts<'a> {
     pub(crate) address: &'a str,
     pub(crate) options: &'a Options,
     pub(crate) environment: Environment,
-    /// Founds a cluster if the data directory belongs to none.
+    /// Bootstrap a cluster if the data directory belongs to none.
     pub(crate) founds: bool,
-    /// Leaves that until the replica is asked to, because a cluster may exist elsewhere.
+    /// Defer bootstrapping until the replica receives a request for it, because a cluster may exist elsewhere.
     pub(crate) asks_first: bool,
     pub(crate) writes: WorkQueue<Work>,
     pub(crate) jobs: WorkQueue<Job>,
@@ -46,12 +46,12 @@ pub(crate) struct NodeCore {
     pub(crate) handle: Handle,
     /// The cluster that the node belongs to, once it is known.
     pub(crate) cluster: watch::Receiver<ClusterId>,
-    /// To be given to the handle's driver, with an outlet.
+    /// Must be passed to the handle's driver, together with a transport.
     pub(crate) replica: Replica,
 }
 
 impl NodeCore {
-    /// Opens the data directory, or makes one, and puts the rest on it.
+    /// Opens or creates the data directory, and builds the other components on it.
     pub(crate) fn new(parts: Parts<'_>) -> Result<Self, Error> {
         let Parts {
             id,

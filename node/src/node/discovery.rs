@@ -1,8 +1,9 @@
-//! Finds out whether a cluster exists, for a node that may either bootstrap or join one.
+//! Cluster discovery: determines whether a cluster exists, for a node that may either bootstrap or join one.
 //!
-//! The node asks every listed server, and joins as soon as one has a cluster. It bootstraps only if *all* of them answer that they
-//! have none: an unreachable server may hold the data. If several nodes may bootstrap, the one with the lowest id does, and the
-//! others join it. So the same options on every node create one cluster, in whatever order the nodes start.
+//! The node queries every listed server, and joins as soon as one has a cluster. It bootstraps only if *all* of them
+//! respond that they have none, because an unreachable server may hold the data. If several nodes may bootstrap, the
+//! one with the lowest id does, and the others join it. The same options on every node thus create one cluster, in
+//! whatever order the nodes start.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::replica::handle::Handle;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// A node that may bootstrap: its id, and a token that tells apart two processes that were given the same id.
+/// A node that may bootstrap: its id, and a token that distinguishes two processes that were given the same id.
 type Candidate = (NodeId, u64);
 
 /// What is known of one server.
@@ -41,12 +42,12 @@ enum Decision {
 /// See the [module](self).
 pub(super) struct Discovery {
     pub(super) servers: Vec<String>,
-    /// How to connect to them: the best way first.
+    /// The client configurations to try, in order of preference.
     pub(super) ways: Vec<Builder>,
 }
 
 impl Discovery {
-    /// Waits until it is clear whether this node is to bootstrap a cluster.
+    /// Waits until it is clear whether this node must bootstrap a cluster.
     pub(super) async fn must_bootstrap(&self, handle: &Handle) -> bool {
         let mut logged = String::new();
         loop {
@@ -74,7 +75,7 @@ impl Discovery {
             .any(|answer| matches!(answer, Answer::NoCluster(Some(_))))
     }
 
-    /// Asks all servers at once, until one has a cluster.
+    /// Queries all servers concurrently, until one has a cluster.
     async fn ask_all(&self) -> Vec<Answer> {
         let mut asking = JoinSet::new();
         for server in self.servers.clone() {
@@ -110,7 +111,8 @@ async fn ask(ways: Vec<Builder>, server: &str) -> Result<Answer, String> {
     Ok(answer)
 }
 
-/// Reads a node's status. Older versions, and nodes that hide details from strangers, report a term and a role but no cluster id.
+/// Parses a node's status. Older versions, and nodes that hide details from unauthenticated clients, report a term and
+/// a role but no cluster id.
 fn read(state: &str) -> Option<Answer> {
     let state: Value = serde_json::from_str(state).ok()?;
     let number = |name| state.get(name)?.as_u64();

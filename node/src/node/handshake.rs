@@ -1,8 +1,8 @@
-//! Whether a connection is one of TLS, and who has made it.
+//! The TLS handshake of an inbound connection, and identification of the caller.
 //!
-//! A node with certificates speaks TLS. Clear text is for local sockets, whose mode or process says who may use them, and for a cluster
-//! that is [changing over](crate::NodeBuilder::tls_optional). Who speaks it elsewhere is told so in their own protocol, a little
-//! later, when that is known.
+//! A node with certificates requires TLS. Clear text is allowed on local sockets, where the file mode or the peer
+//! process controls access, and in a cluster that is [switching to TLS](crate::NodeBuilder::tls_optional). Any other
+//! clear-text client receives an error in its own protocol, once that protocol has been detected.
 
 use std::io;
 use std::sync::{Arc, OnceLock};
@@ -18,20 +18,21 @@ use tokio::time::timeout;
 use crate::certificates::{Certificates, Standing};
 use crate::users::Caller;
 
-/// Somebody at the door with whom one can talk.
+/// An accepted connection whose handshake is complete.
 pub(super) struct Accepted {
     pub(super) socket: Socket,
     pub(super) caller: Caller,
-    /// Why that is all they get. What the others may do is known of the [users](crate::users).
+    /// If set, the connection only receives this error. The rights of other connections are decided by
+    /// [users](crate::users).
     pub(super) refusal: Option<&'static str>,
-    /// To be kept for as long as the connection lasts.
+    /// Must be kept as long as the connection lasts.
     pub(super) standing: Option<Standing>,
 }
 
-/// The task that serves a connection, once it is known.
+/// The task that serves a connection, once it is spawned.
 pub(super) type Task = Arc<OnceLock<AbortHandle>>;
 
-/// Begins to talk, within `patience`; `None` if the other side says nothing.
+/// Performs the handshake within `patience`. Returns `None` if the other side stays silent.
 pub(super) async fn admit(
     stream: TcpStream,
     is_local: bool,
@@ -83,7 +84,7 @@ pub(super) async fn admit(
     match timeout(patience, agreed).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
-            // The alert says why.
+            // Deliver the TLS alert, which gives the reason.
             socket.part().await?;
             return Err(match explain(&error) {
                 Some(words) => io::Error::new(error.kind(), words),
@@ -95,7 +96,7 @@ pub(super) async fn admit(
     let shown = socket.certificates();
     let certificate = shown.first().map(Details::of).transpose();
     let certificate = certificate.map_err(io::Error::other)?;
-    // A session that is resumed was checked when it began.
+    // A resumed session was only verified when it was created.
     let has_expired = certificate
         .as_ref()
         .is_some_and(|certificate| certificate.until < SystemTime::now());
@@ -128,7 +129,7 @@ pub(super) async fn admit(
 }
 
 impl Accepted {
-    /// Why this is no other node, if it is none.
+    /// The reason why this connection cannot be a peer's, if any.
     pub(super) fn refused_as_peer(&self, certificates: Option<&Arc<Certificates>>) -> Option<&str> {
         let demanded = certificates.is_some_and(|certificates| certificates.are_required());
         self.refusal.or_else(|| {

@@ -1,4 +1,4 @@
-//! How a node becomes a member of a cluster that runs.
+//! Joining: how a node becomes a member of a running cluster.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,21 +18,22 @@ use crate::replica::Targets;
 use crate::replica::event::Event;
 use crate::replica::handle::Handle;
 
-/// How long a joining node waits for its role before it is ready; it may have much to catch up with, and does so then.
+/// How long a joining node waits for its role before it reports ready. If it has much to catch up with, it continues
+/// afterwards.
 const PLACING: Duration = Duration::from_secs(15);
 const PLACING_PAUSE: Duration = Duration::from_millis(30);
-/// From one attempt to the next.
+/// The initial and the maximum delay between two attempts.
 const FIRST_PAUSE: Duration = Duration::from_millis(100);
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 
-/// A node that is to join the cluster behind `servers`, whose leader gives it a role.
+/// A node that joins the cluster of `servers`, whose leader assigns it a role.
 pub(super) struct Joining {
     id: NodeId,
     address: String,
     handle: Handle,
     addresses: Arc<Addresses>,
     servers: Vec<String>,
-    /// How to connect to them: the best way first.
+    /// The client configurations to try, in order of preference.
     ways: Vec<Builder>,
     discovery: Discovery,
 }
@@ -48,13 +49,14 @@ impl Joining {
             ways: client_builders(node.calls.certificates(), builder.login.as_ref()),
             discovery: Discovery {
                 servers: builder.join.clone(),
-                // Its question needs no login, and a node without a cluster has no users.
+                // The status request needs no login, and a node without a cluster has no users.
                 ways: client_builders(node.calls.certificates(), None),
             },
         }
     }
 
-    /// Bootstraps a cluster if this node may and [none exists](super::discovery). Returns whether it has, or has failed to.
+    /// Bootstraps a cluster if this node may and [none exists](super::discovery). Returns whether it tried,
+    /// successfully or not.
     pub(super) async fn bootstrap_if_first(&self) -> bool {
         if !self.discovery.must_bootstrap(&self.handle).await {
             return false;
@@ -65,7 +67,7 @@ impl Joining {
         answered.await.unwrap_or(true)
     }
 
-    /// Joins now, or, while one of the servers is waiting to bootstrap the cluster, as soon as it has.
+    /// Joins now or, if one of the servers is waiting to bootstrap the cluster, as soon as it has.
     pub(super) async fn join_once_founded(&self) -> Result<(), Error> {
         let mut was_expected = false;
         loop {
@@ -81,7 +83,7 @@ impl Joining {
         }
     }
 
-    /// Joins as soon as that is possible.
+    /// Retries until the node has joined.
     pub(super) async fn persist(self) {
         if self.bootstrap_if_first().await {
             return;
@@ -92,7 +94,7 @@ impl Joining {
             match self.join().await {
                 Ok(()) => return,
                 Err(error) => {
-                    // Once for each reason, not once for each attempt.
+                    // Log once per reason, not once per attempt.
                     let error = error.to_string();
                     if said != error {
                         log::warn!("{error}");
@@ -105,17 +107,17 @@ impl Joining {
         }
     }
 
-    /// Joins now.
+    /// Makes one attempt to join.
     ///
     /// # Errors
-    /// When nobody answers, or the cluster refuses.
+    /// Returns an error if no server responds or the cluster rejects the node.
     async fn join(&self) -> Result<(), Error> {
         let failed = |error: ferrolite_client::Error| self.refused(error.to_string());
         let client = self.connect().await.map_err(failed)?;
         let members = client.cluster().await.map_err(failed)?;
         let known = members.iter().find(|member| member.id == self.id);
         if known.is_some_and(|known| known.role == Role::Voter) {
-            // It has voted, and this directory does not know for whom: it must not vote again.
+            // This id may have voted, and this directory has no record of the vote, so it must not vote again.
             return Err(self.refused(format!(
                 "node {id} is a voter of that cluster already, and this data directory is not the one it had; \
                  remove it first (ferrolite cluster remove {id}), or join under another id",
@@ -133,7 +135,7 @@ impl Joining {
         }
         let voters = count(&members, Role::Voter);
         client.add(self.id, &self.address).await.map_err(failed)?;
-        // Nobody speaks to a spare: whoever leads, now or later, has to hear from this node first.
+        // A spare receives no messages, so the current or a future leader must hear from this node first.
         for member in members.into_iter().filter(|member| member.id != self.id) {
             self.addresses.note(member.id, member.address, None);
             self.handle.send(Event::Meet(member.id));
@@ -164,7 +166,7 @@ impl Joining {
         }
     }
 
-    /// Waits until the leader has given this node the role that the cluster needs.
+    /// Waits until the leader has assigned this node the role that the cluster needs.
     async fn be_placed(
         &self,
         client: &Client,
@@ -184,12 +186,12 @@ impl Joining {
     }
 }
 
-/// Who gives joining nodes their roles.
+/// The party that assigns roles to joining nodes.
 enum Giver {
-    /// The leader, which sees to so many of each.
+    /// The leader, which maintains these target counts.
     Leader(Targets),
     Clients,
-    /// The node that joins: leaders of older versions give none.
+    /// The joining node itself, because leaders of older versions assign no roles.
     Newcomer,
 }
 
@@ -212,7 +214,7 @@ fn count(members: &[NodeInfo], role: Role) -> usize {
     members.iter().filter(|member| member.role == role).count()
 }
 
-/// Whether the cluster needs no other role of this node than it has.
+/// Whether this node already has the role that the cluster needs.
 fn is_placed(members: &[NodeInfo], id: NodeId, targets: Targets) -> bool {
     let role = members.iter().find(|member| member.id == id);
     let is_full = count(members, Role::Voter) >= targets.voters;

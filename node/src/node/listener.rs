@@ -1,17 +1,19 @@
-//! The port: who is at the door.
+//! The accept loop and protocol detection.
 //!
-//! Clients and peers come to one port, or to any other [socket](crate::sys::listener) that the node listens on, in clear text or with
-//! [TLS](super::handshake). Who begins with a letter speaks HTTP. Others begin with a protocol version and a message: if that is
-//! CONNECT, a peer speaks; anything else is a client's first request. What begins in no such way is told so in a form that a
-//! person who mistook the port can read, and is shown out.
+//! Clients and peers connect to one port, or to any other [socket](crate::sys::listener) that the node listens on, in
+//! clear text or with [TLS](super::handshake). A connection whose first byte is a letter uses HTTP. Others begin with a
+//! protocol version and a message: CONNECT identifies a peer, and anything else is a client's first request. Any other
+//! connection receives an error that is readable by a person who mistook the port, and is closed.
 //!
-//! If the cluster requires authentication, a client that its connection does not identify has a deadline for its first message.
+//! If the cluster requires authentication, a client that its connection does not identify has a deadline for its first
+//! message.
 //!
-//! # When there is no place
+//! # Connection limits
 //!
-//! A node serves so many connections, and keeps some [file descriptors](crate::sys::descriptors) for itself. Who comes beyond that is let
-//! in all the same, for a moment: it may be a peer, who is served in any case, or somebody who wants to know how the cluster
-//! is. A client who wants a database is told why it cannot have one, and goes. Few of them are in at one time.
+//! A node serves a limited number of connections, and reserves some [file descriptors](crate::sys::descriptors) for
+//! itself. A connection beyond the limit is still accepted briefly: it may be a peer, which is always served, or a
+//! request for the cluster's status. A client that requests a database receives an error with the reason and is
+//! disconnected. Only a few such connections are accepted at a time.
 
 use std::io;
 use std::pin::Pin;
@@ -40,24 +42,24 @@ use crate::sys::listener::Acceptor;
 use crate::users::Subject;
 use crate::web::{Gate, PROBE_BYTES, Web};
 
-/// Connections that a node serves at one time.
+/// Maximum number of connections served concurrently.
 const MAX_CONNECTIONS: usize = 8192;
-/// How many of those beyond that are let in at one time, to be told so.
+/// Maximum number of connections beyond that limit that are accepted concurrently in order to be rejected.
 const MAX_TURNED_AWAY: usize = 32;
-/// How long a stranger may take to say what it speaks.
+/// Timeout for a new connection to identify its protocol.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same, when others wait to be told that there is no place.
+/// The same timeout for a connection beyond the limit, since others wait to be rejected.
 const SHORT_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Room for what a stranger says first.
+/// Initial buffer size for a new connection.
 const FIRST_BYTES: usize = 256;
 /// CONNECT holds an id and an address.
 const MAX_CONNECT_BYTES: u64 = 4096;
-/// Pause after the system refused to hand out another connection.
+/// Delay after `accept` fails.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// What may happen all the time is said once in so long.
+/// Minimum interval between repetitions of a frequent warning.
 const QUIET: Duration = Duration::from_secs(60);
 
-/// What a connection may turn out to need.
+/// The services that a connection may need.
 #[derive(Debug, Clone)]
 pub(super) struct Services {
     pub(super) context: Arc<Context>,
@@ -68,16 +70,16 @@ pub(super) struct Services {
     pub(super) web: Arc<Web>,
 }
 
-/// What is spoken at an entrance.
+/// The protocols that a listener serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Protocols {
-    /// All that a node understands.
+    /// All protocols.
     All,
-    /// HTTP alone.
+    /// HTTP only.
     Http,
 }
 
-/// For how many there is room, wherever they come in.
+/// The connection limits, shared by all listeners.
 #[derive(Debug, Clone)]
 pub(super) struct ConnectionLimits {
     places: Arc<Semaphore>,
@@ -97,7 +99,7 @@ impl Default for ConnectionLimits {
 pub(super) async fn listen(entrance: Acceptor, speaks: Protocols, door: Services) {
     single_voter::until_it_leads(&door.context.handle, single_voter::AT_THE_DOOR).await;
     let (mut failures, mut crowds) = (LogThrottle::default(), LogThrottle::default());
-    // Something to close when there is no descriptor at all, so that one more can be told so.
+    // A descriptor to close when none is left, so that one more connection can be accepted and rejected.
     let mut spare = descriptors::spare();
     loop {
         let stream = match entrance.accept().await {
@@ -146,12 +148,12 @@ pub(super) async fn listen(entrance: Acceptor, speaks: Protocols, door: Services
                 log::debug!(error:%; "a connection ended early");
             }
         });
-        // It is new.
+        // Cannot fail: the cell is new.
         drop(own.set(serving.abort_handle()));
     }
 }
 
-/// Whether there is a place for who has come.
+/// Whether a new connection is within the limits.
 enum Slot {
     Free(OwnedSemaphorePermit),
     None {
@@ -161,7 +163,7 @@ enum Slot {
 }
 
 impl Slot {
-    /// How long somebody may take to say what they speak.
+    /// The timeout for identifying the protocol.
     fn patience(&self) -> Duration {
         match self {
             Self::Free(_) => HANDSHAKE_TIMEOUT,
@@ -183,7 +185,7 @@ fn too_many_clients() -> String {
     )
 }
 
-/// Says when it is time to say something again.
+/// Rate-limits a log message.
 #[derive(Default)]
 struct LogThrottle(Option<Instant>);
 
@@ -247,7 +249,7 @@ impl Services {
             Ok(version) => version,
             Err(error) => return show_out(&socket, &error.to_string()).await,
         };
-        // A pool of connections may be opened long before it is used.
+        // A connection pool may open connections long before it uses them.
         let is_awaited = matches!(place, Slot::Free(_)) && refusal.is_none();
         let patience = patience.filter(|_| !is_awaited);
         if !fill(
@@ -280,7 +282,7 @@ impl Services {
             }
             return Ok(());
         }
-        // There is always a place for a peer.
+        // A peer is served regardless of the limits.
         let _place = match place {
             Slot::Free(place) => Some(place),
             Slot::None { .. } => None,
@@ -347,7 +349,7 @@ async fn read_connect(socket: &Socket, received: &mut BytesMut) -> io::Result<(N
     }
 }
 
-/// Answers what is not our protocol, or not from whom it has to be, with a FAILURE.
+/// Responds with a FAILURE to an unknown protocol or a rejected caller, and closes the connection.
 async fn show_out(socket: &Socket, reason: &str) -> io::Result<()> {
     let mut answer = BytesMut::new();
     let failure = Response::Failure {
@@ -361,7 +363,7 @@ async fn show_out(socket: &Socket, reason: &str) -> io::Result<()> {
     socket.part().await
 }
 
-/// The same for HTTP.
+/// Like [`show_out`], for HTTP.
 async fn show_out_http(socket: &Socket, reason: &str) -> io::Result<()> {
     let answer = format!(
         "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{reason}\n",

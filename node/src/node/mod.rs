@@ -1,4 +1,4 @@
-//! A node as a whole: its threads, its port, and its start and stop.
+//! The running node: its threads, listeners, startup and shutdown.
 //!
 //! ```text
 //!   port ── clients ──► gateway ──┐ events          ┌──► log writer ──► log
@@ -6,9 +6,9 @@
 //!   other nodes ◄── peers ◄───────┘  (consensus)    └──► status, registry ──► gateway
 //! ```
 //!
-//! The replica, the log writer, the checkpointer and the [feed](crate::databases::follower_reads) are threads, because they block or must
-//! never be held up; everything that talks to sockets runs in a runtime of the node's own, so that an application may
-//! embed nodes in whatever runtime it has.
+//! The replica, the log writer, the checkpointer and the [feed](crate::databases::follower_reads) have dedicated
+//! threads, because they block or must never be delayed. All socket I/O runs in the node's own tokio runtime, so an
+//! application can embed nodes regardless of the runtime that it uses.
 
 mod builder;
 pub(crate) mod core;
@@ -42,19 +42,19 @@ use crate::replica::handle::Handle;
 pub use crate::sys::listener::Listener;
 use crate::web::Web;
 
-/// A stopping node lets HTTP clients finish what they are at, until it has written nothing to any of them for so long.
+/// A stopping node lets HTTP clients finish their requests, until it has written nothing to any of them for this long.
 const WEB_PATIENCE: Duration = Duration::from_secs(5);
 /// How long a stopping leader waits for another node to take over.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a stopping node waits for a function of its host that connects to another member.
+/// How long a stopping node waits for calls of the application's dial function.
 const CALL_PATIENCE: Duration = Duration::from_secs(5);
-/// How long a stopping leader waits until the backup has everything.
+/// How long a stopping leader waits for the backup to catch up.
 const BACKUP_PATIENCE: Duration = Duration::from_secs(5);
-/// The same for statements, which end when their databases are closed.
+/// How long a stopping node waits for statements, which end when their databases are closed.
 const WORK_PATIENCE: Duration = Duration::from_secs(10);
 
-/// A running node. It stops when [`shutdown`](Node::shutdown) or [`close`](Node::close) is called, or, less gently, when it is
-/// dropped.
+/// A running node. [`shutdown`](Node::shutdown) and [`close`](Node::close) stop it gracefully; dropping it also stops
+/// it, less gracefully.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), Box<dyn std::error::Error>> {
@@ -77,13 +77,13 @@ pub struct Node {
     network: Network,
     web: Option<Arc<Web>>,
     backup: Option<Arc<Progress>>,
-    /// Whether it has begun to post changes, if it is to.
+    /// Whether webhook delivery has started, if it is configured.
     posting: Option<watch::Receiver<bool>>,
-    /// Where the backup is shipped.
+    /// The runtime that uploads the backup.
     shipping: Network,
 }
 
-/// The runtime in which a node talks to sockets. It may be dropped anywhere, and ends by itself then.
+/// The runtime for a node's socket I/O. It may be dropped in any context, and then shuts down in the background.
 #[derive(Debug)]
 struct Network(Option<Runtime>);
 
@@ -99,8 +99,8 @@ impl Network {
         Ok(Self(Some(runtime)))
     }
 
-    /// One for the backup, with few threads: its work is for megabytes at a time, which would hold up clients, and leave memory with
-    /// every thread that ever did some of it.
+    /// A separate runtime with few threads for the backup. Its work comes in megabytes, which would delay clients and
+    /// leave memory cached in every thread that ran some of it.
     fn for_backup() -> Result<Self, Error> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
@@ -137,8 +137,10 @@ fn spawn<T: Send + 'static>(
 }
 
 impl Node {
-    /// A builder for the node with this number (not 0, and no other node's), address (`HOST:PORT`, by which
-    /// clients and other nodes reach it; port 0 lets the system choose) and data directory.
+    /// Returns a builder for a node.
+    ///
+    /// `id` must be nonzero and unique in the cluster. `address` is the `HOST:PORT` at which clients and other nodes
+    /// reach the node; with port 0 the system chooses one. `directory` is the data directory.
     pub fn builder(
         id: u64,
         address: impl Into<String>,
@@ -147,25 +149,25 @@ impl Node {
         NodeBuilder::new(id, address.into(), directory.into())
     }
 
-    /// The node's number.
+    /// The node's id.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.id
     }
 
-    /// The address by which clients and other nodes reach this one.
+    /// The address at which clients and other nodes reach this node.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.address
     }
 
-    /// The leader's number and address, if this node knows it.
+    /// The leader's id and address, if known to this node.
     #[must_use]
     pub fn leader(&self) -> Option<(u64, String)> {
         self.handle.status().leader
     }
 
-    /// Whether this node leads and answers clients.
+    /// Whether this node is the leader and serves clients.
     #[must_use]
     pub fn is_serving(&self) -> bool {
         self.handle.status().serves
@@ -177,13 +179,13 @@ impl Node {
         self.handle.role().is_some()
     }
 
-    /// Why the node has stopped taking part (its disk failed, or its data conflicts with the cluster's), if it has.
+    /// Why the node has halted, if it has: its disk failed, or its data conflicts with the cluster's.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
         self.handle.status().halted
     }
 
-    /// Waits until the node has stopped taking part, and returns the [reason](Self::failure).
+    /// Waits until the node has halted, and returns the [reason](Self::failure).
     pub async fn failed(&self) -> String {
         let mut status = self.handle.status.clone();
         match status.wait_for(|status| status.halted.is_some()).await {
@@ -192,8 +194,8 @@ impl Node {
         }
     }
 
-    /// Reads the node's [certificates](NodeBuilder::certificates) again now, if they have changed: it looks once a minute by itself, and
-    /// every two seconds if there is a file of revoked certificates.
+    /// Reloads the node's [certificates](NodeBuilder::certificates) now if they have changed. The node also checks by
+    /// itself once a minute, or every two seconds if a revocation list is configured.
     pub fn reload_certificates(&self) {
         if let Some(certificates) = self.calls.certificates() {
             certificates.look();
@@ -241,52 +243,54 @@ impl Node {
         }
     }
 
-    /// Stops the node: hands leadership to another voter if it leads, writes everything committed into the
-    /// database files, and closes the data directory.
+    /// Stops the node gracefully. If it is the leader, it transfers leadership to another voter. It then writes
+    /// everything committed into the database files and closes the data directory.
     ///
     /// # Errors
-    /// When the last writes failed; the node has stopped all the same, and its next start recovers.
+    /// Returns an error if the final writes failed. The node has stopped regardless, and recovers at its next start.
     pub async fn shutdown(self) -> Result<(), Error> {
         self.end(true).await
     }
 
-    /// Stops the node without handing leadership over: for when the whole cluster stops.
+    /// Stops the node without transferring leadership. Use this when the whole cluster stops.
     pub async fn stop(self) {
         if let Err(error) = self.end(false).await {
             log::warn!(error:%; "the node has stopped");
         }
     }
 
-    /// [Closes](Self::close) the node while others of the caller's runtime go on.
+    /// [Closes](Self::close) the node without blocking the caller's runtime.
     async fn end(self, hand_over: bool) -> Result<(), Error> {
         let (told, ended) = oneshot::channel();
         spawn("ferrolite-stop", move || {
-            // If nobody listens any more, the node stops all the same.
+            // The node stops even if the caller no longer waits.
             drop(told.send(self.close_here(hand_over)));
         })?;
         ended.await.unwrap_or(Err(Error::Stopped))
     }
 
-    /// Stops the node from an ordinary thread: with `hand_over`, gives leadership away first if it leads and another voter takes it
-    /// within five seconds; writes everything committed into the database files; and closes all connections and the data directory.
+    /// Stops the node from synchronous code. With `hand_over`, a leader first transfers leadership if another voter
+    /// accepts it within five seconds. The node then writes everything committed into the database files, and closes
+    /// all connections and the data directory.
     ///
-    /// On return the node's threads, descriptors, sockets and memory are freed. What cannot be ended is not waited for: a function
-    /// given to [`dial`](NodeBuilder::dial) that blocks for longer than five seconds, and a disk that does not answer for ten.
+    /// On return the node's threads, descriptors, sockets and memory are freed, with two exceptions that cannot be
+    /// cancelled: a [`dial`](NodeBuilder::dial) function that blocks for more than five seconds, and a disk that does
+    /// not respond for ten.
     ///
     /// # Errors
-    /// When the last writes failed; the node has stopped all the same, and its next start recovers.
+    /// Returns an error if the final writes failed. The node has stopped regardless, and recovers at its next start.
     pub fn close(self, hand_over: bool) -> Result<(), Error> {
         if tokio::runtime::Handle::try_current().is_err() {
             return self.close_here(hand_over);
         }
-        // The threads of a runtime may not wait for another one.
+        // A runtime's threads must not block on another runtime.
         let ending = spawn("ferrolite-stop", move || self.close_here(hand_over))?;
         ending.join().unwrap_or(Err(Error::Stopped))
     }
 
     fn close_here(mut self, hand_over: bool) -> Result<(), Error> {
         let status = self.handle.status();
-        // The next leader may be about to stop as well.
+        // Flush the backup first, because the next leader may be about to stop as well.
         if let (Some(backup), Ok(network)) = (&self.backup, self.network.handle())
             && network
                 .block_on(async {
@@ -343,7 +347,7 @@ impl Node {
         members.any(|member| member.role == Role::Voter && member.id != self.id)
     }
 
-    /// Hands leadership to whichever node takes it. The first choice may have died a moment ago.
+    /// Transfers leadership to any node that accepts it. Retries, because the first choice may have just died.
     async fn hand_over(&self) -> Result<(), Error> {
         loop {
             match self.handle.transfer(None).await {

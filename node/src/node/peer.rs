@@ -1,11 +1,11 @@
-//! A connection that has announced itself as a peer: served for as long as its certificate identifies a node.
+//! Authorization of peer connections: a peer is served as long as its certificate identifies a node.
 
 use super::listener::Services;
 use crate::changes::remote;
 use crate::peers::{self, Inbound};
 use crate::users::Caller;
 
-/// Serves or refuses the peer.
+/// Serves or rejects the peer.
 pub(super) async fn serve(door: Services, caller: &Caller, mut visitor: Inbound) {
     let (users, id) = (&door.context.users, visitor.announced.0);
     if visitor.refusal.is_none() {

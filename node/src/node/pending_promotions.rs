@@ -1,4 +1,5 @@
-//! The votes that a founder owes to the other members that its cluster was [to have](crate::storage::recovered_members).
+//! Pending promotions: the node that bootstraps a recovered cluster makes voters of the
+//! [other members named](crate::storage::recovered_members) in the recovery.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,14 +9,14 @@ use ferrolite_consensus::{Change, Configuration, NodeId, Role};
 use crate::replica::handle::Handle;
 use crate::storage::recovered_members;
 
-/// From one attempt to the next: the node may be started later.
+/// Delay between two attempts. The other node may be started later.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// Gives each its vote as soon as it has the data, for as long as this node leads.
+/// Promotes each member as soon as it has the data, while this node is the leader.
 pub(super) async fn keep(handle: Handle, promised: Vec<NodeId>, directory: PathBuf) {
     let given = promised.iter().map(|id| give(handle.clone(), *id));
     for given in given.map(tokio::spawn).collect::<Vec<_>>() {
-        // The node stops.
+        // The node is stopping.
         let Ok(true) = given.await else { return };
     }
     if let Err(error) = recovered_members::keep_promises(&directory) {
@@ -23,10 +24,10 @@ pub(super) async fn keep(handle: Handle, promised: Vec<NodeId>, directory: PathB
     }
 }
 
-/// Returns whether the matter is settled, and `false` if the node stops before.
+/// Promotes one member. Returns `true` once no promotion is pending, and `false` if the node stops first.
 async fn give(handle: Handle, id: NodeId) -> bool {
     let is_owed = |members: &Configuration| {
-        // One that is named has been given its role by somebody.
+        // A member with a known incarnation has already been assigned its role.
         let member = members.member(id);
         member.is_some_and(|member| member.role != Role::Voter && member.incarnation == 0)
     };

@@ -1,12 +1,13 @@
-//! What a node does that finds no leader for a while.
+//! Rediscovery: what a node does when it finds no leader for a while.
 //!
-//! Usually the others are down, and it need only wait. But they may all have moved, with new addresses that no node knows of
-//! another: then no election can begin. So a node that was started with `--join` asks at those addresses who is there, also
-//! when it has long been a member. It is enough that one node finds the others, since they learn its address from it.
-//! And the log says so, with the command.
+//! Usually the other nodes are down, and it only has to wait. But all nodes may have moved, so that none knows
+//! another's new address and no election can begin. A node that was started with `--join` therefore queries those
+//! addresses, even if it has long been a member. It is enough for one node to find the others, since they learn its
+//! address from it. The log also suggests this remedy, with the command.
 //!
-//! Or the others go on without it. Who is removed from a cluster is not told by anybody: the entry that removes it goes to those who
-//! stay. So it asks, as any client may, who the members are.
+//! The cluster may also have continued without this node. A removed node is never notified, because the entry that
+//! removes it is sent only to the remaining members. The node therefore requests the list of members, as any client
+//! can.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,33 +20,33 @@ use crate::peers::Addresses;
 use crate::replica::event::Status;
 use crate::replica::handle::Handle;
 
-/// How many of the longest election timeouts a node waits before it looks around.
+/// The delay before the first search, as a multiple of the maximum election timeout.
 pub(crate) const PATIENCE: u32 = 4;
-/// From look to look it waits longer, up to so many times that.
+/// The delay grows with each search, up to this multiple of the first.
 const MOST_PATIENCES: u32 = 4;
-/// How long a server may take to say who it is.
+/// Timeout for a server to report its id.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long it may take to find the others' leader, and to hear from it who its members are.
+/// Timeout for finding the other members' leader and fetching the list of members from it.
 const ASKING: Duration = Duration::from_secs(5);
-/// After so many looks around without a leader the log says what can be done.
+/// After this many searches without a leader, advice is logged.
 const LOOKS_UNTIL_ADVICE: u32 = 2;
 
 /// See the [module](self).
 pub(crate) struct Rediscovery {
     pub(crate) handle: Handle,
     pub(crate) addresses: Arc<Addresses>,
-    /// Where other nodes may be found.
+    /// Addresses at which other nodes may be found.
     pub(crate) servers: Vec<String>,
-    /// How to connect to them: the best way first.
+    /// The client configurations to try, in order of preference.
     pub(crate) ways: Vec<Builder>,
     /// The command that starts this node, as far as it is known here.
     pub(crate) command: String,
-    /// How long it waits before it looks around.
+    /// The delay before the first search.
     pub(crate) patience: Duration,
 }
 
 impl Rediscovery {
-    /// Keeps a lookout for as long as the node lives.
+    /// Runs until the node stops.
     pub(crate) async fn run(self) {
         let mut status = self.handle.status.clone();
         loop {
@@ -55,7 +56,7 @@ impl Rediscovery {
             }
             let (mut looks, mut is_removed) = (0, false);
             loop {
-                // A spare hears from no leader as long as it is one.
+                // A spare never hears from a leader.
                 let patience = self.patience * (looks + 1).min(MOST_PATIENCES);
                 let found = status.wait_for(|status| status.leader.is_some());
                 match timeout(patience, found).await {
@@ -113,7 +114,7 @@ impl Rediscovery {
         others.cloned().collect()
     }
 
-    /// Whether members that this node knows have a leader, and this node is none of them any more.
+    /// Whether the known members have a leader, and its configuration no longer includes this node.
     async fn is_removed(&self) -> bool {
         let others = self.others();
         for way in self.ways.iter().cloned() {
@@ -121,7 +122,7 @@ impl Rediscovery {
             let way = way.servers(addresses).connect_timeout(ANSWER_TIMEOUT);
             let asked = async { way.connect().await?.cluster().await };
             if let Ok(Ok(members)) = timeout(ASKING, asked).await {
-                // Somebody else may have their addresses by now.
+                // Another cluster may have taken over their addresses.
                 let is_known = |id, address: &str| {
                     let mut others = others.iter();
                     others.any(|other| other.id == id && other.address == address)
@@ -152,7 +153,7 @@ impl Rediscovery {
         );
     }
 
-    /// The number of the node at an address.
+    /// The id of the node at an address.
     async fn id_of(&self, server: &str) -> Option<NodeId> {
         for way in self.ways.iter().cloned() {
             let way = way.connect_timeout(ANSWER_TIMEOUT);

@@ -1,10 +1,11 @@
-//! A node that is the only voter of its cluster leads as soon as its vote is on the disk, and nobody else can.
+//! Startup of a single-voter cluster: waits for the node to elect itself.
 //!
-//! Until then it could only say that it knows of no leader, and clients would complain, wait, and ask again. Those of dqlite are used to
-//! a server that leads before its start returns. So the start of such a node waits for that, and so do connections that come
-//! meanwhile: they are let in when there is somebody to talk to. Where other voters are needed, nothing waits for them.
+//! The only voter becomes the leader as soon as its vote is durable, and no other node can. Until then it could only
+//! report that there is no leader, and clients would log errors, wait and retry. dqlite's clients expect a server that
+//! is the leader when its start returns. The start of such a node therefore waits for the election, and so do
+//! connections that arrive in the meantime. If other voters are needed, nothing waits for them.
 //!
-//! A disk may be full, or hang. Then the node is let go on, so that it can be asked what is wrong.
+//! The disk may be full or hung. The wait therefore has a timeout, so that the node can still report what is wrong.
 
 use std::time::Duration;
 
@@ -13,12 +14,12 @@ use ferrolite_consensus::NodeId;
 use crate::replica::event::Status;
 use crate::replica::handle::Handle;
 
-/// How long a start waits.
+/// Timeout for the start of a node.
 pub(super) const AT_THE_START: Duration = Duration::from_secs(15);
-/// How long connections do: less than any client waits for an answer.
+/// Timeout for new connections, shorter than any client's response timeout.
 pub(super) const AT_THE_DOOR: Duration = Duration::from_millis(1500);
 
-/// Whether a node is about to lead without having to ask anybody.
+/// Whether the node is about to become the leader without needing another vote.
 fn is_about_to_lead(id: NodeId, status: &Status) -> bool {
     let members = status.configuration.as_ref();
     status.leader.is_none()
@@ -26,7 +27,7 @@ fn is_about_to_lead(id: NodeId, status: &Status) -> bool {
         && members.is_some_and(|members| members.is_voter(id) && members.is_only_voter(id))
 }
 
-/// Waits as long as this node is about to lead, but for no longer than `patience`.
+/// Waits while this node is about to become the leader, for at most `patience`.
 pub(super) async fn until_it_leads(handle: &Handle, patience: Duration) {
     let mut status = handle.status.clone();
     let decided = status.wait_for(|status| !is_about_to_lead(handle.id, status));

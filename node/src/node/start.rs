@@ -1,4 +1,4 @@
-//! The parts of a node, put together and set going.
+//! Node startup: assembles the components and starts their threads and tasks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -31,8 +31,8 @@ use crate::users::Users;
 use crate::web::{self, Web};
 
 impl NodeBuilder {
-    /// Starts the node in the surroundings that `open` gives its data directory, as far as that takes no time: it listens. What was
-    /// begun ends if something fails.
+    /// Starts the node in the environment that `open` creates for its data directory, and returns once it listens. On
+    /// failure, everything already started is stopped.
     pub(super) fn begin(
         &self,
         open: impl FnOnce(&Path) -> Result<Environment, Error>,
@@ -43,7 +43,7 @@ impl NodeBuilder {
         let (files, optional) = (self.certificates.clone(), self.tls_optional);
         let certificates = Certificates::read(files, optional, &self.address, &self.options)?;
         let network = Network::new(self.options.network_threads)?;
-        // The port first: with port 0 the system chooses it, and the address is what members know.
+        // Bind first: with port 0 the system chooses the port, which is part of the advertised address.
         let (address, listeners) = self.bind()?;
         let joins = !self.join.is_empty();
         let own = (self.id, &*address);
@@ -89,7 +89,7 @@ impl NodeBuilder {
             Arc::clone(&calls),
         );
         driver.start(replica, Box::new(peers));
-        // From here on there is something to stop.
+        // From here on, dropping `node` stops what has been started.
         let mut node = Node {
             id: self.id,
             address: address.clone(),
@@ -205,7 +205,7 @@ impl NodeBuilder {
         Ok(node)
     }
 
-    /// Has the node ship a backup whenever it leads, if there is to be one.
+    /// Starts the backup uploader, if a backup is configured. It is active while the node is the leader.
     fn back_up(
         &self,
         node: &mut Node,
@@ -224,8 +224,8 @@ impl NodeBuilder {
         Ok(Some(progress))
     }
 
-    /// Where the node listens, and the address by which others reach it: as it was given, with the real port in place of 0 if it
-    /// listens there.
+    /// Returns the advertised address and the listeners. If the node listens on that address, port 0 is replaced by the
+    /// actual port.
     fn bind(&self) -> Result<(String, Vec<Listener>), Error> {
         if !self.listeners.is_empty() {
             return Ok((self.address.clone(), self.listeners.clone()));

@@ -27,7 +27,7 @@ async fn sum(database: &mut ClientDatabase) -> Value {
     rows.unwrap().remove(0).remove(0)
 }
 
-/// A panic costs its database the open transactions and nothing that was committed. Other databases notice nothing.
+/// A panic aborts the open transactions of its database and loses nothing committed. Other databases are not affected.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_panic_affects_one_database() {
     let directory = tempfile::tempdir().unwrap();

@@ -1,10 +1,11 @@
-//! How a node gets a connection to another member: by TCP or from its host, and with TLS if it has certificates.
+//! Opens connections to other members: over TCP or through the application's dial function, and with TLS if the node
+//! has certificates.
 //!
-//! The host's function may block, so each call has a thread of its own. There is one call at a time for each member, and the
-//! function itself decides how long it takes. What it brings when nobody waits for it any more is closed.
+//! The dial function may block, so each call has its own thread. There is one call at a time per member, and the
+//! function applies its own timeout. A socket that it returns after the caller has stopped waiting is closed.
 //!
-//! A node that stops makes no more calls, and waits for those under way [for some time](Connector::end). Nothing can end a function that
-//! does not return: its thread stays until it does, and the node stops all the same.
+//! A stopping node makes no more calls, and waits [a limited time](Connector::end) for those in progress. A function
+//! that does not return cannot be cancelled: its thread stays until it returns, and the node stops regardless.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -28,7 +29,7 @@ use crate::sys::stream::{OwnedFd, adopt, hurry};
 
 type Function = dyn Fn(&str) -> io::Result<OwnedFd> + Send + Sync;
 
-/// The function of a host that connects to the member with an address.
+/// The application's function that connects to the member with a given address.
 #[derive(Clone)]
 pub(crate) struct Dial(Arc<Function>);
 
@@ -47,7 +48,7 @@ impl fmt::Debug for Dial {
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Connector {
-    /// By TCP if there is none.
+    /// `None` means TCP.
     dial: Option<Dial>,
     certificates: Option<Arc<Certificates>>,
     under_way: Mutex<UnderWay>,
@@ -55,10 +56,10 @@ pub(crate) struct Connector {
 
 #[derive(Debug)]
 struct UnderWay {
-    /// Each thread has a clone. Gone once the node stops.
+    /// Each thread holds a clone. `None` once the node stops.
     alive: Option<Sender<Infallible>>,
     all_done: Receiver<Infallible>,
-    /// With the address that each one calls.
+    /// The threads, with the address that each is dialling.
     threads: Vec<(String, JoinHandle<()>)>,
 }
 
@@ -82,7 +83,7 @@ impl Connector {
         self.certificates.as_ref()
     }
 
-    /// A connection to the member with this address, which speaks TLS if this node does.
+    /// Connects to the member with this address, with TLS if this node uses it.
     pub(crate) async fn open(&self, address: &str) -> io::Result<Socket> {
         let stream = self.connect(address).await?;
         let Some(certificates) = &self.certificates else {
@@ -124,13 +125,13 @@ impl Connector {
         }))
     }
 
-    /// Like [`open`](Self::open), for a connection that has to fail when the member's certificate is no longer trusted.
+    /// Like [`open`](Self::open), for a connection that must fail when the member's certificate is no longer trusted.
     pub(crate) async fn open_watched(&self, address: &str) -> io::Result<Watched> {
         let (socket, distrust) = self.open_with_distrust(address).await?;
         Ok(Watched::new(socket, distrust))
     }
 
-    /// A stream to the member with this address.
+    /// Opens a plain stream to the member with this address.
     async fn connect(&self, address: &str) -> io::Result<TcpStream> {
         if let Some(dial) = &self.dial {
             let stream = self.call(dial.clone(), address.to_owned())?;
@@ -156,7 +157,7 @@ impl Connector {
         let called = address.clone();
         let call = move || {
             let stream = dial.0(&address);
-            // The host may wait for the end of its function before it lets go of what that uses.
+            // The application may wait for its function to be dropped before it releases what the function uses.
             drop(dial);
             drop(answer.send(stream));
             drop(alive);
@@ -170,19 +171,19 @@ impl Connector {
         Ok(answered)
     }
 
-    /// Whether the host's function is running for this address.
+    /// Whether the dial function is running for this address.
     pub(super) fn is_calling(&self, address: &str) -> bool {
         let under_way = self.under_way.lock();
         let mut threads = under_way.threads.iter();
         threads.any(|(called, thread)| called == address && !thread.is_finished())
     }
 
-    /// Makes no more calls.
+    /// Rejects further calls.
     pub(crate) fn forbid(&self) {
         self.under_way.lock().alive = None;
     }
 
-    /// Makes no more calls, and waits for the end of those under way, for so long at most.
+    /// Rejects further calls, and waits at most `patience` for those in progress.
     pub(crate) fn end(&self, patience: Duration) {
         self.forbid();
         let mut under_way = self.under_way.lock();
@@ -203,7 +204,7 @@ fn late() -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, "it did not answer in time")
 }
 
-/// The same error, with words for what TLS says.
+/// Replaces the message of a TLS error with a readable explanation.
 pub(super) fn in_words(error: io::Error) -> io::Error {
     match explain(&error) {
         Some(words) => io::Error::new(error.kind(), words),
@@ -225,7 +226,7 @@ mod tests {
     use super::*;
     use crate::options::Options;
 
-    /// What the function gives is a stream in both directions. Its refusal, what is no stream, and a panic are errors.
+    /// The returned socket is a bidirectional stream. A failure, a non-stream descriptor and a panic become errors.
     #[tokio::test]
     async fn a_stream_or_the_reason() {
         let (near, far) = UnixStream::pair().unwrap();
@@ -259,8 +260,8 @@ mod tests {
         assert_eq!(stopped.to_string(), "this node stops");
     }
 
-    /// Protects: a cluster that changes over to TLS, from a version that answers a handshake with a FAILURE in clear text. Once TLS is
-    /// demanded, nothing is sent in clear text, whoever asks for it.
+    /// A cluster can switch to TLS from a version that responds to a handshake with a clear-text FAILURE. Once TLS is
+    /// required, nothing is sent in clear text, whatever the other side responds.
     #[tokio::test]
     async fn a_member_that_does_not_speak_tls_yet() {
         let directory = tempfile::tempdir().unwrap();
@@ -319,7 +320,7 @@ mod tests {
         }
     }
 
-    /// The end does not wait for ever for a function that blocks, and what that brings later is closed.
+    /// Shutdown does not wait indefinitely for a blocked dial function, and a socket that it returns later is closed.
     #[tokio::test]
     async fn a_call_that_blocks_is_left_alone() {
         let (go_on, wait) = channel::<()>();

@@ -1,7 +1,7 @@
-//! Checks a caller from another cluster that takes this node for one of its members.
+//! Verifies a caller from another cluster that considers this node one of its members.
 //!
-//! A greeting alone proves nothing. So the node calls back, with the usual check of certificates, and asks for the caller's members.
-//! The replica decides what follows from them.
+//! A handshake alone proves nothing. The node therefore connects back, with the usual certificate checks, and requests
+//! the caller's members. The replica decides what follows from them.
 
 use std::io;
 
@@ -18,7 +18,7 @@ use super::{Connector, GREETING_TIMEOUT};
 use crate::replica::event::{Claim, Event};
 use crate::replica::handle::Handle;
 
-/// The largest list of members that is read.
+/// Maximum size of the member list.
 const MAX_ANSWER_BYTES: u64 = 1 << 20;
 
 /// Reports to the replica how the caller's cluster lists this node, if this node's own cluster is new.

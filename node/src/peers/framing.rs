@@ -1,7 +1,7 @@
-//! Frames between nodes: length, checksum, body; `docs/formats-node.md`.
+//! Framing of messages between nodes: length, checksum, body. See `docs/formats-node.md`.
 //!
-//! Most are small, and several go out together. A few are as large as a chunk of a snapshot: these are neither copied on
-//! their way to the socket nor on their way from it, and their memory is [used again](crate::buffers).
+//! Most frames are small, and several are sent together. A few are as large as a snapshot chunk. These are not copied
+//! when sent or received, and their buffers are [pooled](crate::buffers).
 
 use std::io;
 use std::sync::Arc;
@@ -11,18 +11,18 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 
 use crate::buffers::Buffers;
 
-/// No message is larger: a chunk of the log or of a snapshot, or one large entry.
+/// Maximum size of a message: a chunk of the log or of a snapshot, or one large entry.
 pub(super) const MAX_FRAME_BYTES: u32 = 64 << 20;
 /// Length and checksum.
 pub(crate) const FRAME_HEADER_BYTES: usize = 8;
-/// Memory that a frame gets before any of it has arrived; beyond that, memory grows with what arrives, not with what is
-/// announced.
+/// The memory allocated for a frame before any of it has arrived. Beyond that, the buffer grows with the data received,
+/// not with the announced length.
 const AT_ONCE_BYTES: usize = 2 << 20;
 
-/// Appends the header of a frame whose body is `head` and then `data`.
+/// Appends the header of a frame whose body is `head` followed by `data`.
 ///
 /// # Errors
-/// When the body is longer than any message may be; then nothing is put.
+/// Returns an error, and appends nothing, if the body exceeds the maximum frame size.
 pub(crate) fn put_prefix(out: &mut BytesMut, head: &[u8], data: &[u8]) -> io::Result<()> {
     let mut checksum = crc32fast::Hasher::new();
     checksum.update(head);
@@ -51,7 +51,7 @@ fn prefix(len: usize, checksum: u32) -> io::Result<impl Buf> {
     Ok(io::Cursor::new(prefix))
 }
 
-/// Whether some bytes begin with a whole frame.
+/// Whether `bytes` begins with a complete frame.
 pub(crate) fn holds_frame(mut bytes: &[u8]) -> bool {
     let Ok(len) = bytes.try_get_u32_le() else {
         return false;
@@ -121,7 +121,7 @@ mod tests {
     }
 
     proptest! {
-        /// Frames come out as they went in, however small the buffers between are.
+        /// Frames round-trip with any buffer size.
         #[test]
         fn come_out_as_they_went_in(
             bodies in prop::collection::vec(
@@ -148,7 +148,7 @@ mod tests {
         }
     }
 
-    /// A frame that is larger than what it gets at once comes whole; one bit of it that is another is noticed.
+    /// A frame larger than the initial allocation arrives intact, and a flipped bit is detected.
     #[test]
     fn large_and_damaged() {
         run(async {

@@ -1,18 +1,18 @@
-//! How two nodes greet each other: who they are, to which cluster they belong, and what they can do.
+//! The peer handshake, which exchanges node ids, cluster ids and capabilities.
 //!
-//! The first bytes are those of the client protocol (its version, then CONNECT), because both arrive at one
-//! port. Then come frames, here as everywhere little-endian:
+//! The first bytes are those of the client protocol (its version, then CONNECT), because both protocols share a port.
+//! Frames follow; all numbers are little-endian:
 //!
 //! ```text
 //! frame    u32 length of the body · u32 CRC-32 of the body · the body
-//! hello    (first frame, from the one that dials)
-//!          "FRLP" · u16 version = 1 · u16 abilities · u128 cluster (0: none yet) · u64 from · u64 to · u64 incarnation
+//! hello    (first frame, from the connecting node)
+//!          "FRLP" · u16 version = 1 · u16 capabilities · u128 cluster (0: none yet) · u64 from · u64 to · u64 incarnation
 //!          · u64 log index up to which its database files hold everything
-//! answer   (first frame back) u8 1: welcome, or u8 0 and a reason in UTF-8; nothing else comes back
+//! answer   (the only frame back) u8 1: accepted, or u8 0 and a reason in UTF-8
 //! message  (every further frame) see `messages`
 //! ```
 //!
-//! The abilities are a set of bits, which [`messages`](crate::messages) lists; a node ignores those that it does not know.
+//! The capabilities are a bit set, listed in [`messages`](crate::messages). A node ignores unknown bits.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::{ClusterId, Index, NodeId};
@@ -22,19 +22,19 @@ const MAGIC: &[u8; 4] = b"FRLP";
 const VERSION: u16 = 1;
 const HELLO_BYTES: usize = 56;
 
-/// Who this node is, as its peers are told.
+/// This node's identity, as announced to its peers.
 #[derive(Debug)]
 pub(crate) struct Identity {
     pub(crate) id: NodeId,
     pub(crate) address: String,
     pub(crate) incarnation: u64,
-    /// Whether the cluster is to choose its role.
+    /// Whether the cluster may assign this node's role.
     pub(crate) leaves_role: bool,
     /// The cluster, once it is known.
     pub(crate) cluster: watch::Receiver<ClusterId>,
 }
 
-/// The first frame of a connection: what a node says of itself.
+/// The first frame of a connection, in which a node describes itself.
 pub(super) struct Hello {
     pub(super) capabilities: u16,
     pub(super) cluster: ClusterId,
@@ -82,12 +82,13 @@ impl Hello {
         })
     }
 
-    /// Whether the peer belongs to another cluster, and takes this node for one of its members.
+    /// Whether the peer belongs to another cluster, and considers this node one of its members.
     pub(super) fn claims(&self, identity: &Identity) -> bool {
         self.to == identity.id && ![0, *identity.cluster.borrow()].contains(&self.cluster)
     }
 
-    /// Whether this node is the one that is meant, and the peer the one that CONNECT has announced. Says why not.
+    /// Checks that this node is the intended receiver, and that the peer is the node that CONNECT announced. The error
+    /// gives the reason.
     pub(super) fn check(&self, identity: &Identity, announced: NodeId) -> Result<(), String> {
         let cluster = *identity.cluster.borrow();
         if self.from == identity.id {

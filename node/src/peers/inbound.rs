@@ -1,7 +1,7 @@
-//! The connections that peers have made to this node, on which only they speak.
+//! Inbound peer connections, on which only the peer sends.
 //!
-//! A peer's new connection replaces its previous one when the first message arrives. The greeting is too early for that: a peer may
-//! make [several attempts](super::outbound) at once, and uses only one.
+//! A peer's new connection replaces its previous one when the first message arrives. The handshake is too early for
+//! that: a peer may make [several attempts](super::outbound) concurrently, and uses only one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,30 +20,31 @@ use crate::messages::{AUTOMATIC_ROLE, IS_RESPONSE, PageMessage, PeerMessage};
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
-/// The largest greeting. Until it is checked, the sender may be anyone.
+/// Maximum size of a handshake frame. The sender is untrusted until it is checked.
 const GREETING_BYTES: u32 = 4 << 10;
-/// Bytes that are read from a peer at once, if its messages are small; a large one is read straight to where it is kept.
+/// Size of the read buffer for small messages. A large message is read directly into its own buffer.
 const READ_BYTES: usize = 16 << 10;
-/// After this many small messages in a row, memory for large ones is let go of.
+/// After this many consecutive small messages, the pooled buffers for large ones are freed.
 const SMALL_MESSAGES: u32 = 256;
 const SMALL_BYTES: usize = 64 << 10;
-/// How long a peer is not read from while the replica has enough to do.
+/// How long reading pauses while the replica is overloaded.
 const BEHIND_PAUSE: Duration = Duration::from_millis(1);
-/// How often the progress of a message that arrives slowly is reported, so that neither side takes the connection for silent.
+/// How often the progress of a slowly arriving message is reported, so that neither side considers the connection
+/// silent.
 const RECEIVING_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Somebody who has connected, and says to be a peer.
+/// An inbound connection that claims to be a peer's.
 pub(crate) struct Inbound {
-    /// Who it is, by its CONNECT.
+    /// The id and address from its CONNECT request.
     pub(crate) announced: (NodeId, String),
-    /// Why it cannot be one, by what was seen of it so far.
+    /// The reason for rejecting it, if the checks so far have found one.
     pub(crate) refusal: Option<String>,
-    /// What has come after CONNECT already.
+    /// The bytes already received after CONNECT.
     pub(crate) received: BytesMut,
     pub(crate) socket: Socket,
 }
 
-/// Takes messages from a peer that has connected.
+/// Completes the handshake with a peer that has connected, and receives its messages.
 pub(crate) async fn accept(
     identity: Arc<Identity>,
     handle: Handle,
@@ -171,8 +172,8 @@ async fn receive(
         match message {
             Ok(message) => {
                 if matches!(message, PeerMessage::Page(PageMessage::Progress(_))) {
-                    // Rare, and sent by a node that hears from no leader: this node may lead now, and not have led when the
-                    // other connected.
+                    // This message is rare, and comes from a node that hears from no leader. This node may have become
+                    // the leader since the peer connected, so introduce the peer again.
                     handle.driver.post(introduction());
                 }
                 handle.driver.post(Event::Peer { from, message });

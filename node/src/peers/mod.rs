@@ -1,17 +1,18 @@
-//! Connections between nodes: one from each node to every other, for what it has to say.
+//! The peer transport: one connection from each node to every other node, for its outgoing messages.
 //!
-//! A node [dials](crate::peers::outbound) each member that it has messages for, by TCP or [through its
-//! host](crate::peers::connector), with TLS if it has certificates, [greets](crate::peers::handshake) it and writes
-//! them ([`outgoing`](crate::peers::send_queue)); answers come on the connection that the other side has dialled and this one has
-//! [accepted](crate::peers::inbound). Consensus copes with lost messages, so nothing here waits or retries. A full queue
-//! drops new messages. A broken connection drops what was in it and reports that, so that the leader finds out again where its
-//! follower is. A connection that goes [silent](crate::liveness) is replaced.
+//! A node [connects](crate::peers::outbound) to each member for which it has messages, over TCP or
+//! [through the application](crate::peers::connector), with TLS if it has certificates. It performs a
+//! [handshake](crate::peers::handshake) and writes the [queued messages](crate::peers::send_queue). Responses arrive on
+//! the [inbound](crate::peers::inbound) connection that the other side has opened. Raft tolerates lost messages, so
+//! nothing here waits or retransmits. A full queue drops new messages. A broken connection drops its queue and reports
+//! that, so that the leader probes its follower's position again. A connection that goes [silent](crate::liveness) is
+//! replaced.
 //!
-//! # Where a node is found
+//! # Peer addresses
 //!
-//! The configuration says it, until the node says something else itself: with each connection it tells its address.
-//! What came last counts ([`Addresses`]), so that nodes which have all moved at once need only find each other, and a leader
-//! puts the new address into the configuration.
+//! A node's address comes from the configuration until the node announces a different one, which it can do with each
+//! connection. The most recent information wins ([`Addresses`]). Nodes that have all moved at once thus only need to
+//! find each other, and a leader then writes the new addresses into the configuration.
 
 mod connector;
 mod foreign_cluster;
@@ -42,10 +43,10 @@ use crate::messages::PeerMessage;
 use crate::replica::handle::Handle;
 use crate::replica::transport::Transport;
 
-/// How long a peer may take to accept a connection and to answer the greeting.
+/// Timeout for a peer to accept a connection, and to respond to the handshake.
 const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The addresses that nodes told by themselves, and their newest connections.
+/// The addresses that nodes have announced, and their newest inbound connections.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
     told: Mutex<HashMap<NodeId, Told>>,
@@ -56,12 +57,13 @@ pub(crate) struct Addresses {
 #[derive(Debug)]
 struct Told {
     address: String,
-    /// What the configuration said at that time: once it says something else, that is newer.
+    /// The configured address at the time of the announcement. A different configured address is newer.
     known: Option<String>,
 }
 
 impl Addresses {
-    /// Makes the caller's connection the one from this peer. The receiver completes when a newer connection replaces it.
+    /// Makes the caller's connection the current one from this peer. The receiver completes when a newer connection
+    /// replaces it.
     fn adopt(&self, id: NodeId) -> oneshot::Receiver<()> {
         let (current, replaced) = oneshot::channel();
         let mut accepted = self.accepted.lock();
@@ -70,12 +72,12 @@ impl Addresses {
         replaced
     }
 
-    /// A node is found at `address`, though the configuration says `known`, if it says anything.
+    /// Records that a node is reachable at `address`, while its configured address, if any, is `known`.
     pub(crate) fn note(&self, id: NodeId, address: String, known: Option<String>) {
         self.told.lock().insert(id, Told { address, known });
     }
 
-    /// Where a node is found, by the configuration's word and its own.
+    /// Returns a node's address: the newer of the configured and the announced one.
     pub(crate) fn find(&self, id: NodeId, known: Option<&str>) -> Option<String> {
         let told = self.told.lock();
         let own = told.get(&id).filter(|told| match known {
@@ -102,7 +104,7 @@ pub(crate) struct Peers {
 struct Link {
     address: String,
     outgoing: Arc<Outgoing>,
-    /// Something was put into the queue since it was last written out.
+    /// Whether messages were queued since the last flush.
     dirty: bool,
     task: tokio::task::AbortHandle,
 }

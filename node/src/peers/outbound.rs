@@ -1,10 +1,11 @@
-//! The connection from this node to one peer, on which only this node writes.
+//! The outbound connection to one peer, on which only this node writes.
 //!
-//! # Attempts overlap
+//! # Overlapping attempts
 //!
-//! During a partition an attempt to connect gets no answer, and the kernel retransmits at growing intervals. Waiting for it would delay
-//! recovery by seconds, while a short timeout would shut out a peer that is merely slow. So a new attempt starts at a fixed interval
-//! while the earlier ones continue, and the first to succeed is used. Each attempt resolves the peer's name again.
+//! During a partition a connection attempt gets no response, and the kernel retransmits at growing intervals. Waiting
+//! for it would delay recovery by seconds, while a short timeout would exclude a peer that is merely slow. A new
+//! attempt therefore starts at a fixed interval while the earlier ones continue, and the first to succeed is used. Each
+//! attempt resolves the peer's name again.
 
 use std::io::{Error, ErrorKind};
 use std::sync::Arc;
@@ -32,12 +33,12 @@ use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// The longest time between two attempts while messages are waiting.
+/// The maximum interval between two attempts while messages are waiting.
 const RETRY_INTERVAL: Duration = Duration::from_millis(400);
-/// The same while there is nothing to send.
+/// The maximum interval while there is nothing to send.
 const IDLE_RETRY_INTERVAL: Duration = Duration::from_millis(1200);
 
-/// The connection to one peer, made again and again as long as it is a member.
+/// The connection to one peer, re-established as long as the peer is a member.
 pub(super) struct Outbound {
     pub(super) identity: Arc<Identity>,
     pub(super) handle: Handle,
@@ -81,7 +82,7 @@ impl Outbound {
         }
     }
 
-    /// Makes attempts until one succeeds. Returns `None` if the peer is not worth another.
+    /// Makes attempts until one succeeds. Returns `None` if the peer should not be tried again.
     async fn dial(
         self: &Arc<Self>,
         pause: &mut Duration,
@@ -92,7 +93,7 @@ impl Outbound {
         let mut next = std::pin::pin!(sleep(Duration::ZERO));
         let (mut begun_at, mut is_due) = (Instant::now(), true);
         loop {
-            // The host's function is called once at a time for each member.
+            // The application's dial function runs at most once at a time per member.
             if is_due && (attempts.is_empty() || !self.calls.is_calling(&self.address)) {
                 let (line, responds) = (Arc::clone(self), cause == Some(Redial::Greeted));
                 attempts.spawn(async move { line.connect(responds).await });
@@ -106,7 +107,7 @@ impl Outbound {
                 Some(Ok(result)) = attempts.join_next() => match result {
                     Ok(connection) => return Some(connection),
                     Err(error) => {
-                        // Once for each reason, not once for each attempt.
+                        // Log once per reason, not once per attempt.
                         if logged != error {
                             let address = &self.address;
                             log::warn!(peer = self.to, address:%, error:%; "cannot connect to a peer");
@@ -167,7 +168,7 @@ impl Outbound {
     }
 
     async fn greet(&self, mut socket: Socket, responds: bool) -> Result<Socket, String> {
-        // Whether it trusts this node shows here.
+        // If the peer does not trust this node, the TLS error appears here.
         let said = |error| in_words(error).to_string();
         let mut out = BytesMut::new();
         out.put_slice(&Version::One.encode());
@@ -210,7 +211,7 @@ impl Outbound {
         }
     }
 
-    /// Serves the connection until it fails or the replica has it replaced.
+    /// Serves the connection until it fails or the replica requests its replacement.
     async fn attend(
         &self,
         socket: Socket,
@@ -231,7 +232,7 @@ impl Outbound {
     }
 }
 
-/// Waits until the peer has gone: it never writes on this connection.
+/// Waits until the peer closes the connection. It never writes on it.
 async fn closed(socket: &Socket) -> Error {
     match socket.read(&mut BytesMut::new()).await {
         Ok(0) => Error::new(ErrorKind::ConnectionReset, "closed by the peer"),

@@ -1,13 +1,13 @@
-//! What is to be sent to one peer, and who sends it.
+//! The send queue of one peer.
 //!
-//! The thread that runs the replica writes its messages straight to the socket: that wakes no other thread. Only what the
-//! socket does not take at once is left to the connection's task, which waits until there is room.
+//! The thread that runs the replica writes its messages directly to the socket, which wakes no other thread. Only the
+//! data that the socket does not accept immediately is left to the connection's task, which waits until the socket is
+//! writable.
 //!
-//! With TLS it also encrypts them, as far as the socket takes what comes of that.
+//! With TLS that thread also encrypts the messages, as far as the socket accepts the ciphertext.
 //!
-//! Messages are frames of the peer protocol ([`peers`](crate::peers)). Small ones are put together, so that they go out in
-//! one write and, as far as that goes, in one packet; the bytes of a large one are not copied again, but handed to the system
-//! beside the others.
+//! Messages are frames of the peer protocol ([`peers`](crate::peers)). Small ones are coalesced into one write and,
+//! where possible, one packet. Large ones are not copied, but passed to a vectored write.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -21,23 +21,23 @@ use tokio::sync::Notify;
 use crate::liveness::Redial;
 use crate::peers::framing::{FRAME_HEADER_BYTES, put_prefix};
 
-/// Bytes that may wait for one peer; a message on top is dropped, unless nothing waits. Consensus keeps less than that on
-/// its way, so this is for a peer that does not read.
+/// Maximum bytes queued for one peer. A message beyond that is dropped, unless the queue is empty. Raft keeps less than
+/// this in flight, so the limit only affects a peer that does not read.
 const MAX_WAITING_BYTES: usize = 64 << 20;
-/// So many pieces are written at once.
+/// Maximum number of slices in one vectored write.
 const PIECES_AT_ONCE: usize = 64;
-/// A message that is longer is not copied.
+/// Longer messages are not copied.
 const COPIED_BYTES: usize = 4096;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     queue: Mutex<Queue>,
-    /// The socket takes no more, or has failed: the connection's task goes on with it.
+    /// Notified when the socket is full or has failed, so that the connection's task takes over.
     stuck: Notify,
-    /// A redial was requested.
+    /// Notified when a redial is requested.
     redial: Notify,
-    /// There is no connection, and one is needed.
+    /// Notified when a connection is needed and there is none.
     wanted: Notify,
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct Outgoing {
 struct Queue {
     socket: Option<Arc<Socket>>,
     pieces: VecDeque<Bytes>,
-    /// Small messages after them.
+    /// Coalesced small messages that follow `pieces`.
     tail: BytesMut,
     waiting_bytes: usize,
     /// A request that the connection's task has not taken yet.
@@ -53,7 +53,7 @@ struct Queue {
 }
 
 impl Outgoing {
-    /// Puts a message into the queue, whose body is `head` and then `data`. Says whether there was room for it.
+    /// Queues a message whose body is `head` followed by `data`. Returns false if it was dropped.
     pub(crate) fn push(&self, head: Bytes, data: Bytes) -> bool {
         let mut queue = self.queue.lock();
         let len = head.len() + data.len();
@@ -76,7 +76,7 @@ impl Outgoing {
         true
     }
 
-    /// Writes what waits, as far as the socket takes it.
+    /// Writes as much of the queue as the socket accepts.
     pub(crate) fn flush(&self) {
         let mut queue = self.queue.lock();
         if queue.socket.is_none() {
@@ -86,7 +86,7 @@ impl Outgoing {
         }
     }
 
-    /// Abandons the connection, if there is one, and has the peer dialled at once. Messages from now on wait for the new connection.
+    /// Abandons the connection, if any, and requests an immediate redial. Later messages wait for the new connection.
     pub(crate) fn redial(&self, cause: Redial) {
         let mut queue = self.queue.lock();
         if queue.socket.is_some() {
@@ -117,7 +117,7 @@ impl Outgoing {
         self.wanted.notified().await;
     }
 
-    /// There is a connection.
+    /// Attaches a new connection.
     pub(crate) fn connected(&self, socket: Arc<Socket>) {
         {
             let mut queue = self.queue.lock();
@@ -128,7 +128,7 @@ impl Outgoing {
         self.flush();
     }
 
-    /// There is none any more; what waited is out of date.
+    /// Detaches the connection and drops the queued messages, which are out of date.
     pub(crate) fn disconnected(&self) {
         let mut queue = self.queue.lock();
         *queue = Queue {
@@ -137,7 +137,8 @@ impl Outgoing {
         };
     }
 
-    /// Writes what could not be written at once, for as long as the connection lasts, and returns why it has ended.
+    /// Writes the data that could not be written immediately, until the connection ends. Returns the error that ended
+    /// it.
     pub(crate) async fn attend(&self, socket: &Socket) -> io::Error {
         loop {
             self.stuck.notified().await;
@@ -160,7 +161,8 @@ impl Queue {
         }
     }
 
-    /// Writes what the socket takes. Says whether somebody has to see to what is left, or to the socket.
+    /// Writes what the socket accepts. Returns whether the connection's task must handle remaining data or a socket
+    /// error.
     fn write(&mut self) -> bool {
         let Some(socket) = self.socket.clone() else {
             return false;
@@ -221,7 +223,7 @@ mod tests {
         )
     }
 
-    /// Messages of all sizes arrive whole and in order, also when there is far more of them than the socket takes at once.
+    /// Messages of all sizes arrive intact and in order, even when they far exceed the socket's buffer.
     #[tokio::test]
     async fn arrives_in_order() {
         let (stream, mut peer) = pair().await;
@@ -251,8 +253,7 @@ mod tests {
         task.abort();
     }
 
-    /// A peer that reads nothing costs a bounded amount of memory, and what did not get through is forgotten with its
-    /// connection.
+    /// A peer that does not read costs bounded memory, and unsent messages are dropped with the connection.
     #[tokio::test]
     async fn is_bounded() {
         let outgoing = Outgoing::default();

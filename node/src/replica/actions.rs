@@ -1,4 +1,4 @@
-//! Carries out what the consensus asks for.
+//! Executes the actions that the Raft core emits.
 
 use ferrolite_consensus::{Action, Body, Event as Input, HardState, Index, TransferOutcome};
 
@@ -11,14 +11,14 @@ use crate::storage::log_writer::Work;
 use crate::storage::{snapshot, store};
 
 impl Replica {
-    /// Does what the core wants, until it wants nothing more, and publishes what has become of the node.
+    /// Executes the core's actions until none are left, and publishes the resulting status.
     pub(super) fn act(&mut self, now: u64, peers: &mut dyn Transport) {
         self.redial(now, peers);
         self.pursue_changes(now);
         self.pursue_transfers(now);
         loop {
             let actions = self.raft.take_actions();
-            // Before any message leaves that may end it.
+            // Update the lease before sending any message that may end it.
             self.node.lease.set_until(self.raft.lease_until());
             debug_assert!(
                 now < self.raft.lease_until() || !self.node.lease.holds(),
@@ -134,7 +134,7 @@ impl Replica {
                 log::warn!(peer, reason:?; "messages of a node are refused");
             }
             other => {
-                // The core and the replica are built together; this cannot be an old replica.
+                // The core and the replica are built together, so this is not a version mismatch.
                 self.halt(now, format!("unknown consensus action: {other:?}"));
             }
         }

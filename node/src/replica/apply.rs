@@ -1,4 +1,4 @@
-//! Committed entries that are in this node's log, and what follows from them for the databases.
+//! Applies committed log entries, and tracks their effect on the databases.
 
 use std::sync::Arc;
 
@@ -44,7 +44,7 @@ impl Replica {
         self.checkpoint_if_due();
     }
 
-    /// Keeps count of what an applied entry means for the files. Its pages stay in the log until a checkpoint.
+    /// Records the effect of an applied entry on the files. Its pages stay in the log until a checkpoint.
     fn note_entry(&mut self, now: u64, entry: &Entry) -> Result<(), Error> {
         self.files.count(entry.payload.len());
         match entry.kind {
@@ -56,7 +56,7 @@ impl Replica {
                 let has_committed = committed.is_some();
                 if has_committed && part.database == ferrolite_users::schema::DATABASE {
                     self.node.store.users_changed.send_replace(entry.index);
-                    // A start finds them in their file, before it knows what else is committed.
+                    // A starting node reads the users from their file, before it knows what else is committed.
                     self.files.want_checkpoint();
                 }
                 if has_committed && part.database == SWITCH {
@@ -76,7 +76,7 @@ impl Replica {
                     sizes.note(&part.database, entry.index, bytes);
                 }
                 if is_deletion {
-                    // Its file is removed soon, even if little else is written.
+                    // Remove the database's file soon, even if little else is written.
                     self.files.want_checkpoint();
                     self.erasure.note(now, entry.index);
                 }
@@ -86,7 +86,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Has imports written into their files that are applied now, so that their databases can be opened.
+    /// Schedules the redo of imports that are now applied, so that their databases can be opened.
     fn write_imports(&mut self) {
         let Some(leadership) = &mut self.leadership else {
             return;
@@ -109,7 +109,7 @@ impl Replica {
         }
     }
 
-    /// A snapshot is complete: the log starts over after it.
+    /// Restarts the log after a completely received snapshot.
     pub(super) fn reset_log(&mut self, token: u64, install: Box<snapshot::Install>) {
         self.applied = self.applied.max(install.index());
         self.committed = self.committed.max(install.index());

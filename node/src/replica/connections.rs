@@ -1,4 +1,4 @@
-//! Tracks the [liveness](crate::liveness) of the connection to each peer, and has silent connections replaced.
+//! Tracks the [liveness](crate::liveness) of the connection to each peer, and replaces silent connections.
 
 use std::collections::BTreeMap;
 
@@ -10,15 +10,15 @@ use crate::messages::{FreshnessMessage, PageMessage, PeerMessage};
 use crate::replica::event::Connection;
 use crate::replica::transport::Transport;
 
-/// A question that nodes answer in any state. Released versions answer it too, which they would not do for a new message.
+/// A query that nodes answer in any state. Released versions answer it too, which they would not do for a new message.
 const PROBE: PeerMessage = PeerMessage::Freshness(FreshnessMessage::WhichDomain);
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct Connections {
-    /// The peers to which there is a connection.
+    /// The connected peers.
     open: BTreeMap<NodeId, Liveness>,
-    /// Peers that have greeted this node again, and are to be dialled.
+    /// Peers that have sent a new handshake, and must be redialled.
     greeted: Vec<NodeId>,
 }
 
@@ -82,7 +82,7 @@ impl Replica {
         self.messages.push((to, PeerMessage::Page(progress)));
     }
 
-    /// The connection to a peer has ended, and its messages in flight are lost.
+    /// Records that the connection to a peer has ended, and that its messages in flight are lost.
     pub(super) fn disconnected(&mut self, now: u64, peer: NodeId) {
         self.connections.open.remove(&peer);
         self.step(now, Input::PeerUnreachable { peer });

@@ -1,4 +1,4 @@
-//! Databases that are [deleted](crate::storage::deletion) on the node that leads.
+//! Database [deletion](crate::storage::deletion) on the leader.
 
 use ferrolite_consensus::{Error as Refusal, Index, Raft};
 
@@ -9,7 +9,7 @@ use crate::storage::deletion;
 use crate::storage::store::Store;
 
 impl Replica {
-    /// Proposes the end of a database, and closes it, so that nothing of it comes after that.
+    /// Proposes the deletion of a database, and closes it so that none of its transactions can follow.
     pub(super) fn delete_database(
         &mut self,
         now: u64,
@@ -24,7 +24,7 @@ impl Replica {
             return;
         };
         let proposed = if self.node.registry.is_blocked(&name) || leadership.replaces(&name) {
-            // It would be opened when one of the two is done with it and the other is not.
+            // The database would be reopened as soon as the first of the two operations finished.
             Err(ferrolite_sql::Error::Busy.into())
         } else {
             propose(&mut self.raft, &self.node.store, now, &name, user)
@@ -34,12 +34,13 @@ impl Replica {
                 log::info!(database = name, index; "a database is being deleted");
                 self.node.registry.condemn(&name);
                 leadership.begun.remove(&name);
-                // Nothing of it stays in memory. Pages of others are written whole once, as with a new leader.
+                // Remove its pages from memory. The pages of other databases are logged in full once, as after an
+                // election.
                 self.node.store.images.clear();
                 leadership.await_commit(Pending {
                     first_index: index,
                     last_index: index,
-                    // From here on it is an import like any other: the file is written, without an engine, and then the
+                    // From here on it is handled as an import: the file is written without an engine, and then the
                     // database can be opened.
                     what: Proposed::Import {
                         name,

@@ -1,14 +1,14 @@
-//! Whether this node can write, and what follows if it cannot.
+//! Disk health monitoring: detects a node that cannot write, and moves leadership away from it.
 //!
-//! A leader that cannot write is worse than none: followers hear its heartbeats and wait. Two things are looked at. *Writes to
-//! the log* that are asked for and not done: disks of a cloud, and dying ones, hang for a while. And the *room* on the disk,
-//! once a second ([`Driver`](super::Driver)): the part of the log that is not needed is
-//! dropped at once, and if that was not enough, the node has no room. The same check finds a node that cannot serve for lack of *file
+//! A leader that cannot write is worse than none, because followers receive its heartbeats and wait. Two conditions are
+//! checked. The first is *log writes* that do not complete: cloud disks and failing disks hang for a while. The second
+//! is *free space*, checked once a second by the [`Driver`](super::Driver): unneeded log is dropped immediately, and if
+//! that is not enough, the disk counts as full. The same check detects a node that cannot serve for lack of *file
 //! descriptors*.
 //!
-//! Others have to know, so that leadership goes to one that can write. A node says it with its wish not to lead, which is in
-//! every answer to a heartbeat: a wish of [`UNABLE`] and more. Nodes of an earlier version do not say that; but they do
-//! understand it, and hand leadership to another if there is one.
+//! The other nodes must know, so that leadership goes to one that can write. A node signals the condition with an
+//! election weight of [`UNABLE`] or more, which is part of every heartbeat response. Older versions do not send such a
+//! weight, but they understand it and transfer leadership to another node if there is one.
 
 use std::sync::atomic::Ordering;
 
@@ -18,28 +18,29 @@ use super::Replica;
 use crate::storage::disk_space::Look;
 use crate::storage::log_writer::{Stored, Work};
 
-/// A wish not to lead that is greater than any that can be set.
+/// An election weight greater than any that can be configured.
 const UNABLE: u32 = 1 << 30;
-/// The disk hangs when a write to the log is not done after this many of the longest election timeouts.
+/// The disk counts as hung when a log write has not completed after this many maximum election timeouts.
 const HANGS_AFTER_TIMEOUTS: u64 = 4;
-/// A disk is full when there was no room this many times in a row: after the first time, log that is not needed is dropped.
+/// The disk counts as full after this many consecutive checks find it short of space. After the first, unneeded log is
+/// dropped.
 const FULL_AFTER_LOOKS: u32 = 2;
 
-/// What is known of the disk.
+/// The state of the disk.
 #[derive(Debug)]
 pub(super) struct Health {
-    /// The wish not to lead that was set.
+    /// The configured election weight.
     weight: u32,
-    /// Appends and votes that are not written yet.
+    /// The number of pending appends and hard state writes.
     waiting: u64,
-    /// Since when none of them was done, if some wait.
+    /// Since when pending writes have made no progress.
     since: Option<u64>,
     hangs: bool,
-    /// How often in a row there was no room.
+    /// The number of consecutive checks that found too little space.
     short: u32,
-    /// How often in a row the node could not open its databases.
+    /// The number of consecutive checks at which the node could not open its databases.
     starved: u32,
-    /// Leadership is not handed over before.
+    /// The earliest time for the next leadership transfer.
     may_try_at: u64,
 }
 
@@ -56,7 +57,7 @@ impl Health {
         }
     }
 
-    /// Whether the disk was nearly full when it was last looked at.
+    /// Whether the disk was nearly full at the last check.
     pub(super) const fn is_short(&self) -> bool {
         self.short > 0
     }
@@ -67,14 +68,14 @@ impl Health {
 }
 
 impl Replica {
-    /// Something is to be written.
+    /// Records a submitted write.
     pub(super) fn note_work(&mut self, work: &Work) {
         if matches!(work, Work::Append { .. } | Work::HardState { .. }) {
             self.health.waiting += 1;
         }
     }
 
-    /// Something was written.
+    /// Records a completed write.
     pub(super) fn note_stored(&mut self, stored: &Stored) {
         if matches!(stored, Stored::Appended { .. } | Stored::HardState { .. }) {
             self.health.waiting = self.health.waiting.saturating_sub(1);
@@ -82,12 +83,12 @@ impl Replica {
         }
     }
 
-    /// The node's wish not to lead has changed.
+    /// Sets the configured election weight.
     pub(super) fn set_weight(&mut self, weight: u32) {
         self.health.weight = weight;
     }
 
-    /// The data directory was looked at.
+    /// Handles the result of a check of the data directory.
     pub(super) fn looked_at_disk(&mut self, now: u64, look: Look) {
         self.health.starved = match self.is_starved() {
             true => self.health.starved.saturating_add(1),
@@ -106,7 +107,7 @@ impl Replica {
                 if let Some(leadership) = &mut self.leadership {
                     leadership.reach.end();
                 }
-                // What is in the files after it need not be in the log. If one is under way, it says so itself.
+                // Checkpointed entries can leave the log. A checkpoint that is already running reports its own result.
                 self.checkpoint();
             }
             Look::Enough => self.health.short = 0,
@@ -122,13 +123,13 @@ impl Replica {
                 && (store.capacity.has_no_descriptor() || self.node.registry.count() == 0))
     }
 
-    /// For how long a write to the log may take.
+    /// The timeout for a log write.
     fn disk_patience_ms(&self) -> u64 {
         let timeout = self.raft.options().election_timeout_max_ms;
         timeout.saturating_mul(HANGS_AFTER_TIMEOUTS)
     }
 
-    /// When it shows that the disk hangs, if it does; or when leadership is to be handed over.
+    /// When the disk will count as hung, or when leadership must be transferred.
     pub(super) fn disk_due_at(&self) -> Option<u64> {
         if self.health.is_unable() && self.raft.is_leader() {
             return Some(self.health.may_try_at);
@@ -137,7 +138,7 @@ impl Replica {
         Some(since.saturating_add(self.disk_patience_ms() + 1))
     }
 
-    /// Says whether this node can write, and has another lead if it cannot.
+    /// Advertises whether this node can write, and transfers leadership if it cannot.
     pub(super) fn watch_disk(&mut self, now: u64) {
         let patience = self.disk_patience_ms();
         let since = match self.health.waiting {
@@ -155,7 +156,7 @@ impl Replica {
                 log::info!("the disk answers again");
             }
         }
-        // Others are told before this node hands over: if all disks fill up together, none does.
+        // Advertise the condition before transferring, so that no node transfers if all disks fill up together.
         let has_trouble = hangs || self.health.is_short() || self.health.starved > 0;
         let wish = self.health.weight.min(UNABLE - 1);
         self.raft
@@ -179,14 +180,14 @@ impl Replica {
         }
     }
 
-    /// A voter that has answered lately, and can write as far as it says.
+    /// A voter that has responded recently, and reports that it can write.
     fn able_peer(&self, now: u64) -> Option<NodeId> {
         let patience = self.raft.options().election_timeout_max_ms;
         let members = self.raft.configuration()?;
         self.raft
             .peers()
             .filter(|peer| members.is_voter(peer.id) && peer.weight < UNABLE)
-            // One that has not answered yet has said nothing.
+            // A peer that has not responded yet has reported no weight.
             .filter(|peer| peer.matched > 0 && now <= peer.contact_at.saturating_add(patience))
             .min_by_key(|peer| peer.weight)
             .map(|peer| peer.id)

@@ -1,8 +1,9 @@
-//! Draining before a planned handover of leadership: open transactions may finish while new ones wait.
+//! Draining before a planned leadership transfer: open transactions may finish while new ones wait.
 //!
-//! A session holds a [`Ticket`] while it has a statement or a transaction under way. Before the leader transfers leadership or gives
-//! up its own vote, it stops issuing tickets. It proceeds as soon as the last one is returned, and at the latest after [`GRACE_MS`].
-//! Sessions that have waited then find that the node is not the leader, and their statements have had no effect.
+//! A session holds a [`Ticket`] while it has a statement or a transaction in progress. Before the leader transfers
+//! leadership or gives up its own vote, it stops issuing tickets. It proceeds as soon as the last one is returned, and
+//! at the latest after [`GRACE_MS`]. Sessions that have waited then find that the node is not the leader, and their
+//! statements have had no effect.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,7 +38,8 @@ struct State {
 }
 
 impl Drain {
-    /// All open transactions have ended with their databases, even if their clients have not noticed yet.
+    /// Invalidates all tickets: the open transactions have ended with their databases, even if their clients have not
+    /// noticed yet.
     pub(super) fn void_tickets(&self) {
         let mut state = self.0.lock();
         state.generation += 1;
@@ -119,7 +121,8 @@ impl Handle {
 }
 
 impl Replica {
-    /// Stops issuing tickets for a handover that has been prepared `since` then. Returns whether the handover may proceed.
+    /// Stops issuing tickets for a handover whose preparation began at `since`. Returns whether the handover may
+    /// proceed.
     pub(super) fn drain(&mut self, now: u64, since: u64) -> bool {
         let tickets = {
             let mut state = self.node.drain.0.lock();

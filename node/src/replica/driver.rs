@@ -1,15 +1,14 @@
-//! Any thread that has an event for the replica also runs it.
+//! The replica driver: any thread that has an event for the replica also runs it, in the manner of flat combining.
 //!
-//! The replica is a state machine that owns no thread. Events are put into a queue, and one thread at a time takes them out,
-//! gives them to the replica, and does what it wants done. A thread that has an event to bring, a session with a
-//! transaction, a connection with a peer's message, the log writer with a completed sync, does that itself if no other
-//! thread is at it; otherwise it leaves the event to that thread. So a message on its way through a node wakes no thread that is not
-//! needed, and waking a thread is most of what a small write costs; and what comes while the replica is busy is taken
-//! together, as one batch.
+//! The replica is a state machine that owns no thread. Events are queued, and one thread at a time dequeues them,
+//! passes them to the replica, and executes the resulting actions. A thread with an event (a session with a
+//! transaction, a connection with a peer's message, the log writer with a completed sync) does this itself unless
+//! another thread already does, in which case it leaves the event to that thread. A message thus passes through a node
+//! without unnecessary thread wake-ups, which are most of the cost of a small write. Events that arrive while the
+//! replica is busy are handled as one batch.
 //!
-//! No thread is kept for long: after a few rounds the rest is left to the replica's own thread, which is otherwise there for
-//! the passing of time. It sleeps until the next thing is [due](super::driver::deadline), and is woken if an event brings something that is due
-//! earlier.
+//! No thread is held for long: after a few rounds the rest is left to the replica's own thread, which otherwise only
+//! handles timers. It sleeps until the next [`deadline`], and is woken if an event creates an earlier one.
 
 mod deadline;
 mod dispatch;
@@ -34,19 +33,19 @@ use crate::replica::transport::Transport;
 use crate::storage::Completions;
 use crate::storage::log_writer::Stored;
 
-/// Maximum events handled in one round, so that time and peers get their turn under any load.
+/// Maximum number of events handled in one round, so that timers and peers get their turn under any load.
 const EVENTS_AT_ONCE: usize = 256;
-/// With more events waiting, peers are not read from until some are taken.
+/// With more events queued, reading from peers pauses.
 const MANY_EVENTS: usize = 1024;
-/// Rounds that a thread which brought an event runs, before it leaves the rest to the replica's own thread.
+/// The number of rounds that a thread with an event runs before it leaves the rest to the replica's own thread.
 const ROUNDS: usize = 8;
-/// The longest sleep while statements run, and for how long after the last.
+/// The maximum sleep while statements run, and how long after the last statement that limit applies.
 const LIGHT_SLEEP_MS: u64 = 50;
 const LIGHT_FOR_MS: u64 = 500;
-/// The cluster is at rest when no statement has come for so long.
+/// The cluster is at rest after this long without a statement.
 const REST_AFTER_MS: u64 = 10_000;
 
-/// Interval between looks at the data directory, and how much earlier one comes if the thread is up anyhow.
+/// Interval between checks of the data directory, and how much earlier a check may run if the thread is awake anyway.
 const LOOK_MS: u64 = 1000;
 const LOOK_EARLIER_MS: u64 = 250;
 
@@ -59,17 +58,17 @@ pub(crate) struct Driver {
     clock: Arc<Lease>,
     /// The replica's own thread, once it runs.
     own: OnceLock<Own>,
-    /// When the own thread wakes by itself; 0 while it is up.
+    /// When the replica's thread wakes by itself; 0 while it is awake.
     wakes_at: AtomicU64,
     rest: IdleTracker,
     rest_after_ms: AtomicU64,
-    /// When the data directory is to be looked at again.
+    /// When the data directory is checked next.
     looks_at: AtomicU64,
-    /// The replica has stopped for good.
+    /// Whether the replica has stopped permanently.
     has_stopped: AtomicBool,
 }
 
-/// What runs the replica when only time has passed.
+/// The thread or task that runs the replica's timers.
 #[derive(Debug)]
 enum Own {
     Thread(Thread),
@@ -78,10 +77,10 @@ enum Own {
 }
 
 enum State {
-    /// The replica is still being made; events wait for it.
+    /// The replica is still being created; events wait for it.
     Starting,
     Running(Box<Running>),
-    /// The replica is gone: events are dropped, and with them the senders of their answers.
+    /// The replica is gone. Events are dropped, and with them their response channels.
     Stopped,
 }
 
@@ -101,7 +100,7 @@ impl std::fmt::Debug for State {
 }
 
 impl Driver {
-    /// A driver without a replica so far, whose time is that of `clock`.
+    /// Creates a driver that has no replica yet and takes its time from `clock`.
     pub(crate) fn new(clock: Arc<Lease>) -> Self {
         Self {
             waiting: Mutex::default(),
@@ -116,40 +115,40 @@ impl Driver {
         }
     }
 
-    /// The replica to drive from now on.
+    /// Installs the replica.
     pub(crate) fn start(&self, replica: Replica, peers: Box<dyn Transport>) {
         let running = Box::new(Running { replica, peers });
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::Running(running);
     }
 
-    /// Puts an event into the queue; the caller [drives](Self::drive) the replica, now or after a few more.
+    /// Queues an event. The caller must [drive](Self::drive) the replica, now or after queueing a few more.
     pub(crate) fn post(&self, event: Event) {
         self.waiting.lock().push_back(event);
     }
 
-    /// Whether so many events wait that callers should bring no more if they can help it.
+    /// Whether so many events are queued that callers should apply backpressure.
     pub(crate) fn is_behind(&self) -> bool {
         self.waiting.lock().len() > MANY_EVENTS
     }
 
-    /// [Puts](Self::post) an event into the queue, and drives the replica.
+    /// [Queues](Self::post) an event and drives the replica.
     pub(crate) fn send(&self, event: Event) {
         self.post(event);
         self.drive();
     }
 
-    /// Has the replica take what waits, by this thread unless another is at it already.
+    /// Processes the queued events on this thread, unless another thread already does.
     pub(crate) fn drive(&self) {
         for _ in 0..ROUNDS {
             let mut state = match self.state.try_lock() {
                 Ok(state) => state,
-                // The thread that has it looks at the queue again after it has let go of it.
+                // The thread that holds the lock checks the queue again after releasing it.
                 Err(TryLockError::WouldBlock) => return,
                 Err(TryLockError::Poisoned(poisoned)) => self.stop(poisoned.into_inner()),
             };
             if !self.round(&mut state) {
                 drop(state);
-                // It ends as well.
+                // Let the replica's thread exit too.
                 self.wake();
                 return;
             }
@@ -171,7 +170,7 @@ impl Driver {
         self.wake();
     }
 
-    /// Has the own thread look what there is to do.
+    /// Wakes the replica's thread.
     fn wake(&self) {
         match self.own.get() {
             Some(Own::Thread(thread)) => thread.unpark(),
@@ -181,15 +180,15 @@ impl Driver {
         }
     }
 
-    /// A statement runs.
+    /// Records that a statement runs.
     pub(crate) fn note_activity(&self) {
         if self.rest.note_activity() {
             self.wake();
         }
     }
 
-    /// The replica's own thread: gives it the time, until it is stopped. Calls `between` again and again while statements run; it says
-    /// whether one does.
+    /// The main loop of the replica's thread: runs timers until the replica stops. Calls `between` repeatedly while
+    /// statements run; it returns whether one is running.
     pub(crate) fn run(&self, between: impl Fn() -> bool) {
         // Only this thread sets it.
         let _ = self.own.set(Own::Thread(std::thread::current()));
@@ -218,8 +217,8 @@ impl Driver {
         }
     }
 
-    /// How long the replica may be left alone, if nothing happens; `None` if there is none any more. Whoever has an event for it from now
-    /// on that makes something due earlier wakes the thread which asks.
+    /// The time until the next deadline, or `None` if the replica is gone. From now on, an event that creates an
+    /// earlier deadline wakes the calling thread.
     fn note_due(&self, state: &State) -> Option<Duration> {
         let now = self.clock.now_ms();
         let replica = match state {
@@ -240,8 +239,8 @@ impl Driver {
         Some(Duration::from_millis(due.saturating_sub(now)))
     }
 
-    /// Tells the replica whether the cluster is at rest, and now and then how the data directory is. The replica is not locked while
-    /// that is looked at: the disk may not answer.
+    /// Informs the replica whether the cluster is at rest, and periodically checks the data directory. The replica is
+    /// not locked during that check, because the disk may hang.
     pub(crate) fn look(&self) {
         self.wakes_at.store(0, Ordering::Relaxed);
         let now = self.clock.now_ms();
@@ -251,7 +250,7 @@ impl Driver {
                 running.replica.set_at_rest(now, rests);
                 Arc::clone(&running.replica.node.store)
             }
-            // After a panic it is stopped with the next round.
+            // After a panic, the next round stops the replica.
             Ok(State::Starting | State::Stopped) | Err(_) => return,
         };
         if now.saturating_add(LOOK_EARLIER_MS) < self.looks_at.load(Ordering::Relaxed) {
@@ -264,35 +263,35 @@ impl Driver {
         }
     }
 
-    /// In place of a thread: `bell` wakes the task that runs the replica.
+    /// Replaces the replica's thread: `bell` wakes the task that runs the replica.
     #[cfg(feature = "simulation")]
     pub(crate) fn attend(&self, bell: Arc<tokio::sync::Notify>) {
-        // Nobody else sets it in a simulation.
+        // In a simulation, only this method sets it.
         let _ = self.own.set(Own::Task(bell));
     }
 
-    /// How long the replica may be left alone, if nothing happens; `None` if there is none any more.
+    /// The time until the next deadline, or `None` if the replica is gone.
     #[cfg(feature = "simulation")]
     pub(crate) fn due_in(&self) -> Option<Duration> {
         self.note_due(&self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The cluster is at rest so soon after the last statement.
+    /// Sets how long after the last statement the cluster is at rest.
     #[cfg(feature = "simulation")]
     pub(crate) fn rest_after(&self, pause: Duration) {
         let ms = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
         self.rest_after_ms.store(ms, Ordering::Relaxed);
     }
 
-    /// The machine has lost its power: the replica is gone as it is.
+    /// Simulates a power failure: drops the replica without any cleanup.
     #[cfg(feature = "simulation")]
     pub(crate) fn cut(&self) {
         *self.state.lock().unwrap_or_else(PoisonError::into_inner) = State::Stopped;
         self.waiting.lock().clear();
     }
 
-    /// Gives the replica the time and what waits, and does what it wants done. Says whether there is still a replica, or
-    /// will be one.
+    /// Passes the time and the queued events to the replica, and executes its actions. Returns false once the replica
+    /// has stopped.
     fn round(&self, state: &mut State) -> bool {
         let running = match state {
             State::Running(running) => running,
@@ -325,7 +324,7 @@ impl Driver {
         false
     }
 
-    /// The replica has panicked: nobody can tell what state it is in, so it takes no further part.
+    /// Stops a replica that has panicked, because its state is unknown.
     fn stop<'a>(&self, mut state: MutexGuard<'a, State>) -> MutexGuard<'a, State> {
         self.has_stopped.store(true, Ordering::Release);
         if let State::Running(mut running) = std::mem::replace(&mut *state, State::Stopped) {

@@ -1,4 +1,4 @@
-//! What the replica is told, and what it publishes.
+//! The replica's input events and its published status.
 
 use std::sync::Arc;
 
@@ -17,12 +17,12 @@ use crate::storage::log_writer::Stored;
 use crate::storage::pages::{Encoded, SmallTransaction};
 use crate::storage::snapshot;
 
-/// What happens to the replica.
+/// An input to the replica.
 #[derive(Debug)]
 pub(crate) enum Event {
-    /// A message of a peer.
+    /// A message from a peer.
     Peer { from: NodeId, message: PeerMessage },
-    /// Ask the leader how far the cluster is, with a question of this number.
+    /// Send the leader a freshness query with this number.
     AskFreshness(u64),
     /// Open a database for stale reads.
     Follow {
@@ -31,55 +31,56 @@ pub(crate) enum Event {
     },
     /// Read a chunk of the databases for the backup.
     CopySnapshot(snapshot::CopyChunk),
-    /// The backup needs no more of a snapshot.
+    /// The backup no longer needs a snapshot.
     CloseSnapshot(u64),
-    /// A peer has connected, and said where it is to be found, and whether it leaves its role to the cluster.
+    /// A peer has connected, and announced its address and whether the cluster may assign its role.
     PeerAt {
         id: NodeId,
         incarnation: u64,
         address: String,
         leaves_role: bool,
     },
-    /// This node is to introduce itself to another, whose address is known.
+    /// Introduce this node to another, whose address is known.
     Meet(NodeId),
     /// The connection to a peer broke.
     Unreachable(NodeId),
-    /// Something else has happened to a connection with a peer.
+    /// Any other change of a peer connection.
     Connection(NodeId, Connection),
-    /// Create a cluster, unless this node has one by now. The answer is `false` if it had.
+    /// Create a cluster, unless this node has one by now. The response is `false` if it had.
     Bootstrap(oneshot::Sender<bool>),
-    /// A member of another cluster has called this node.
+    /// A member of another cluster has connected to this node.
     Claimed(Claim),
     /// A transaction of a session.
     Submit(Submission),
     /// A part of an import.
     Import(ImportPart),
-    /// Delete a database, which need not be open. Answered once it is committed, and gone from this node.
+    /// Delete a database, which need not be open. Answered once the deletion is committed and the file is removed from
+    /// this node.
     Delete {
         name: String,
-        /// Who does that, for those who are to be told.
+        /// The deleting user, for change data capture.
         user: Option<Arc<str>>,
         answer: oneshot::Sender<Result<(), Error>>,
     },
-    /// A read asks whether this node still leads.
+    /// Confirm for a read that this node is still the leader.
     Confirm(oneshot::Sender<Result<(), Error>>),
-    /// A change of the members.
+    /// A membership change.
     Change(Change, oneshot::Sender<Result<(), Error>>),
-    /// Hand leadership to a node, or to the best one.
+    /// Transfer leadership to a node, or to the best candidate.
     Transfer(Option<NodeId>, oneshot::Sender<Result<(), Error>>),
     /// The last session that a planned handover waited for has finished.
     Drained,
-    /// The node's wish not to lead has changed.
+    /// The node's election weight has changed.
     Weight(u32),
     /// Too many databases are open.
     Evict,
-    /// The data directory was looked at.
+    /// The result of a check of the data directory.
     Disk(Look),
-    /// The log writer has finished something.
+    /// A completion from the log writer.
     Stored(Stored),
-    /// The checkpointer has finished something.
+    /// A completion from the checkpointer.
     Checkpointed(Outcome),
-    /// The engine of a database cannot be trusted any more, and has to be [replaced](super::reopening).
+    /// The engine of a database can no longer be trusted, and must be [replaced](super::reopening).
     EngineFailed {
         database: Arc<LiveDatabase>,
         reason: String,
@@ -88,7 +89,7 @@ pub(crate) enum Event {
     Stop,
 }
 
-/// What has happened to a connection with a peer.
+/// A change of a peer connection.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Connection {
     /// The peer has accepted this node's connection.
@@ -107,7 +108,7 @@ pub(crate) struct Claim {
     pub(crate) is_voter: bool,
 }
 
-/// What the replica publishes about itself.
+/// The status that the replica publishes.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Status {
     /// The cluster's id, or 0 if the node has none yet.
@@ -118,11 +119,11 @@ pub(crate) struct Status {
     pub(crate) is_new_cluster: bool,
     /// The current term.
     pub(crate) term: u64,
-    /// The leader that this node knows, and its address.
+    /// The leader's id and address, if known.
     pub(crate) leader: Option<(NodeId, String)>,
     /// Whether this node is the leader.
     pub(crate) leads: bool,
-    /// Whether it is the leader and answers clients.
+    /// Whether this node is the leader and serves clients.
     pub(crate) serves: bool,
     /// The members, as far as this node knows.
     pub(crate) configuration: Option<Configuration>,
@@ -134,17 +135,17 @@ pub(crate) struct Status {
     pub(crate) last: u64,
     /// Bytes of entries that were proposed here and are not committed.
     pub(crate) behind_bytes: u64,
-    /// What the consensus counts.
+    /// Raft metrics.
     pub(crate) metrics: Metrics,
-    /// What a leader knows about its peers.
+    /// The leader's view of its peers.
     pub(crate) peers: Vec<PeerStatus>,
-    /// How many members it gives which role when it leads; none if it leaves that to clients.
+    /// The role counts that this node maintains as the leader; `None` if clients assign roles.
     pub(crate) roles: Option<Targets>,
-    /// Why the node has stopped taking part, if it has.
+    /// Why the node has halted, if it has.
     pub(crate) halted: Option<String>,
 }
 
-/// A transaction, or the next entries of a large one, on its way into the log.
+/// A transaction, or the next entries of a large one, submitted for the log.
 #[derive(Debug)]
 pub(crate) struct Submission {
     pub(crate) database: Arc<LiveDatabase>,
@@ -155,18 +156,18 @@ pub(crate) struct Submission {
 /// The pages of a [`Submission`].
 #[derive(Debug)]
 pub(crate) enum Content {
-    /// All of a small transaction.
+    /// A complete small transaction.
     Small(SmallTransaction),
-    /// Entries of a large one.
+    /// Entries of a large transaction.
     Entries(Encoded),
 }
 
-/// What comes after some entries of a transaction.
+/// What follows the entries of a [`Submission`].
 #[derive(Debug)]
 pub(crate) enum Then {
-    /// More of it. Answered once these are committed.
+    /// More entries. Answered once these are committed.
     More(oneshot::Sender<()>),
-    /// Nothing: with these the transaction commits.
+    /// Nothing: these entries commit the transaction.
     Commit {
         number: u64,
         last_frame: u64,
@@ -174,10 +175,10 @@ pub(crate) enum Then {
     },
 }
 
-/// One part of an import on its way into the log.
+/// One part of an import, submitted for the log.
 #[derive(Debug)]
 pub(crate) struct ImportPart {
-    /// The database that is replaced, whose write lock the import has.
+    /// The database that is replaced. The import holds its write lock.
     pub(crate) database: Arc<LiveDatabase>,
     pub(crate) payload: Bytes,
     pub(crate) last: bool,

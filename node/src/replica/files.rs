@@ -1,4 +1,4 @@
-//! What the replica knows of the database files and the log, and when the one is written into the other.
+//! Checkpoint scheduling: the replica's view of the database files and the log.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +11,8 @@ use crate::databases::checkpoint::Job;
 use crate::options::Options;
 use crate::storage::capacity::Capacity;
 
-/// The least that an entry counts for when it is decided whether to write the files. Small entries have a cost, too: as frames of
-/// the engine's log, and in redo.
+/// The minimum size that an entry counts towards a checkpoint. Small entries have a cost too, as frames of the engine's
+/// log and in redo.
 const LEAST_ENTRY_BYTES: u64 = 512;
 
 /// See the [module](self).
@@ -20,20 +20,21 @@ const LEAST_ENTRY_BYTES: u64 = 512;
 pub(super) struct Files {
     /// A checkpoint is due after this many bytes of entries.
     checkpoint_bytes: u64,
-    /// How much log is [kept](super::retention) for others.
+    /// The amount of log [retained](super::retention) for other nodes.
     pub(super) log_bytes: u64,
-    /// Bytes of entries applied since the last checkpoint was begun.
+    /// Bytes of entries applied since the last checkpoint began.
     fresh_bytes: u64,
     /// The databases that those entries changed, and the number of them at which a checkpoint is due.
     dirty: BTreeSet<String>,
     max_dirty: usize,
-    /// Jobs under way that write all files. A new leader does not wait for the one before, so there may be several.
+    /// The number of running jobs that write all files. There may be several, because a new leader does not wait for an
+    /// earlier one.
     checkpoints: u32,
-    /// The transactions that the applied entries have not completed.
+    /// The transactions that are incomplete at the applied index.
     pub(super) open: Assembler,
     /// The applied index at the last [`Replica::make_files_sure`].
     examined_at: Index,
-    /// The log writer is about to start the log over, after this entry.
+    /// The entry after which the log writer is about to restart the log.
     pub(super) log_reset_after: Option<Index>,
     /// Configurations by the index of their entry, ascending; those before the log's boundary are dropped.
     pub(super) configurations: Vec<(Index, Configuration)>,
@@ -58,12 +59,12 @@ impl Files {
         }
     }
 
-    /// An entry was applied, with a payload of this length.
+    /// Counts an applied entry with a payload of this length.
     pub(super) fn count(&mut self, len: usize) {
         self.fresh_bytes += (len as u64).max(LEAST_ENTRY_BYTES);
     }
 
-    /// An applied entry has changed this database.
+    /// Records that an applied entry has changed this database.
     pub(super) fn note_dirty(&mut self, database: &str) {
         if self.dirty.len() < self.max_dirty && !self.dirty.contains(database) {
             self.dirty.insert(database.to_owned());
@@ -73,7 +74,7 @@ impl Files {
         }
     }
 
-    /// Whether a job is under way that writes all files.
+    /// Whether a job that writes all files is running.
     pub(super) const fn is_checkpointing(&self) -> bool {
         self.checkpoints > 0
     }
@@ -87,17 +88,17 @@ impl Files {
         self.checkpoints = self.checkpoints.saturating_sub(1);
     }
 
-    /// The next checkpoint is due now.
+    /// Makes the next checkpoint due now.
     pub(super) fn want_checkpoint(&mut self) {
         self.fresh_bytes = self.fresh_bytes.max(self.checkpoint_bytes);
     }
 
-    /// Whether something was applied since the last checkpoint was begun.
+    /// Whether anything was applied since the last checkpoint began.
     pub(super) const fn is_behind(&self) -> bool {
         self.fresh_bytes > 0
     }
 
-    /// A snapshot takes the place of the log up to `index`, where `configuration` was in force.
+    /// Records that a snapshot replaces the log up to `index`, where `configuration` was in force.
     pub(super) fn reset(&mut self, index: Index, configuration: (Index, Configuration)) {
         self.open.new_leader();
         self.configurations = vec![configuration];
@@ -114,8 +115,9 @@ impl Replica {
         }
     }
 
-    /// A snapshot for the backup is about to be begun. It claims the entry before the last anchor of which the files have everything. Where
-    /// little is written, neither moves for hours: so the files are brought up to date, and the next snapshot finds an anchor here.
+    /// Prepares a snapshot for the backup. A snapshot's index is the entry before the last anchor that the files fully
+    /// contain. With few writes, neither the files nor the anchor advance for hours, so this checkpoints the files and
+    /// creates an anchor for the next snapshot.
     pub(super) fn prepare_backup(&mut self) {
         self.checkpoint();
         if let Some(leadership) = &mut self.leadership {
@@ -123,7 +125,7 @@ impl Replica {
         }
     }
 
-    /// Has committed pages written into the files, unless that is under way or this node is taking over, which does the same.
+    /// Starts a checkpoint, unless one is running or this node is taking over, which has the same effect.
     pub(super) fn checkpoint(&mut self) {
         if self.files.is_checkpointing() || self.halted.is_some() {
             return;
@@ -147,8 +149,8 @@ impl Replica {
         self.send_job(job);
     }
 
-    /// Finishes a checkpoint that a crash interrupted, and validates what a snapshot brought, as soon as the entries for it are
-    /// applied: before that, rot cannot be told from a page that was half written.
+    /// Finishes a checkpoint that a crash interrupted, and validates an installed snapshot, as soon as the necessary
+    /// entries are applied. Before that, corruption cannot be distinguished from a torn page.
     pub(super) fn make_files_sure(&mut self) {
         let through = self.applied_in_log();
         let due = |newest| newest <= through;
@@ -160,14 +162,14 @@ impl Replica {
             && through > self.files.examined_at
             && !self.files.is_checkpointing()
         {
-            // Once for each applied index: an incomplete transaction may keep the files from getting there.
+            // Only once per applied index, because an incomplete transaction may keep the files from reaching it.
             self.files.examined_at = through;
             self.checkpoint();
         }
     }
 
-    /// The last entry that is applied, as far as the log reaches. After damage the log may end before what was applied once, until
-    /// the lost entries have come again.
+    /// The applied index, capped at the end of the log. After corruption the log may end before the applied index,
+    /// until the lost entries are received again.
     pub(super) fn applied_in_log(&self) -> Index {
         let end = self.files.log_reset_after;
         self.applied

@@ -1,9 +1,9 @@
-//! How the rest of the node talks to its replica.
+//! The handle through which the rest of the node accesses its replica.
 //!
-//! The replica owns all state of the consensus, and is run by one thread at a time. Everyone else has a
-//! [`Handle`]: it sends events, which may mean running the replica, and reads what the replica publishes ([`Status`], and the
-//! [`NodeState`], with the databases that are open). An answer comes back through a one-shot channel; when the replica is gone, the channel is
-//! dropped, and that is an answer as well.
+//! The replica owns all consensus state, and is run by one thread at a time. Every other component has a [`Handle`]. It
+//! sends events, which may mean running the replica, and reads what the replica publishes: the [`Status`], and the
+//! [`NodeState`] with the open databases. Responses arrive through one-shot channels. When the replica stops, it drops
+//! the channels, which callers treat as a response too.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Deref;
@@ -26,14 +26,14 @@ use crate::scheduling::io_watchdog::{InlineGuard, IoWatchdog};
 use crate::scheduling::permits::WorkerPermits;
 use crate::storage::pages::{Encoder, SmallTransaction};
 
-/// Parts of a large transaction, of about a MiB each, that go into the log together, and how many such batches may wait for a
-/// quorum. Together they limit the memory that a transaction of any size takes.
+/// The number of parts of a large transaction (about 1 MiB each) that are proposed together, and the number of such
+/// batches that may wait for a quorum. Together they bound the memory of a transaction of any size.
 const PARTS_AT_ONCE: usize = 2;
 const BATCHES_UNDER_WAY: usize = 2;
 /// How long a client waits for a database that is being reopened before it gets `SQLITE_BUSY`.
 const REOPENING_PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
 
-/// Waits until the oldest of these is committed.
+/// Waits until the oldest of these batches is committed.
 fn wait_for_first(under_way: &mut VecDeque<oneshot::Receiver<()>>) -> Result<(), Error> {
     let Some(wait) = under_way.pop_front() else {
         return Ok(());
@@ -41,7 +41,7 @@ fn wait_for_first(under_way: &mut VecDeque<oneshot::Receiver<()>>) -> Result<(),
     wait.blocking_recv().map_err(|_| Error::LeadershipLost)
 }
 
-/// A page of a transaction could not be read back.
+/// Converts a failure to read back a page of a transaction.
 fn unread(error: ViewError) -> Error {
     match error {
         ViewError::Closed => Error::LeadershipLost,
@@ -49,7 +49,7 @@ fn unread(error: ViewError) -> Error {
     }
 }
 
-/// See the [module](self). It dereferences to what the replica shares with everyone.
+/// See the [module](self). Dereferences to the state that the replica shares.
 #[derive(Debug, Clone)]
 pub(crate) struct Handle {
     pub(crate) node: Arc<NodeState>,
@@ -69,13 +69,13 @@ impl Deref for Handle {
 }
 
 impl Handle {
-    /// Sends `event`; nothing happens if the replica has stopped, and callers that wait for an answer learn
-    /// it from the dropped channel.
+    /// Sends `event`. If the replica has stopped, the event is dropped, and callers that wait for a response see a
+    /// closed channel.
     pub(crate) fn send(&self, event: Event) {
         self.driver.send(event);
     }
 
-    /// Reports that the engine of `database` cannot be trusted any more. The database is closed and reopened.
+    /// Reports that the engine of `database` can no longer be trusted. The database is closed and reopened.
     pub(crate) fn engine_failed(&self, database: &Arc<LiveDatabase>, reason: impl ToString) {
         self.send(Event::EngineFailed {
             database: Arc::clone(database),
@@ -83,13 +83,13 @@ impl Handle {
         });
     }
 
-    /// The last entry that a quorum has: at least that of everything that was acknowledged.
+    /// The commit index. It covers at least everything that was acknowledged.
     pub(crate) fn committed(&self) -> Index {
         let published = self.status.borrow().committed;
         published.max(self.store.committed.load(Ordering::Relaxed))
     }
 
-    /// A statement runs on a network thread until what this returns is dropped.
+    /// Marks a statement as running on a network thread until the returned guard is dropped.
     pub(crate) fn occupy(&self) -> InlineGuard {
         self.driver.note_activity();
         self.io_watchdog.occupy()
@@ -104,7 +104,7 @@ impl Handle {
         answered.await.unwrap_or(Err(Error::Stopped))
     }
 
-    /// Waits for a confirmation that this node led at a moment after the call.
+    /// Waits for confirmation that this node was the leader at some time after the call.
     pub(crate) async fn confirm(&self) -> Result<(), Error> {
         if self.lease.holds() {
             return Ok(());
@@ -112,8 +112,7 @@ impl Handle {
         self.ask(Event::Confirm).await
     }
 
-    /// Deletes a database, and waits until it can be opened as a new one.
-    /// `user` is who does that.
+    /// Deletes a database on behalf of `user`, and waits until it can be opened as a new one.
     pub(crate) async fn delete_database(
         &self,
         name: String,
@@ -124,21 +123,21 @@ impl Handle {
             .await
     }
 
-    /// Changes the members, and waits until that is committed.
+    /// Changes the membership, and waits until the change is committed.
     pub(crate) async fn change(&self, change: Change) -> Result<(), Error> {
         self.ask(|answer| Event::Change(change, answer)).await
     }
 
-    /// Hands leadership over, and waits until this node knows the new leader.
+    /// Transfers leadership, and waits until this node knows the new leader.
     pub(crate) async fn transfer(&self, to: Option<NodeId>) -> Result<(), Error> {
         self.ask(|answer| Event::Transfer(to, answer)).await?;
         self.resume_waiting_sessions().await;
         Ok(())
     }
 
-    /// Submits a transaction. The caller has the write lock, so that numbers and the log agree, and drives the
-    /// replica once it has passed the write lock on. Blocks, for a large transaction, until a quorum has most of it.
-    /// `user` is who has committed it, if it is a user, and one alone.
+    /// Submits a transaction. The caller holds the write lock, so that transaction numbers and the log agree, and
+    /// drives the replica after releasing the lock. For a large transaction, blocks until a quorum has most of it.
+    /// `user` is the committing user, if there is exactly one.
     pub(crate) fn submit(
         &self,
         database: &Arc<LiveDatabase>,
@@ -146,9 +145,9 @@ impl Handle {
         user: Option<&Arc<str>>,
     ) {
         if let Err(error) = self.try_submit(database, transaction, user) {
-            // The engine has committed what is not in the log, and never will be: the same as if it had failed.
+            // The engine has committed a transaction that will never be in the log. Treat that as an engine failure.
             database.commits.refuse_from(transaction.number);
-            // With leadership the database is closed already.
+            // If leadership was lost, the database is already closed.
             if !matches!(error, Error::LeadershipLost) || !database.sql.is_closed() {
                 self.engine_failed(database, error);
             }
@@ -228,7 +227,7 @@ impl Handle {
             changed = sql.bring_up_to_date()?;
             Ok(sql)
         })?;
-        // A peer may have come meanwhile.
+        // A peer may have connected in the meantime.
         database.sql.write_small_names(!self.all_know_names());
         if let Some((lock, transactions)) = changed {
             for transaction in &transactions {
@@ -240,17 +239,19 @@ impl Handle {
         Ok(database)
     }
 
-    /// Whether the log is to say who changes this database: somebody may follow it, and every member can read that.
+    /// Whether the log must record the user who changes this database: its changes may be captured, and every member
+    /// can read such entries.
     pub(crate) fn logs_users(&self, database: &str) -> bool {
         self.journal.may_keep(database) && self.all_have(SUPPORTS_USERS)
     }
 
-    /// Whether all members, each of which may lead, find names [as they are written](ferrolite_sql#names).
+    /// Whether all members, each of which may become the leader, resolve names
+    /// [as they are written](ferrolite_sql#names).
     fn all_know_names(&self) -> bool {
         self.all_have(SUPPORTS_NAMES)
     }
 
-    /// Whether all members have an ability.
+    /// Whether all members have a capability.
     fn all_have(&self, capability: u16) -> bool {
         let status = self.status.borrow();
         let configuration = status.configuration.as_ref();
@@ -262,7 +263,7 @@ impl Handle {
         })
     }
 
-    /// Has the databases that are open write names as the members know them now.
+    /// Makes the open databases write names in the form that all current members understand.
     pub(crate) fn update_name_format(&self) {
         let small = !self.all_know_names();
         for database in self.registry.all() {
@@ -270,7 +271,7 @@ impl Handle {
         }
     }
 
-    /// Opens the database `name` for stale reads, while this node follows.
+    /// Opens the database `name` for stale reads, while this node is a follower.
     pub(crate) async fn follow_database(&self, name: &str) -> Result<Attached, Unopened> {
         if let Some(open) = self.following.get(name) {
             return Ok(open);
@@ -285,13 +286,13 @@ impl Handle {
             .unwrap_or(Err(Unopened::Failed(Error::Stopped)))
     }
 
-    /// Whether there is a database of that name, here on the leader. Blocks on the disk.
+    /// Whether a database of that name exists on this leader. Blocks on the disk.
     pub(crate) fn has_database(&self, name: &str) -> Result<bool, Error> {
         Ok(self.registry.is_open(name) || self.store.has_file(name)?)
     }
 
-    /// Names and sizes in bytes of the databases in which something was written. Transactions that are not in the files yet count
-    /// too. Blocks on the disk.
+    /// The names and sizes in bytes of the databases that have content, including transactions that are not
+    /// checkpointed yet. Blocks on the disk.
     pub(crate) fn databases(&self) -> Result<BTreeMap<String, u64>, Error> {
         let done = self.store.mark.done();
         let mut sizes = self.store.list_written()?;
@@ -305,12 +306,12 @@ impl Handle {
         Ok(sizes)
     }
 
-    /// Bytes of transactions that are on their way to a quorum.
+    /// Bytes of transactions that are proposed but not committed.
     pub(crate) fn behind_bytes(&self) -> u64 {
         self.status.borrow().behind_bytes
     }
 
-    /// What the replica published last.
+    /// The status that the replica published last.
     pub(crate) fn status(&self) -> Status {
         self.status.borrow().clone()
     }

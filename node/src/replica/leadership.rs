@@ -1,7 +1,8 @@
-//! What only a leader has, from the moment in which all that was ever acknowledged is applied here until leadership is lost.
+//! Leader-only state. It exists from the moment when all acknowledged entries are applied on this node until leadership
+//! is lost.
 //!
-//! It is one value, and [ends](Leadership::end) as a whole. A leader whose first entry is not committed yet has none: to its
-//! databases it is a follower.
+//! The state is one value, and [ends](Leadership::end) as a whole. A leader whose first entry is not committed yet has
+//! none, and its databases behave as on a follower.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -17,21 +18,21 @@ use crate::replica::event::Then;
 use crate::storage::anchors::Reach;
 use crate::storage::pages::Placed;
 
-/// How far a leader has come; see the [replica's states](super).
+/// The phase of a leader; see the [replica's states](super).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Waits until everything that was submitted before is applied.
+    /// Waiting until everything submitted earlier is applied.
     Settling,
     TakingOver,
     Serving,
 }
 
-/// Something proposed that somebody waits for.
+/// A proposal that a caller waits for.
 #[derive(Debug)]
 pub(super) enum Proposed {
     Transaction {
         database: Arc<LiveDatabase>,
-        /// The log index that the transaction began with.
+        /// The log index at which the transaction began.
         began: Index,
         first_part: u32,
         placed: Vec<(u64, Placed)>,
@@ -51,7 +52,7 @@ pub(super) struct Pending {
     pub(super) what: Proposed,
 }
 
-/// Pages that are committed, and found in the log once this node's own write is done.
+/// Committed pages that become readable from the log once this node's own write completes.
 #[derive(Debug)]
 pub(super) struct Unbound {
     pub(super) last_index: Index,
@@ -61,7 +62,7 @@ pub(super) struct Unbound {
     pub(super) placed: Vec<(u64, Placed)>,
 }
 
-/// An import that a quorum holds and this node has not applied.
+/// An import that is committed but not yet applied on this node.
 #[derive(Debug)]
 pub(super) struct Imported {
     /// The index of its last part.
@@ -74,17 +75,17 @@ pub(super) struct Imported {
 #[derive(Debug)]
 pub(super) struct Leadership {
     pub(super) phase: Phase,
-    /// Proposals that no quorum is known to hold, in the order of the log.
+    /// Proposals that are not known to be committed, in log order.
     pub(super) pending: VecDeque<Pending>,
     pub(super) unbound: VecDeque<Unbound>,
-    /// Large transactions that were proposed in part: the log index that each began with, by its database.
+    /// The first log index of each partly proposed large transaction, by database.
     pub(super) begun: BTreeMap<String, Index>,
     pub(super) imported: VecDeque<Imported>,
     /// Imports that are being written into their files, by the token of the job.
     pub(super) imports: BTreeMap<u64, Answer>,
     /// Databases whose engine has failed, and that wait to be [reopened](super::reopening).
     pub(super) failed: Vec<Arc<LiveDatabase>>,
-    /// How far back the next transaction's differences may refer.
+    /// How far back the next transaction's deltas may refer.
     pub(super) reach: Reach,
 }
 
@@ -102,7 +103,7 @@ impl Leadership {
         }
     }
 
-    /// Something was proposed, and is answered once it is committed.
+    /// Registers a proposal, which is answered once it is committed.
     pub(super) fn await_commit(&mut self, pending: Pending) {
         debug_assert!(
             pending.first_index <= pending.last_index
@@ -135,7 +136,7 @@ impl Leadership {
         self.pending.is_empty() && self.unbound.is_empty() && self.imported.is_empty()
     }
 
-    /// Tells everybody who waits for something that this leader has proposed.
+    /// Notifies all callers that wait for a proposal of this leader.
     fn end(self) {
         for pending in self.pending {
             match pending.what {
@@ -145,14 +146,14 @@ impl Leadership {
         }
         let imported = self.imported.into_iter().map(|imported| imported.answer);
         for answer in imported.chain(self.imports.into_values()) {
-            // A quorum has it; only this node's own file is not complete yet.
+            // The import is committed; only this node's own file is not complete yet.
             reply(answer, Ok(()));
         }
     }
 }
 
 impl Replica {
-    /// How far this node has come as the leader; `None` if its databases are a follower's.
+    /// The phase of this leader; `None` if its databases behave as a follower's.
     pub(super) fn phase(&self) -> Option<Phase> {
         self.leadership.as_ref().map(|leadership| leadership.phase)
     }
@@ -172,7 +173,7 @@ impl Replica {
         }
     }
 
-    /// All that any leader ever acknowledged is applied here.
+    /// Begins leadership, once every entry that any leader has acknowledged is applied here.
     pub(super) fn begin_leadership(&mut self, now: u64, term: Term) {
         if self.leadership.is_some() {
             self.halt(now, format!("elected in term {term} while it led"));
@@ -183,9 +184,9 @@ impl Replica {
         self.node.following.close_all();
     }
 
-    /// This node does not lead any more: closes what only a leader has, and tells everybody who waits for it.
+    /// Ends leadership: closes the leader-only state, and notifies all callers that wait for it.
     ///
-    /// Transfers are not among that: their outcome is known when there is [another leader](Self::answer_transfers).
+    /// Transfers are an exception: their outcome is known only when there is [another leader](Self::answer_transfers).
     pub(super) fn lose_leadership(&mut self) {
         for database in self.node.registry.close_all() {
             debug_assert!(database.sql.is_closed(), "only a leader has engines");
@@ -193,7 +194,7 @@ impl Replica {
         }
         self.node.drain.void_tickets();
         self.stop_draining();
-        // Another leader may replace the entries that these are in.
+        // Another leader may replace the entries that contain these page images.
         self.node.store.images.clear();
         self.node.store.counters.round_trips.forget();
         if let Some(leadership) = self.leadership.take() {
@@ -204,10 +205,10 @@ impl Replica {
         self.admit_followers();
     }
 
-    /// Closes the databases, but goes on leading, in the same term; then the node takes over from itself.
+    /// Closes the databases but stays the leader in the same term. The node then takes over from itself.
     ///
-    /// What was submitted may still be committed, so those who wait for it go on waiting, and are answered when it is. Only what an
-    /// engine would have continued ends here: large transactions that are proposed in part.
+    /// Submitted transactions may still commit, so their callers keep waiting and are answered then. Only work that
+    /// needs an engine to continue ends here: partly proposed large transactions.
     pub(super) fn stop_serving(&mut self) {
         drop(self.node.registry.close_all());
         self.node.drain.void_tickets();
@@ -218,7 +219,7 @@ impl Replica {
         }
     }
 
-    /// Has the files written once everything that was submitted is applied.
+    /// Starts the takeover redo once everything submitted is applied.
     pub(super) fn continue_phase(&mut self) {
         let Some(leadership) = &mut self.leadership else {
             return;
@@ -241,7 +242,7 @@ impl Replica {
         }
     }
 
-    /// The files hold everything that is committed.
+    /// Begins serving, now that the files hold everything committed.
     pub(super) fn taken_over(&mut self, now: u64, term: Term) {
         self.files.checkpoint_ended();
         if let Some(leadership) = &mut self.leadership

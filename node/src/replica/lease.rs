@@ -1,15 +1,15 @@
-//! The leader's lease, where every session can look at it.
+//! The leader lease, readable by every session.
 //!
-//! A leader that a quorum has answered knows until when no other node can have been elected
-//! ([`Raft::lease_until`](ferrolite_consensus::Raft::lease_until)). Until then a read needs neither a round of messages nor the
-//! replica: its session looks here, after it has read. If the lease holds then, this node still led at that moment, and what
-//! was read is what the cluster has.
+//! A leader that has been acknowledged by a quorum knows until when no other node can be elected
+//! ([`Raft::lease_until`](ferrolite_consensus::Raft::lease_until)). Until then a read needs neither a round of messages
+//! nor the replica: the session checks the lease after it has read. If the lease holds, this node was still the leader
+//! at that moment, and the result is current.
 //!
-//! The replica writes the end of the lease whenever it may have changed, and *before* any message leaves that the change
-//! has to do with: once a message could let another node be elected, the lease is gone here.
+//! The replica updates the expiry whenever it may have changed, and *before* it sends any related message. The lease is
+//! thus revoked here before a message could let another node be elected.
 //!
-//! Its clock is the system's monotonic one, which the replica uses, too. It is trusted to differ only so far from those of the
-//! other voters within an election timeout: [`drift and jumps`](crate::Options::read_lease).
+//! The lease uses the system's monotonic clock, as the replica does. Within an election timeout, that clock is assumed
+//! to differ from those of the other voters only by [bounded drift and jumps](crate::Options::read_lease).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +26,7 @@ pub(crate) struct Lease {
 }
 
 impl Lease {
-    /// No lease, by this clock.
+    /// Creates an expired lease on this clock.
     pub(crate) fn new(clock: Arc<dyn Clock>) -> Self {
         Self {
             clock,
@@ -34,24 +34,24 @@ impl Lease {
         }
     }
 
-    /// The replica's time: milliseconds since the node was started, rounded down.
+    /// The replica's time: milliseconds since the node started, rounded down.
     pub(crate) fn now_ms(&self) -> u64 {
         self.clock.now_ms()
     }
 
-    /// A time of the replica's as one that can be compared with others.
+    /// Converts a time of the replica's clock to an `Instant`.
     pub(crate) fn instant(&self, ms: u64) -> Instant {
         self.clock.instant(ms)
     }
 
-    /// Until this time no other node can have been elected; 0 takes the lease back.
+    /// Sets the time until which no other node can be elected; 0 revokes the lease.
     pub(crate) fn set_until(&self, until_ms: u64) {
         self.until_ms.store(until_ms, Ordering::SeqCst);
     }
 
-    /// Whether this node certainly leads at this moment.
+    /// Whether this node is certainly the leader at this moment.
     pub(crate) fn holds(&self) -> bool {
-        // The clock first: a lease that is taken back while it is looked at must not be seen to hold by an older one.
+        // Read the clock first, so that a concurrently revoked lease cannot appear to hold through an older expiry.
         let now_ms = self.now_ms();
         now_ms < self.until_ms.load(Ordering::SeqCst)
     }
@@ -63,7 +63,7 @@ mod tests {
     use super::*;
     use crate::environment::Environment;
 
-    /// Nothing holds before the replica says so, nor once it has taken it back.
+    /// The lease holds only between being granted and being revoked.
     #[test]
     fn holds_until_its_end() {
         let directory = tempfile::tempdir().unwrap();

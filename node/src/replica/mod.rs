@@ -1,12 +1,13 @@
-//! The replica: it tells the consensus what happens, and does what the consensus asks for.
+//! The replica: feeds events to the Raft core and executes its actions.
 //!
-//! It owns the Raft core, and is run by one thread at a time ([`driver`]). Around the core it keeps what the core must not know:
+//! It owns the core, and is run by one thread at a time ([`driver`]). It also keeps the state that the core must not
+//! know about:
 //!
-//! | | |
+//! | Type | State |
 //! |---|---|
-//! | [`Leadership`] | what only a leader has: which proposal belongs to which transaction, and the imports that are under way |
-//! | [`Requests`] | what somebody waits for: proof that this node leads, changes of the members, transfers of leadership |
-//! | [`Files`] | how far the database files are, and how much log is kept |
+//! | [`Leadership`] | leader-only state: which proposal belongs to which transaction, and the imports in progress |
+//! | [`Requests`] | pending requests: leadership confirmations, membership changes, leadership transfers |
+//! | [`Files`] | checkpoint progress and log retention |
 //!
 //! # A node's states
 //!
@@ -16,16 +17,16 @@
 //!  (redo now and then)  (redo of everything committed)   (engines open, they checkpoint)
 //! ```
 //!
-//! - *Following.* No engine is open, except for [stale reads](crate::databases::follower_reads). Committed entries stay in the log until there
-//!   are enough of them to be worth writing into the files.
-//! - *Taking over.* The no-op of the new term is committed, so everything that any leader ever acknowledged
-//!   is in this node's log. All of it goes into the files; then engines may open.
-//! - *Serving.* Engines run ahead of the quorum; answers wait for it. What the engines have in memory and the
-//!   quorum does not hold is worth nothing when leadership goes: the databases are closed and forgotten, and
-//!   the files are again what the log says.
+//! - *Following.* No engine is open, except for [stale reads](crate::databases::follower_reads). Committed entries stay
+//!   in the log until there are enough of them to be worth a checkpoint.
+//! - *Taking over.* The no-op of the new term is committed, so everything that any leader ever acknowledged is in this
+//!   node's log. All of it is written into the files; then engines may open.
+//! - *Serving.* Engines run ahead of the quorum, and responses wait for it. When leadership is lost, whatever the
+//!   engines have in memory beyond the committed log is discarded: the databases are closed, and the files again follow
+//!   the log.
 //!
-//! An engine that panicked cannot be trusted any more, which ends the serving state as well: the node closes all databases, waits
-//! until what was submitted is committed (*settling*), and takes over from itself.
+//! An engine that panicked can no longer be trusted, which also ends the serving state: the node closes all databases,
+//! waits until the submitted transactions are committed (*settling*), and takes over from itself.
 
 mod actions;
 mod apply;
@@ -82,13 +83,13 @@ pub(crate) use driver::Driver;
 pub(crate) use membership::bootstrap::Bootstrap;
 pub(crate) use membership::roles::Targets;
 
-/// Entries kept after all members in touch have them, as far as [`log_bytes`](Options::log_bytes) allows: for a node that was away
-/// for some seconds. Most entries are small.
+/// The number of entries kept after all reachable members have them, as far as [`log_bytes`](Options::log_bytes)
+/// allows, for a node that was offline for a few seconds. Most entries are small.
 const TRAILING_ENTRIES: u64 = 32_768;
 
 type Answer = oneshot::Sender<Result<(), Error>>;
 
-/// Maximum difference between the rates of two nodes' clocks: one part in a hundred, ten times the error of any computer's clock.
+/// Maximum difference between the rates of two nodes' clocks: 1%, ten times the error of any computer's clock.
 const LEASE_DRIFT_PPM: u64 = 10_000;
 
 /// Arguments of [`Replica::new`].
@@ -131,16 +132,16 @@ pub(crate) struct Replica {
     health: Health,
     erasure: Purge,
 
-    /// Messages to peers besides those of the consensus.
+    /// Outgoing messages other than Raft's.
     messages: Vec<(NodeId, PeerMessage)>,
-    /// What clients may have read here while this node led.
+    /// The highest index that clients may have read here while this node was the leader.
     read_through: Index,
-    /// When it was last certain that this node leads.
+    /// When this node's leadership was last confirmed.
     confirmed_at: Option<u64>,
 }
 
 impl Replica {
-    /// A replica that goes on from `past`.
+    /// Creates a replica that continues from the state in `past`.
     pub(crate) fn new(parts: Parts<'_>) -> Result<Self, Error> {
         let Parts {
             node,
@@ -157,7 +158,8 @@ impl Replica {
         let terms = Terms::load(node.store.directory(), past.cluster());
         let mut recovered = past.recovered;
         if recovered.damaged_from.is_none() && recovered.hard_state.claim.is_none() {
-            // The database files may hold pages of entries up to the mark's target, and only committed entries get there.
+            // The database files may hold pages of entries up to the mark's target, and only committed entries are
+            // written there.
             let written = node.store.mark.target().min(recovered.last_index);
             recovered.hard_state.commit = recovered.hard_state.commit.max(written);
         }
@@ -198,9 +200,10 @@ impl Replica {
             confirmed_at: None,
         };
         replica.node.following.admit();
-        // Before the last stop more log may have been kept than is needed, and on a full disk no checkpoint comes before there is room.
+        // The previous process may have kept more log than needed, and on a full disk no checkpoint can run before
+        // space is freed.
         replica.send_job(Job::Retain);
-        // For those who ask before the replica is run.
+        // Publish a status for callers that read it before the replica first runs.
         replica.publish();
         Ok(replica)
     }
@@ -225,7 +228,7 @@ fn raft_options(id: NodeId, options: &Options, store: &Store) -> ferrolite_conse
     raft
 }
 
-/// Answers a request. If its sender does not wait any more, the answer is dropped.
+/// Answers a request. If its sender no longer waits, the response is dropped.
 fn reply(answer: Answer, result: Result<(), Error>) {
     let _ = answer.send(result);
 }

@@ -1,4 +1,4 @@
-//! What the replica shares with the rest of the node.
+//! The state that the replica shares with the rest of the node.
 
 use std::sync::Arc;
 
@@ -12,20 +12,20 @@ use crate::replica::drain::Drain;
 use crate::replica::lease::Lease;
 use crate::storage::store::Store;
 
-/// The values that the replica changes and everyone else reads, through a [`Handle`](super::handle::Handle).
+/// The values that the replica writes and other components read through a [`Handle`](super::handle::Handle).
 #[derive(Debug)]
 pub(crate) struct NodeState {
     pub(crate) id: NodeId,
     /// The data directory.
     pub(crate) store: Arc<Store>,
-    /// The databases that are open because this node leads.
+    /// The databases that are open because this node is the leader.
     pub(crate) registry: Arc<Registry>,
-    /// The databases that are open for stale reads, while it does not.
+    /// The databases that are open for stale reads, while it is a follower.
     pub(crate) following: Arc<FollowerReads>,
     pub(crate) freshness: Arc<Freshness>,
     pub(crate) lease: Arc<Lease>,
     /// The sessions that a planned handover waits for.
     pub(crate) drain: Drain,
-    /// What has changed in databases that somebody follows.
+    /// The row changes of databases with change data capture.
     pub(crate) journal: Arc<Journal>,
 }

@@ -1,7 +1,7 @@
-//! From a session's transaction to an entry of the log, and back to the session that waits for its commit.
+//! Proposals: turns a session's transaction into log entries, and notifies the session when they commit.
 //!
-//! A small transaction is encoded here and not by its session, because only the replica knows which entry it will be, and so which
-//! images of its pages the log has before it.
+//! A small transaction is encoded here and not by its session, because only the replica knows its log index, and
+//! therefore which earlier images of its pages the log has.
 
 use std::sync::atomic::Ordering;
 
@@ -29,7 +29,7 @@ impl Replica {
             "only a leader has engines that commit"
         );
         let Some(leadership) = leadership.filter(|_| !database.sql.is_closed()) else {
-            // Those who wait to send more of it learn of this from the dropped sender.
+            // A session that waits to send more entries learns of this from the dropped sender.
             if let Then::Commit { number, .. } = then {
                 database.commits.refuse_from(number);
             }
@@ -62,7 +62,7 @@ impl Replica {
                 });
             }
             Err(refusal) => {
-                // The engine has committed what the log does not take: everything it has is to be forgotten.
+                // The engine has committed a transaction that the log rejects, so all of its state must be discarded.
                 log::warn!(
                     refusal:%,
                     database:% = database.name;
@@ -85,7 +85,7 @@ impl Replica {
         } = part;
         let leadership = self.leadership.as_mut();
         let Some(leadership) = leadership.filter(|_| !database.sql.is_closed()) else {
-            // Others may have the write lock now: what they commit between its parts would end the import.
+            // Other writers may hold the write lock now, and a commit between the import's parts would end the import.
             let why = "the import was given up, because its database was closed: deleted, or opened anew after a failure";
             reply(
                 done,
@@ -107,10 +107,10 @@ impl Replica {
         }
     }
 
-    /// A quorum holds everything up to `index`.
+    /// Records that everything up to `index` is committed.
     pub(super) fn commit(&mut self, index: Index) {
         self.committed = self.committed.max(index);
-        // Before anybody is told that it is committed.
+        // This must happen before any client learns of the commit.
         let store = &self.node.store;
         store.committed.fetch_max(index, Ordering::Relaxed);
         store.note_commit(index);
@@ -168,7 +168,7 @@ impl Replica {
                     answer,
                     last: true,
                 } => {
-                    // The engine, if it has the database open, knows nothing of its new pages.
+                    // An engine that has the database open does not know its new pages.
                     self.node.registry.block(&name);
                     leadership.imported.push_back(Imported {
                         index: last_index,
@@ -180,7 +180,7 @@ impl Replica {
         }
     }
 
-    /// Pages that are committed and in this node's log need not be in memory as well.
+    /// Binds committed pages to their positions in this node's log, so that they need not stay in memory.
     pub(super) fn bind(&mut self) {
         let Some(leadership) = &mut self.leadership else {
             return;
@@ -214,7 +214,8 @@ impl Replica {
 }
 
 impl Leadership {
-    /// Entries of a transaction were proposed, the first with this index. Returns the index that the transaction began with.
+    /// Records that entries of a transaction were proposed, starting at `first_index`. Returns the index at which the
+    /// transaction began.
     fn note_begun(&mut self, database: &str, then: &Then, first_index: Index) -> Index {
         match then {
             Then::More(_) => match self.begun.get(database) {
@@ -254,11 +255,11 @@ impl Leadership {
     }
 }
 
-/// Proposes entries. Returns the indexes of the first and the last, and what is in them.
+/// Proposes entries. Returns their first and last index, and a description of their contents.
 fn propose(raft: &mut Raft, now: u64, encoded: Encoded) -> Result<Accepted, Error> {
     let range = raft.propose(now, encoded.payloads)?;
     Ok((range.first, range.last, encoded.first_part, encoded.placed))
 }
 
-/// Indexes of the first and the last entry, number of the part that the first is, and where the pages are.
+/// The first and last log index, the part number of the first entry, and the positions of the pages.
 type Accepted = (Index, Index, u32, Vec<(u64, Placed)>);

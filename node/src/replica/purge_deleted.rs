@@ -1,35 +1,36 @@
-//! The pages of [deleted databases](crate::storage::deletion) leave the log, too, and soon.
+//! Purges the pages of [deleted databases](crate::storage::deletion) from the log promptly.
 //!
-//! By itself the log lets go of old entries when there are too many, which may be never where little is written. So every node
-//! that has applied a deletion has a checkpoint made a moment later, and then drops the log before the deletion as
-//! [far](super::retention) as it is not needed: the database files have it, no transaction or reader refers to it, no snapshot
-//! that is being sent needs it, and the members that are in touch have it. One that is away gets a snapshot when it is back. What
-//! else lies in the log's files goes with it ([`Log::erase_prefix`](ferrolite_wal::Log::erase_prefix)), and so does a snapshot
-//! that was received in part.
+//! Normally the log drops old entries only when there are too many, which may never happen with few writes. Every node
+//! that has applied a deletion therefore checkpoints shortly afterwards. It then drops the log before the deletion
+//! [as far as](super::retention) it is not needed: the database files contain it, no transaction or reader refers to
+//! it, no snapshot in transfer needs it, and all reachable members have it. An offline member receives a snapshot when
+//! it returns. Other stale data in the log's files is erased too
+//! ([`Log::erase_prefix`](ferrolite_wal::Log::erase_prefix)), and so is a partly received snapshot.
 //!
-//! With a backup, erasure also waits until the deletion is [uploaded](crate::storage::backup_hold), so that the last state of the database
-//! can be restored. A backup that stays unavailable is reported, and after an hour the log is erased without it.
+//! With a backup, the purge also waits until the deletion is [uploaded](crate::storage::backup_hold), so that the last
+//! state of the database can be restored. A backup that stays unavailable is reported, and after an hour the log is
+//! purged without it.
 //!
-//! Each node does so by itself, and nothing is said about it. It costs a new segment, so deletions that come one after the other
-//! share one.
+//! Each node purges independently, without any messages. A purge costs a new segment, so consecutive deletions share
+//! one.
 
 use ferrolite_consensus::Index;
 
 use super::{Phase, Replica};
 use crate::databases::checkpoint::Job;
 
-/// After a deletion, so that those who are about to get the same entries get them from the log.
+/// Delay after a deletion, so that followers that are about to fetch the same entries can still get them from the log.
 const MOMENT_MS: u64 = 1000;
-/// From one try to the next.
+/// Interval between two attempts.
 const PAUSE_MS: u64 = 2000;
-/// From one that was a success to the next.
+/// Interval between a successful purge and the next.
 const LONG_PAUSE_MS: u64 = 5000;
-/// How long erasure waits for the backup before it logs a warning.
+/// How long a purge waits for the backup before it logs a warning.
 const BACKUP_WARNING_MS: u64 = 30_000;
-/// How long erasure waits for the backup at most.
+/// How long a purge waits for the backup at most.
 const BACKUP_TIMEOUT_MS: u64 = 3_600_000;
 
-/// The state of an erasure that waits for the backup.
+/// The state of a purge that waits for the backup.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum BackupWait {
     #[default]
@@ -39,20 +40,20 @@ enum BackupWait {
     TimedOut,
 }
 
-/// What is still to go.
+/// The pending purge.
 #[derive(Debug, Default)]
 pub(super) struct Purge {
-    /// The first and the last of the entries that delete a database and may have something of it before them.
+    /// The first and the last deletion entry that may be preceded by data of the deleted database.
     deletions: Option<(Index, Index)>,
-    /// Nothing is done about it before.
+    /// The earliest time for the next attempt.
     due_at: u64,
-    /// A checkpoint was asked for, and the log is to go when it is done.
+    /// Whether a checkpoint was requested, after which the log is purged.
     is_asked: bool,
     backup: BackupWait,
 }
 
 impl Purge {
-    /// `deletion` is the last in the log that was applied in an earlier life of the node, if something may be before it.
+    /// `deletion` is the last deletion in the log that was applied before this process started, if data may precede it.
     pub(super) fn new(deletion: Option<Index>) -> Self {
         Self {
             deletions: deletion.map(|index| (index, index)),
@@ -60,12 +61,12 @@ impl Purge {
         }
     }
 
-    /// When something is to be done about it, if there is anything to erase.
+    /// When the next attempt is due, if there is anything to purge.
     pub(super) fn due_at(&self) -> Option<u64> {
         self.deletions.map(|_| self.due_at)
     }
 
-    /// A deletion was applied.
+    /// Records an applied deletion.
     pub(super) fn note(&mut self, now: u64, deletion: Index) {
         let first = self.deletions.map_or(deletion, |(first, _)| first);
         if self.deletions.is_none() {
@@ -74,19 +75,19 @@ impl Purge {
         self.deletions = Some((first, deletion));
     }
 
-    /// Whether the log's front is to be erased, now that it can begin with entry `can`, and begins with entry `will` in any case.
-    /// Only the entry of the deletion tells, after a crash, that there is something to erase.
+    /// Whether to erase the log's prefix, given that the log could begin at entry `can` and will begin at entry `will`
+    /// in any case. After a crash, only the deletion entry shows that there is something to erase.
     pub(super) fn wants(&self, can: Index, will: Index) -> bool {
         let first = self.deletions.map(|(first, _)| first);
         first.is_some_and(|first| self.is_asked && first <= can || first < will)
     }
 
-    /// Whether the backup was unavailable for so long that erasure proceeds without it.
+    /// Whether the backup was unavailable for so long that the purge proceeds without it.
     pub(super) fn ignores_backup(&self) -> bool {
         self.backup == BackupWait::TimedOut
     }
 
-    /// Whether erasure has to wait for a backup that has the log up to `through`.
+    /// Whether the purge must wait for a backup that has the log up to `through`.
     fn waits_for_backup(&mut self, now: u64, through: Index) -> bool {
         let missing = self.deletions.filter(|(first, _)| *first > through);
         let Some((index, _)) = missing else {
@@ -115,15 +116,15 @@ impl Purge {
         !self.ignores_backup()
     }
 
-    /// The log writer has been told.
+    /// Records that the request was sent to the log writer.
     pub(super) fn begun(&mut self) {
         self.is_asked = false;
     }
 
-    /// Nothing is left of what was before `first`.
+    /// Records that everything before `first` is erased.
     pub(super) fn erased(&mut self, now: u64, first: Index) {
         let left = self.deletions.filter(|(_, last)| *last > first);
-        // Those between the two are not known one by one.
+        // The deletions between the first and the last are not tracked individually.
         self.deletions = left.map(|(_, last)| (last, last));
         self.due_at = now.saturating_add(LONG_PAUSE_MS);
         if self.deletions.is_none() {
@@ -133,7 +134,7 @@ impl Purge {
 }
 
 impl Replica {
-    /// Has a checkpoint made if something is to be erased, after which it [can be](Self::purge).
+    /// Requests a checkpoint if a purge is pending. The log is [purged](Self::purge) after it.
     pub(super) fn pursue_erasure(&mut self, now: u64) {
         let Some((_, last)) = self.erasure.deletions else {
             return;
@@ -164,7 +165,7 @@ impl Replica {
 mod tests {
     use super::*;
 
-    /// Erasure waits for the backup, but not for ever.
+    /// A purge waits for the backup, but not indefinitely.
     #[test]
     fn waits_for_the_backup() {
         let mut erasure = Purge::new(Some(10));
@@ -179,7 +180,7 @@ mod tests {
         assert!(!erasure.ignores_backup());
     }
 
-    /// Deletions in a row are erased together, some time after the first, and none of them waits for those that follow.
+    /// Consecutive deletions are purged together, shortly after the first, and later ones do not delay it.
     #[test]
     fn in_a_row() {
         let mut erasure = Purge::default();

@@ -24,7 +24,7 @@ impl Replica {
             "the SQL engine failed; the database is closed and reopened"
         );
         self.node.following.close_engine(&database);
-        // Its leadership may have ended, or another session has reported the same failure.
+        // Leadership may have ended, or another session may have reported the same failure.
         if let Some(leadership) = &mut self.leadership
             && self.node.registry.suspend(&database)
         {
@@ -34,7 +34,7 @@ impl Replica {
         }
     }
 
-    /// Has the files of failed databases written, as far as their transactions are applied.
+    /// Schedules the redo of the failed databases whose transactions are all applied.
     pub(super) fn reopen_failed(&mut self) {
         let Some(leadership) = self.leadership.as_mut().filter(|it| !it.failed.is_empty()) else {
             return;

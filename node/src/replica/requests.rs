@@ -1,4 +1,4 @@
-//! What somebody waits for, whether or not this node leads.
+//! Pending requests, which exist whether or not this node is the leader.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,27 +13,27 @@ use crate::error::Error;
 #[derive(Debug, Default)]
 pub(super) struct Requests {
     last_token: u64,
-    /// Reads that wait for proof that this node leads, by their tokens.
+    /// Reads that wait for confirmation of this node's leadership, by token.
     confirms: BTreeMap<u64, Answer>,
-    /// Peers that ask how far the cluster is, which takes the same proof: who, and the number of the question.
+    /// Freshness queries, which need the same confirmation: the peer and the query number, by token.
     questions: BTreeMap<u64, (NodeId, u64)>,
-    /// Changes of the members.
+    /// Membership changes.
     pub(super) changes: VecDeque<PendingChange>,
-    /// Transfers of leadership that have not begun, and those that have.
+    /// Leadership transfers that have not begun, and those that have.
     pub(super) wanted_transfers: Vec<WantedTransfer>,
     pub(super) transfers: Vec<(NodeId, Answer)>,
-    /// A transfer or a change is [draining](super::drain) the sessions.
+    /// Whether a transfer or a change is [draining](super::drain) the sessions.
     pub(super) is_draining: bool,
 }
 
 impl Requests {
-    /// A number that nothing else under way has.
+    /// Returns a token that no pending request uses.
     pub(super) fn token(&mut self) -> u64 {
         self.last_token += 1;
         self.last_token
     }
 
-    /// No read can be confirmed any more. Peers ask `leader` themselves.
+    /// Fails all pending confirmations. Peers will query `leader` themselves.
     pub(super) fn fail_reads(&mut self, leader: Option<NodeId>) {
         for answer in std::mem::take(&mut self.confirms).into_values() {
             reply(answer, Err(Refusal::NotLeader { leader }.into()));
@@ -43,21 +43,22 @@ impl Requests {
 }
 
 impl Replica {
-    /// A read asks whether this node still leads.
+    /// Starts confirming for a read that this node is still the leader.
     pub(super) fn confirm(&mut self, now: u64, answer: Answer) {
         let token = self.requests.token();
         self.requests.confirms.insert(token, answer);
         self.step(now, Input::Read { token });
     }
 
-    /// A peer asks how far the cluster is. To answer that takes what a read here takes: to be certain that this node leads.
+    /// Handles a peer's freshness query. Like a local read, it needs confirmation that this node is the leader.
     pub(super) fn question(&mut self, now: u64, from: NodeId, number: u64) {
         let token = self.requests.token();
         self.requests.questions.insert(token, (from, number));
         self.step(now, Input::Read { token });
     }
 
-    /// This node certainly led at a moment after the read with this token came, when `commit` was committed; or it did not.
+    /// Completes the read with this token. `commit` is the commit index at a time after the read arrived at which this
+    /// node was certainly the leader, or `None` if leadership was not confirmed.
     pub(super) fn read_ended(&mut self, token: u64, commit: Option<Index>) {
         if let Some((to, number)) = self.requests.questions.remove(&token)
             && let Some(commit) = commit

@@ -1,23 +1,24 @@
-//! How much of the log is kept, and for whom.
+//! Log retention and compaction.
 //!
-//! What the database files do not hold yet has to stay, back to an [anchor](crate::storage::anchors). Everything before that is kept for
-//! others only, and each has a bound:
+//! Entries that the database files do not hold yet must stay, back to an [anchor](crate::storage::anchors). Earlier
+//! entries are kept only for other consumers, each with a bound:
 //!
-//! | for | what is kept | the bound |
+//! | Consumer | Retained entries | Bound |
 //! |---|---|---|
-//! | a member in touch that is behind | what it lacks | [`log_bytes`](crate::Options::log_bytes) |
-//! | one that may come back soon | the last entries, however few bytes they are | the same, and a number of entries |
-//! | one that is sent a snapshot | what comes after the snapshot | the same, and as many bytes as the stream has had |
-//! | the [backup](crate::backup) | on the leader, what it has not uploaded yet | [`log_bytes`](crate::Options::log_bytes) |
+//! | a reachable member that lags | those that it lacks | [`log_bytes`](crate::Options::log_bytes) |
+//! | a member that may return soon | the last entries, however small | the same, and a number of entries |
+//! | a member that receives a snapshot | those after the snapshot | the same, plus the bytes streamed so far |
+//! | the [backup](crate::backup) | on the leader, those not uploaded yet | [`log_bytes`](crate::Options::log_bytes) |
 //!
-//! The one for snapshots is so that a snapshot of any size can be sent while others write, and a receiver that stands still keeps
-//! nothing for long. One that takes pages more slowly than new ones are written would not catch up with the log either.
+//! The bound for snapshots lets a snapshot of any size be sent during writes, while a stalled receiver cannot pin the
+//! log for long. A receiver that accepts pages more slowly than new ones are written would not catch up with the log
+//! either.
 //!
-//! Before a [deleted database](super::purge_deleted) nothing is kept for a member that is not in touch, and every node keeps what the
-//! backup lacks.
+//! Before a [deleted database](super::purge_deleted), nothing is kept for unreachable members, and every node keeps
+//! what the backup lacks.
 //!
-//! On a disk that is [nearly full](crate::storage::disk_space) the log is dropped as far as no member in touch needs it, however
-//! short it is then.
+//! On a [nearly full](crate::storage::disk_space) disk, all entries that no reachable member needs are dropped, however
+//! short the log becomes.
 
 use ferrolite_consensus::{Index, PeerMode};
 
@@ -30,14 +31,14 @@ use crate::storage::snapshot::ChunkRead;
 /// A snapshot that is being sent.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sending {
-    /// The log from here on is kept.
+    /// The log is retained from this index.
     index: Index,
-    /// How far the stream has been read.
+    /// The number of bytes of the stream that have been read.
     bytes: u64,
 }
 
 impl Replica {
-    /// A chunk of a snapshot was read, and is about to be sent.
+    /// Records a snapshot chunk that is about to be sent.
     pub(super) fn note_sending(&mut self, chunk: &ChunkRead) {
         let sending = self.files.sending.entry(chunk.id).or_insert(Sending {
             index: chunk.index,
@@ -47,8 +48,8 @@ impl Replica {
         sending.bytes = sending.bytes.max(end);
     }
 
-    /// The files hold everything up to `done`, and what comes after it reaches back to `keep`: the log is dropped as far
-    /// as no other node needs it.
+    /// Drops the part of the log that no other node needs. The files hold everything up to `done`, and later entries
+    /// refer back to `keep`.
     pub(super) fn purge(&mut self, now: u64, done: Index, keep: Index) {
         self.revoke_snapshots();
         let kept_for_snapshots = self
@@ -59,7 +60,7 @@ impl Replica {
             .min();
         let kept_for_snapshots = kept_for_snapshots.unwrap_or(Index::MAX);
         let done = done.min(keep.saturating_sub(1));
-        // After damage the files may hold more than the log, which gets again what it has lost.
+        // After corruption the files may hold more than the log, which will receive the lost entries again.
         let has = self.raft.last_index();
         let can_go = done.min(kept_for_snapshots).min(has);
         let excess = self.excess_limit();
@@ -92,7 +93,7 @@ impl Replica {
             .cloned()
             .collect();
         if let Err(error) = membership::keep(self.node.store.directory(), &known) {
-            // That the disk is full has been said, and this is tried again.
+            // A full disk has already been reported, and this is retried.
             if !error.is_full() {
                 log::error!(error:%; "the log is not shortened");
             }
@@ -111,7 +112,7 @@ impl Replica {
         }
     }
 
-    /// Lets go of snapshots whose receivers do not keep up; the consensus begins others for them.
+    /// Abandons snapshots whose receivers do not keep up. Raft starts new ones for them.
     fn revoke_snapshots(&mut self) {
         let log = &self.node.store.log;
         let wish = if self.health.is_short() {
@@ -138,14 +139,14 @@ impl Replica {
         }
     }
 
-    /// The last entry that all members in touch have.
+    /// The last entry that all reachable members have.
     fn wanted_by_peers(&self, now: u64) -> Index {
         let patience = self.raft.options().election_timeout_max_ms;
         let in_touch = |contact_at: u64| now <= contact_at.saturating_add(patience);
         self.raft
             .peers()
             .filter(|peer| in_touch(peer.contact_at))
-            // What those need that are sent a snapshot is counted by its stream.
+            // The needs of snapshot receivers are tracked by their streams.
             .filter(|peer| !matches!(peer.mode, PeerMode::Snapshot { .. }))
             .map(|peer| peer.matched)
             .min()
@@ -156,13 +157,13 @@ impl Replica {
     fn excess_limit(&self) -> Index {
         let log = &self.node.store.log;
         let (first, mut index) = (log.first_index(), log.last_index());
-        // With the records' headers, so it is never less than what is counted below.
+        // This includes the record headers, so it is never less than the sum computed below.
         if log.bytes_from(first) <= self.files.log_bytes {
             return 0;
         }
         let mut bytes = 0_u64;
         while index >= first {
-            // An entry that cannot be looked at is damaged; what is before it is kept for its repair.
+            // An unreadable entry is corrupt. The entries before it are kept for its repair.
             let Ok(len) = log.payload_len(index) else {
                 return 0;
             };
@@ -175,7 +176,7 @@ impl Replica {
         0
     }
 
-    /// The log begins with `first` now: of the configurations before it only the last is needed.
+    /// Drops the configurations before the log's new start `first`, except the last of them.
     pub(super) fn drop_configurations(&mut self, first: Index) {
         let before = self
             .files

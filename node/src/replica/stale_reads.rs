@@ -1,5 +1,4 @@
-//! Stale reads, as far as the replica has to do with them: whether a database may be opened for them now, and how far the
-//! cluster is.
+//! The replica's part in stale reads: decides when a follower may open a database, and handles freshness queries.
 
 use ferrolite_consensus::{Index, NodeId};
 use tokio::sync::oneshot;
@@ -10,7 +9,7 @@ use crate::databases::follower_reads::{Attached, Follow, Unopened};
 use crate::messages::{FreshnessMessage, PeerMessage};
 
 impl Replica {
-    /// A client wants to read a database here, though this node does not lead.
+    /// Handles a request to read a database on this follower.
     pub(super) fn follow_database(
         &mut self,
         name: String,
@@ -30,19 +29,19 @@ impl Replica {
         }));
     }
 
-    /// Whether the database files, with what is applied, are a state that the cluster was in, and none that this node has
-    /// been ahead of.
+    /// Whether the database files plus the applied entries form a state that the cluster was in, and that is not older
+    /// than a state that this node has served.
     fn can_be_followed(&self) -> bool {
         self.phase().is_none()
             && self.halted.is_none()
-            // After a snapshot the files hold more than is applied, until that has come too.
+            // After a snapshot, the files are ahead of the applied index until the log catches up.
             && self.node.store.mark.target() <= self.applied_in_log()
             && self.node.store.unexamined().is_none()
-            // What was read here while this node led is not to be gone when it follows.
+            // Data that was read here while this node was the leader must not disappear when it becomes a follower.
             && self.read_through <= self.applied
     }
 
-    /// From now on databases may be opened for stale reads.
+    /// Allows databases to be opened for stale reads.
     pub(super) fn admit_followers(&mut self) {
         self.read_through = self.read_through.max(self.committed);
         if self.halted.is_none() && !self.stopping {
@@ -50,13 +49,14 @@ impl Replica {
         }
     }
 
-    /// Nothing more will be applied.
+    /// Ends stale reads, because nothing more will be applied.
     pub(super) fn end_following(&mut self) {
         self.node.following.close_all();
         self.node.following.end();
     }
 
-    /// A leader learns from its own heartbeats how far the cluster is, so that it need not ask, even after it has lost leadership.
+    /// Records the freshness that a leader learns from its own heartbeats, so that it needs no query even after losing
+    /// leadership.
     pub(super) fn note_freshness(&mut self) {
         let confirmed = self.raft.confirmed_at();
         if let Some(at) = confirmed.filter(|_| confirmed != self.confirmed_at) {
@@ -66,7 +66,7 @@ impl Replica {
         self.confirmed_at = confirmed;
     }
 
-    /// A reader wants to know how far the cluster is.
+    /// Sends the leader a freshness query for a reader.
     pub(super) fn ask_freshness(&mut self, number: u64) {
         let leader = self.leader.filter(|leader| *leader != self.node.id);
         if let Some(leader) = leader.filter(|leader| self.node.freshness.can_ask(*leader)) {
@@ -76,7 +76,7 @@ impl Replica {
         }
     }
 
-    /// A peer has asked the same, or answered.
+    /// Handles a peer's query or response.
     pub(super) fn peer_freshness(&mut self, now: u64, from: NodeId, message: FreshnessMessage) {
         match message {
             FreshnessMessage::Question { number } => self.question(now, from, number),
@@ -91,9 +91,9 @@ impl Replica {
         }
     }
 
-    /// It is certain that the cluster had committed `commit` after the question came.
+    /// Responds to a freshness query with a commit index that was confirmed after the query arrived.
     pub(super) fn answer_question(&mut self, to: NodeId, number: u64, commit: Index) {
-        // A follower hears of a commit with the next message, which may take until the next heartbeat.
+        // Otherwise the follower would learn of the commit only with the next message, possibly the next heartbeat.
         self.raft.tell_commit(to);
         let answer = FreshnessMessage::Answer { number, commit };
         self.messages.push((to, PeerMessage::Freshness(answer)));

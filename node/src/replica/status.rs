@@ -1,11 +1,11 @@
-//! What the replica publishes of itself, and how it stops taking part.
+//! Publishes the replica's status, and halts the replica after a fatal error.
 
 use ferrolite_consensus::Event as Input;
 
 use super::{Phase, Replica};
 
 impl Replica {
-    /// Ends this node's part in the cluster: what its disk holds, or what it would do next, cannot be relied on.
+    /// Halts this node's participation in the cluster, because its disk contents or its next actions are unreliable.
     pub(super) fn halt(&mut self, now: u64, reason: String) {
         if self.halted.is_none() {
             log::error!(reason:%; "this node takes no further part until it is started again");
@@ -16,7 +16,7 @@ impl Replica {
         }
     }
 
-    /// The replica has panicked, and its state is unknown: answers everybody who waits for it.
+    /// Fails all pending requests after the replica has panicked and its state is unknown.
     pub(super) fn fail(&mut self) {
         let reason = "the replica has failed; see the node's log".to_owned();
         log::error!(reason:%; "this node takes no further part until it is started again");
@@ -37,13 +37,13 @@ impl Replica {
         let leader = self.leader.filter(|_| self.halted.is_none());
         let configuration = self.raft.configuration();
         let address = |id| {
-            // By itself a node is found where it listens, even before the cluster has learned that.
+            // A node reports its own actual address, even before the cluster has learned it.
             let own = (id == self.node.id).then(|| self.address.clone());
             own.or_else(|| configuration?.member(id).map(|m| m.address.clone()))
         };
         let (term, last) = (self.term, self.raft.last_index());
         let applied = self.applied;
-        // After a start the consensus hears only from a leader that what is in the files is committed.
+        // After a start, Raft learns only from a leader that the entries in the files are committed.
         let committed = self.raft.commit().max(applied);
         let behind_bytes = self.raft.uncommitted_bytes();
         let halted = &self.halted;

@@ -1,19 +1,19 @@
-//! Where the replica's messages to other nodes go.
+//! The transport trait for the replica's messages to other nodes.
 
 use ferrolite_consensus::NodeId;
 
 use crate::liveness::Redial;
 use crate::messages::PeerMessage;
 
-/// The way to the other nodes: connections in a process, a simulated network in a simulation.
+/// Delivers messages to other nodes: over connections in production, over a simulated network in the simulator.
 pub(crate) trait Transport: Send {
-    /// Sends a message if there is a way to its receiver, and drops it otherwise: Raft repeats what is lost. It leaves with the
-    /// next [`flush`](Self::flush).
+    /// Queues a message for the next [`flush`](Self::flush), or drops it if its receiver is unreachable. Raft
+    /// retransmits lost messages.
     fn send(&mut self, to: NodeId, message: &PeerMessage);
 
-    /// Abandons the connection to a peer, if there is one, and dials it at once.
+    /// Abandons the connection to a peer, if any, and reconnects immediately.
     fn redial(&mut self, to: NodeId, cause: Redial);
 
-    /// Writes out what was sent.
+    /// Writes the queued messages.
     fn flush(&mut self);
 }

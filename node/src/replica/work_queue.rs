@@ -1,7 +1,6 @@
-//! A queue of work, from the replica to the thread that does it.
+//! A work queue from the replica to a worker.
 //!
-//! In a process that is a thread, which sleeps on the queue. In a simulation it is a task, which a bell
-//! wakes.
+//! In production the worker is a thread that blocks on the queue. In a simulation it is a task, which a `Notify` wakes.
 
 #[cfg(feature = "simulation")]
 use std::sync::Arc;
@@ -16,7 +15,7 @@ pub(crate) struct WorkQueue<T> {
 }
 
 impl<T> WorkQueue<T> {
-    /// A queue for a thread.
+    /// Creates a queue for a thread.
     pub(crate) fn new() -> (Self, Receiver<T>) {
         let (queue, errands) = channel();
         let own = Self {
@@ -27,7 +26,7 @@ impl<T> WorkQueue<T> {
         (own, errands)
     }
 
-    /// A queue for a task that `bell` wakes.
+    /// Creates a queue for a task that `bell` wakes.
     #[cfg(feature = "simulation")]
     pub(crate) fn with_bell(bell: Arc<tokio::sync::Notify>) -> (Self, Receiver<T>) {
         let (own, errands) = Self::new();
@@ -38,7 +37,7 @@ impl<T> WorkQueue<T> {
         (own, errands)
     }
 
-    /// Puts something into the queue. Returns whether the other end still exists.
+    /// Queues an item. Returns whether the receiver still exists.
     pub(crate) fn send(&self, errand: T) -> bool {
         let sent = self.queue.send(errand).is_ok();
         #[cfg(feature = "simulation")]

@@ -1,19 +1,19 @@
-//! Peers are heard while SQL runs on a network thread.
+//! The I/O watchdog: keeps sockets polled while SQL runs on a network thread.
 //!
-//! Of the network threads one waits for all sockets. A request that it finds there it serves itself, and it wakes another thread only if
-//! there is more to do. That is right for statements that take microseconds, and nearly all do. But a row of fifty megabytes is copied in a
-//! few instructions, so nothing interrupts it, and for as long nobody hears what peers answer: the leader would take itself for alone.
-//! So while a statement runs there, the replica's own thread gives the runtime something to do now and then. The thread that wakes for it
-//! waits for the sockets afterwards.
+//! One of the network threads polls all sockets. It serves a request that it finds itself, and wakes another thread
+//! only if there is more work. That suits statements that take microseconds, as nearly all do. But a 50 MB row is
+//! copied in a few VM instructions, so nothing interrupts the copy, and meanwhile no thread reads the peers' responses:
+//! the leader would conclude that it has lost its quorum. While a statement runs on a network thread, the replica's
+//! thread therefore spawns an empty task periodically. The thread that wakes for it then polls the sockets.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// How many statements run on network threads.
+/// Counts the statements that run on network threads.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct IoWatchdog(Arc<AtomicUsize>);
 
-/// A statement runs on a network thread until this is dropped.
+/// Marks a statement as running on a network thread until dropped.
 #[derive(Debug)]
 pub(crate) struct InlineGuard(Arc<AtomicUsize>);
 
@@ -23,7 +23,7 @@ impl IoWatchdog {
         InlineGuard(Arc::clone(&self.0))
     }
 
-    /// Has a thread of the runtime look at the sockets, if others may be occupied. Says whether that is so.
+    /// Wakes a thread of the runtime to poll the sockets if a statement is running. Returns whether one is.
     pub(crate) fn call(&self, network: &tokio::runtime::Handle) -> bool {
         let is_needed = self.0.load(Ordering::Relaxed) != 0;
         if is_needed {
@@ -51,7 +51,7 @@ mod tests {
 
     use super::*;
 
-    /// Two ends of a connection; the second belongs to the runtime in which this is called.
+    /// Two ends of a connection. The second belongs to the current runtime.
     fn pair() -> (TcpStream, tokio::net::TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let near = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
@@ -60,7 +60,7 @@ mod tests {
         (near, tokio::net::TcpStream::from_std(far).unwrap())
     }
 
-    /// Says so when it has read something. After a 0 it runs something that ends when the other end of `until` is gone.
+    /// Signals each byte that it reads. After a 0 it blocks until the sender of `until` is dropped.
     async fn serve(mut socket: tokio::net::TcpStream, heard: Sender<()>, until: Receiver<()>) {
         loop {
             let is_long = socket.read_u8().await.unwrap() == 0;
@@ -72,7 +72,7 @@ mod tests {
         }
     }
 
-    /// Protects: a leader whose client copies a large row. The others must be heard meanwhile, or they elect another.
+    /// While a client copies a large row, the leader must keep reading from its peers, or they elect another leader.
     #[test]
     fn sockets_are_read_beside_a_long_statement() {
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -91,7 +91,7 @@ mod tests {
 
         let io_watchdog = IoWatchdog::default();
         let occupied = io_watchdog.occupy();
-        // After a while of short requests one thread serves them all, and the other one sleeps.
+        // After many short requests, one thread serves them all and the other sleeps.
         for request in (0..=1000).rev() {
             client.write_all(&[u8::from(request != 0)]).unwrap();
             has_begun.recv().unwrap();

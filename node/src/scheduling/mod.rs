@@ -1,4 +1,5 @@
-//! Who works when statements take long: only a few at once ([`permits`]), and never so that peers are not heard ([`io_watchdog`]).
+//! Scheduling of long statements: limits their concurrency ([`permits`]), and keeps them from starving peer I/O
+//! ([`io_watchdog`]).
 
 pub(crate) mod io_watchdog;
 pub(crate) mod permits;

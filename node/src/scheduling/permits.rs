@@ -1,25 +1,26 @@
-//! Places for statements that take long: a few for each processor, and a queue for the rest.
+//! A fair semaphore for long-running statements: a few permits per processor, and a queue for the rest.
 //!
-//! A scan keeps a processor busy for as long as it takes. A hundred at once would not be done any sooner than one after the other,
-//! but everything else that wants the processor would have to wait for a hundred slices of time: writers, and the threads that
-//! tell the other nodes that this one still leads. So a statement that leaves the network threads needs a [`Permit`], of which
-//! there are [few](PER_PROCESSOR); the others wait in a queue, first come, first served, and without a thread.
+//! A scan occupies a processor until it ends. A hundred concurrent scans would finish no sooner than one after another,
+//! but all other work would wait for a hundred time slices, including writers and the threads that send the leader's
+//! heartbeats. A statement that leaves the network threads therefore needs a [`Permit`], of which there are
+//! [few](PER_PROCESSOR). The others wait in a FIFO queue, without a thread.
 //!
-//! Nobody may keep a place without working:
+//! A permit is held only while the statement works:
 //!
-//! - A statement that has worked for a [while](SLICE) makes way for those that wait, and goes to the end of the queue with its
-//!   snapshot and its thread. So a query that never ends does not hold up those that take a moment.
-//! - One that waits for its client to take rows [steps aside](Working::aside).
-//! - One that waits for the write lock has no place yet, and one that waits for a quorum has none any more.
-//! - Others wait for the holder of a write lock, so holders have a queue of their own, without readers. So do clients that open a
-//!   database or prepare a statement: hundreds may come at once, and each takes a moment only.
+//! - After a [time slice](SLICE), a statement yields to waiting ones and moves to the end of the queue, keeping its
+//!   snapshot and its thread. An endless query thus does not block short ones.
+//! - A statement that waits for its client to read rows [releases its permit](Working::aside).
+//! - A statement that waits for the write lock has no permit yet, and one that waits for a quorum no longer has one.
+//! - Other writers wait for the holder of a write lock, so holders have a separate queue, without readers. So do
+//!   clients that open a database or prepare a statement: hundreds may arrive at once, and each is quick.
 //!
-//! How long a statement takes is known when it has been run once. The first time it is tried on a network thread, and those have
-//! other things to do as well: after [several](TRIALS) in a row that were tried in vain, new ones go to the queue at once, until
-//! one turns out to be short.
+//! The duration of a statement is known once it has run. Its first run is attempted on a network thread, which has
+//! other work too. After [several](TRIALS) consecutive attempts have taken too long, new statements go directly to the
+//! queue, until one turns out to be short.
 //!
-//! Statements that were begun keep a thread, and of these the runtime has a limited number. So only a [limited number](MOST_READING)
-//! is begun, and the place of one that has ended or stepped aside is never given to one that would have to wait for a thread.
+//! Started statements keep a thread, and the runtime has a limited number of threads. Only a
+//! [limited number](MOST_READING) of statements is therefore started, and a released permit is never given to a
+//! statement that would have to wait for a thread.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -30,25 +31,25 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// More than one, since some wait for the disk.
+/// More than one, since some statements wait for the disk.
 const PER_PROCESSOR: usize = 2;
-/// How long a statement works before it makes way for others.
+/// How long a statement runs before it yields to others.
 const SLICE: Duration = Duration::from_millis(50);
-/// Statements that have threads at once, of those that read and of those that write: together fewer than the runtime has (512).
+/// Maximum number of reading and of writing statements that hold threads. The sum is below the runtime's limit of 512.
 const MOST_READING: usize = 320;
 const MOST_WRITING: usize = 64;
 
-/// New statements in a row that may be tried on a network thread, and take too long for it.
+/// Maximum number of consecutive new statements that may be tried on a network thread and take too long for it.
 const TRIALS: usize = 16;
 
-/// What a statement needs a place for.
+/// The kind of work that a permit is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// It only reads, and nobody waits for it but its client.
+    /// The statement only reads, and only its client waits for it.
     Reading,
-    /// It has the write lock.
+    /// The statement holds the write lock.
     Writing,
-    /// It is soon done, whatever it is: a session is opened, or a statement prepared.
+    /// Short work: opening a session or preparing a statement.
     Preparing,
 }
 
@@ -58,11 +59,11 @@ pub(crate) struct WorkerPermits {
     reading: Arc<Row>,
     writing: Arc<Row>,
     preparing: Arc<Row>,
-    /// How many new statements in a row have taken long.
+    /// The number of consecutive new statements that have taken long.
     long: AtomicUsize,
 }
 
-/// Some places, and the queue for them.
+/// A set of permits and its queue.
 #[derive(Debug)]
 struct Row {
     state: Mutex<State>,
@@ -79,26 +80,26 @@ struct State {
 #[derive(Debug)]
 struct Waiter {
     granted: oneshot::Sender<()>,
-    /// It has a thread already.
+    /// Whether the statement already has a thread.
     has_begun: bool,
 }
 
-/// The right to work for long, until it is dropped.
+/// The right to run a long statement, until dropped.
 #[derive(Debug)]
 pub(crate) struct Permit {
     row: Arc<Row>,
-    /// Since when; `None` while somebody else has it.
+    /// Since when the permit is held; `None` while it is released to another statement.
     since: Option<Instant>,
 }
 
-/// A statement in the queue, which it may leave.
+/// A statement's position in the queue. Dropping it leaves the queue.
 struct Standing {
     row: Arc<Row>,
     granted: oneshot::Receiver<()>,
 }
 
 impl WorkerPermits {
-    /// Places on a machine with this many processors.
+    /// Creates the permits for a machine with this many processors.
     pub(crate) fn new(processors: usize) -> Self {
         let row = |most_begun| {
             Arc::new(Row {
@@ -126,12 +127,12 @@ impl WorkerPermits {
         }
     }
 
-    /// Whether a statement that was never run may be tried on a network thread.
+    /// Whether a statement that has never run may be tried on a network thread.
     pub(crate) fn may_try(&self) -> bool {
         self.long.load(Ordering::Relaxed) < TRIALS
     }
 
-    /// A statement was run, or tried, for the first time.
+    /// Records the outcome of a statement's first run or attempt.
     pub(crate) fn learn(&self, took_long: bool) {
         if took_long {
             self.long.fetch_add(1, Ordering::Relaxed);
@@ -140,7 +141,7 @@ impl WorkerPermits {
         }
     }
 
-    /// A place, if one is free and nobody waits for it.
+    /// Returns a permit if one is free and no statement is waiting.
     pub(crate) fn try_enter(&self, purpose: Purpose) -> Option<Permit> {
         let row = self.row(purpose);
         let mut state = row.state.lock();
@@ -152,7 +153,7 @@ impl WorkerPermits {
         Some(Permit::of(row))
     }
 
-    /// A place, as soon as one is free for this caller.
+    /// Waits for a permit.
     pub(crate) async fn enter(&self, purpose: Purpose) -> Permit {
         if let Some(place) = self.try_enter(purpose) {
             return place;
@@ -171,7 +172,7 @@ impl WorkerPermits {
 impl Drop for Standing {
     fn drop(&mut self) {
         self.granted.close();
-        // Granted, and nobody has come to take it.
+        // Release a permit that was granted but never taken.
         if self.granted.try_recv().is_ok() {
             drop(Permit::of(&self.row));
         }
@@ -179,7 +180,7 @@ impl Drop for Standing {
 }
 
 impl State {
-    /// Takes out the next one.
+    /// Removes the next eligible waiter.
     fn next(&mut self, most_begun: usize) -> Option<Waiter> {
         let may_begin = self.begun < most_begun;
         let mut waiting = self.waiting.iter();
@@ -200,7 +201,7 @@ impl Row {
         grant
     }
 
-    /// Gives free places to those who wait.
+    /// Grants free permits to waiters.
     fn hand_out(&self) {
         loop {
             let next = {
@@ -217,7 +218,7 @@ impl Row {
             };
             let has_begun = next.has_begun;
             if next.granted.send(()).is_err() {
-                // It has left the queue.
+                // The waiter has left the queue.
                 let mut state = self.state.lock();
                 state.free += 1;
                 state.begun -= usize::from(!has_begun);
@@ -234,7 +235,7 @@ impl Permit {
         }
     }
 
-    /// Lets somebody else have it.
+    /// Temporarily releases the permit.
     fn leave(&mut self) {
         if self.since.take().is_some() {
             self.row.state.lock().free += 1;
@@ -242,7 +243,7 @@ impl Permit {
         }
     }
 
-    /// Waits for a place again. Blocks.
+    /// Reacquires the permit. Blocks.
     fn come_back(&mut self) {
         // The sender is kept in the queue until it is used.
         let _ = self.row.stand(true).blocking_recv();
@@ -269,11 +270,11 @@ impl Drop for Permit {
     }
 }
 
-/// The place of a session while it runs a statement that needs one.
+/// Holds a session's permit while it runs a statement that needs one.
 #[derive(Debug, Default)]
 pub(crate) struct Working(Mutex<Option<Permit>>);
 
-/// Gives the place up when it is dropped, also when the statement panics.
+/// Releases the permit when dropped, even if the statement panics.
 #[derive(Debug)]
 pub(crate) struct AtWork(Arc<Working>);
 
@@ -285,20 +286,21 @@ impl Drop for AtWork {
 }
 
 impl Working {
-    /// The session works in this place from now on.
+    /// Gives the session this permit until the returned guard is dropped.
     pub(crate) fn begin(self: &Arc<Self>, place: Permit) -> AtWork {
         *self.0.lock() = Some(place);
         AtWork(Arc::clone(self))
     }
 
-    /// To be called now and then by a statement that works: makes way if it has worked for long, and others wait. Blocks meanwhile.
+    /// Yields if the statement has used its time slice and others are waiting. A running statement calls this
+    /// periodically. Blocks until the permit is reacquired.
     pub(crate) fn make_way(&self) {
         if let Some(place) = &mut *self.0.lock() {
             place.make_way();
         }
     }
 
-    /// Does what may wait for others, while somebody else has the place.
+    /// Runs `wait`, which may block on others, with the permit released.
     pub(crate) fn aside<T>(&self, wait: impl FnOnce() -> T) -> T {
         let mut place = self.0.lock();
         if let Some(place) = &mut *place {
@@ -328,7 +330,7 @@ mod tests {
         std::iter::from_fn(|| places.try_enter(Purpose::Reading)).collect()
     }
 
-    /// Protects: the processors, and the order of those who wait; writers are not among them.
+    /// Concurrency is limited and waiters are served in order. Writers do not queue with readers.
     #[test]
     fn some_work_and_the_others_wait() {
         let places = WorkerPermits::new(1);
@@ -347,14 +349,14 @@ mod tests {
         let Poll::Ready(first) = poll(first.as_mut()) else {
             panic!("the first in the queue has a place");
         };
-        // One leaves the queue before it is granted a place, and one after that.
+        // One waiter leaves the queue before it is granted a permit, and one after.
         drop(gone);
         drop(first);
         drop(second);
         assert!(places.try_enter(Purpose::Reading).is_some());
     }
 
-    /// Protects: those who wait from one that works for ever, or for a client that does not read.
+    /// Neither an endless statement nor a client that does not read starves the waiters.
     #[test]
     fn places_are_not_kept_for_nothing() {
         let places = WorkerPermits::new(1);
@@ -363,7 +365,7 @@ mod tests {
         let at_work = working.begin(taken.pop().unwrap());
         let mut waiting = pin!(places.enter(Purpose::Reading));
         assert!(poll(waiting.as_mut()).is_pending());
-        // Not for long enough.
+        // The time slice is not used up yet.
         working.make_way();
         assert!(poll(waiting.as_mut()).is_pending());
         let next = working.aside(|| poll(waiting.as_mut()).map(drop));
@@ -391,7 +393,7 @@ mod tests {
         assert_eq!(fill(&places).len(), 1);
     }
 
-    /// Protects: the network threads from hundreds of clients that send something long for the first time.
+    /// Hundreds of clients that each send a new long statement do not tie up the network threads.
     #[test]
     fn what_takes_long_is_not_tried_for_ever() {
         let places = WorkerPermits::new(1);
@@ -404,7 +406,8 @@ mod tests {
         assert!(places.may_try());
     }
 
-    /// Protects: the threads that the runtime has. What was begun goes on before anything new.
+    /// The number of started statements stays within the runtime's threads, and started ones resume before new ones
+    /// start.
     #[test]
     fn no_more_are_begun_than_have_threads() {
         let places = WorkerPermits::new(MOST_READING);

@@ -1,4 +1,4 @@
-//! Any moment of a simulated cluster, out of its backup.
+//! Point-in-time recovery from the backup of a simulated cluster.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -14,10 +14,10 @@ use crate::backup::{Backup, Checked, Event};
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 
-/// More than any simulation has in its databases.
+/// More bytes than the databases of any simulation take.
 const PLENTY: u64 = 1 << 30;
 
-/// What the bucket of a simulated cluster holds.
+/// The backup in the bucket of a simulated cluster.
 #[derive(Debug)]
 pub struct SimBackup(Backup);
 
@@ -30,63 +30,63 @@ impl SimClock for NoTime {
     }
 }
 
-/// Settings with a bucket that is given.
+/// Returns backup settings for use with a bucket that the simulator provides.
 #[must_use]
 pub fn backup_settings() -> Config {
     Config::new(Place::Folder("a bucket".into()))
 }
 
-/// What a backup has brought back.
+/// The result of a restore.
 #[derive(Debug)]
 pub struct Restored {
-    /// The last entry of the log that it has, and when that was committed; `None` if that was before the snapshot.
+    /// The index and commit time of the last restored entry; `None` if it precedes the snapshot.
     pub last: Option<(u64, Time)>,
-    /// The database; `None` if there was none.
+    /// The database file; `None` if the database did not exist.
     pub file: Option<Vec<u8>>,
 }
 
 impl SimBackup {
-    /// Lists it.
+    /// Opens the backup and lists its objects.
     ///
     /// # Errors
-    /// When the bucket fails.
+    /// Returns an error if the bucket fails.
     pub async fn open(bucket: Arc<dyn Bucket>) -> Result<Self, Error> {
         Ok(Self(Backup::in_bucket(&backup_settings(), bucket).await?))
     }
 
-    /// Every history of every cluster, the one that was written to last first.
+    /// Every history of every cluster, most recently written first.
     #[must_use]
     pub fn archives(&self) -> Vec<&Archive> {
         self.0.catalogue().archives()
     }
 
-    /// Verifies the objects and the chain of one of them.
+    /// Verifies the objects and the chain of one history.
     ///
     /// # Errors
-    /// When the bucket fails.
+    /// Returns an error if the bucket fails.
     pub async fn check(&self, archive: &Archive) -> Result<Checked, Error> {
         self.0.check_history(archive, &mut |_| {}).await
     }
 
-    /// The history that was written to last; nothing if there is none.
+    /// The most recently written history, if any.
     #[must_use]
     pub fn archive(&self) -> Option<&Archive> {
         self.0.catalogue().archives().first().copied()
     }
 
-    /// A database as it was at `target`.
+    /// Restores a database as it was at `target`.
     ///
     /// # Errors
-    /// When the backup does not have it, or has something that makes no sense.
+    /// Returns an error if the backup does not cover the target or is inconsistent.
     pub async fn restore(&self, database: &str, target: Target) -> Result<Restored, Error> {
         let archive = self.archive().ok_or(Error::Unsound("there is no backup"))?;
         self.restore_history(archive, database, target).await
     }
 
-    /// The same from one of the [`archives`](Self::archives).
+    /// Like [`restore`](Self::restore), from one of the [`archives`](Self::archives).
     ///
     /// # Errors
-    /// As [`restore`](Self::restore).
+    /// Returns the same errors as `restore`.
     pub async fn restore_history(
         &self,
         archive: &Archive,

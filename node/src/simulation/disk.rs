@@ -1,4 +1,4 @@
-//! The disk of a simulated node, and what a checker can see on it.
+//! The disk of a simulated node, and functions with which a checker inspects it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,10 +31,10 @@ impl SimDisk {
     }
 }
 
-/// Where the directories of database files are, on a simulated disk.
+/// The parent of the directories of database files on a simulated disk.
 const PAGES: &str = "pages";
 
-/// The file of a database on the disk of a simulated node.
+/// Reads the file of a database from the disk of a simulated node.
 #[must_use]
 pub fn database_file(disk: &FaultBackend, database: &str) -> Option<Vec<u8>> {
     let name = ferrolite_pager::file_name(database).ok()?;
@@ -45,20 +45,20 @@ pub fn database_file(disk: &FaultBackend, database: &str) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// The directory and the name of the file of a database, for [flipping bits](FaultBackend::flip_bit) of it.
+/// The directory and the name of a database's file, for [flipping bits](FaultBackend::flip_bit) in it.
 #[must_use]
 pub fn database_place(disk: &FaultBackend, database: &str) -> Option<(FaultBackend, String)> {
     let name = ferrolite_pager::file_name(database).ok()?;
     Some((disk.directory(PAGES), format!("databases/{name}")))
 }
 
-/// The directory of the log, for [flipping bits](FaultBackend::flip_bit) of its files.
+/// The directory of the log, for [flipping bits](FaultBackend::flip_bit) in its files.
 #[must_use]
 pub fn log_place(disk: &FaultBackend) -> FaultBackend {
     disk.directory(LOG_DIRECTORY)
 }
 
-/// Whether a file of the log has these bytes, in an entry or where one was.
+/// Whether any log file contains these bytes, in a current or a discarded entry.
 #[must_use]
 pub fn log_has(disk: &FaultBackend, wanted: &[u8]) -> bool {
     let log = log_place(disk);

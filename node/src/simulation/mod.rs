@@ -1,11 +1,13 @@
-//! Nodes without threads, sockets, clocks and disks of their own, for a simulator that runs whole clusters in one thread.
+//! Deterministic simulation: nodes without their own threads, sockets, clocks and disks, for a simulator that runs
+//! whole clusters on one thread.
 //!
-//! A [`SimNode`] is made of the same replica, log, page store, engine and gateway as a [`Node`](crate::Node). What a process
-//! takes from the system comes from the simulator ([`Setup`]): a simulated disk, a clock, random numbers, and a network that
-//! takes frames. What are threads in a process are tasks here: [`run_replica`](SimNode::run_replica),
-//! [`run_log`](SimNode::run_log), [`run_pages`](SimNode::run_pages) and [`run_backup`](SimNode::run_backup), for an executor whose time is simulated.
+//! A [`SimNode`] consists of the same replica, log, page store, engine and gateway as a [`Node`](crate::Node). The
+//! simulator provides what a process gets from the operating system ([`Setup`]): a disk, a clock, random numbers, and a
+//! network that carries frames. The node's threads become tasks for an executor with simulated time:
+//! [`run_replica`](SimNode::run_replica), [`run_log`](SimNode::run_log), [`run_pages`](SimNode::run_pages) and
+//! [`run_backup`](SimNode::run_backup).
 //!
-//! Only the sockets are left out, and with them the framing of messages, the protocol's decoding, imports and stale reads.
+//! Only the sockets are left out, and with them message framing, protocol decoding, imports and stale reads.
 
 mod backup;
 mod disk;

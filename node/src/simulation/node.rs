@@ -35,42 +35,42 @@ use crate::sessions::failure::Failure;
 use crate::storage::Next;
 use crate::storage::log_writer::LogWriter;
 
-/// What a node has to say to others leaves here.
+/// The simulated network, which carries a node's outgoing frames.
 pub trait Network: Send {
-    /// A frame for the node `to`.
+    /// Sends a frame to the node `to`.
     fn send(&mut self, to: NodeId, frame: Bytes);
 
-    /// The node abandons its connection to `to`, if it has one, and dials again. Frames from now on are for the new connection.
+    /// The node abandons its connection to `to`, if any, and reconnects. Later frames belong to the new connection.
     ///
-    /// A node finds a connection [silent](Redial::Silent) only after it has been [reported](SimNode::connected).
+    /// A node detects a [silent](Redial::Silent) connection only after it has been [reported](SimNode::connected).
     fn redial(&mut self, _to: NodeId, _cause: Redial) {}
 }
 
-/// What a node is made of.
+/// The configuration and environment of a simulated node.
 pub struct Setup {
-    /// The node's number.
+    /// The node's id.
     pub id: NodeId,
-    /// By which others know it.
+    /// The node's advertised address.
     pub address: String,
-    /// Settings.
+    /// The node's settings.
     pub options: Options,
     /// The disk, which outlives the node.
     pub disk: FaultBackend,
-    /// Bytes that the disk has, for the node to see.
+    /// The size of the disk in bytes, as the node sees it.
     pub capacity: Arc<AtomicU64>,
-    /// How often the node was started on this disk: engines of different lives are different engines.
+    /// How often the node has been started on this disk. It keeps the engines of different runs distinct.
     pub life: u64,
     /// The clock.
     pub clock: Arc<dyn SimClock>,
-    /// A seed for all that the node decides by chance.
+    /// The seed for all of the node's random decisions.
     pub seed: u64,
-    /// Where frames go.
+    /// The network for outgoing frames.
     pub network: Box<dyn Network>,
-    /// Where the backup goes that the settings ask for.
+    /// The bucket for the backup, if the settings enable one.
     pub bucket: Option<Arc<dyn Bucket>>,
-    /// Founds a cluster if the disk belongs to none.
+    /// Whether to bootstrap a cluster if the disk belongs to none.
     pub bootstrap: bool,
-    /// Leaves its role to the cluster.
+    /// Whether the cluster may assign the node's role.
     pub leaves_role: bool,
 }
 
@@ -82,7 +82,7 @@ impl fmt::Debug for Setup {
     }
 }
 
-/// What a node says of itself when it connects to another.
+/// The handshake that a node sends when it connects to another.
 #[derive(Debug, Clone)]
 pub struct Greeting {
     id: NodeId,
@@ -91,30 +91,30 @@ pub struct Greeting {
     files_done: u64,
     cluster: u128,
     leaves_role: bool,
-    /// A real node learns these by calling back.
+    /// A real node learns these by connecting back.
     members: Option<Configuration>,
 }
 
-/// What a node says about its state.
+/// The status of a simulated node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SimStatus {
-    /// The term.
+    /// The current term.
     pub term: u64,
-    /// The leader that it knows.
+    /// The leader, if known.
     pub leader: Option<NodeId>,
-    /// Whether it leads and answers clients.
+    /// Whether the node is the leader and serves clients.
     pub serves: bool,
     /// The last committed index.
     pub committed: u64,
     /// The last applied index.
     pub applied: u64,
-    /// The last index.
+    /// The last log index.
     pub last: u64,
-    /// Why it takes no part any more, if it does not.
+    /// Why the node has halted, if it has.
     pub halted: Option<String>,
-    /// The members that it knows, and whether they keep the data.
+    /// The known members, and whether each holds data.
     pub members: Vec<(NodeId, bool)>,
-    /// Those of them that vote.
+    /// The voters among them.
     pub voters: Vec<NodeId>,
 }
 
@@ -153,7 +153,8 @@ impl SimNode {
     /// Starts a node on its disk.
     ///
     /// # Errors
-    /// As a real node: when the data directory is another's, or damaged, or the disk fails.
+    /// As for a real node: returns an error if the data directory belongs to another node or is corrupt, or if the disk
+    /// fails.
     pub fn start(setup: Setup) -> Result<Self, Error> {
         let Setup {
             id,
@@ -171,7 +172,7 @@ impl SimNode {
         } = setup;
         let random = Arc::new(SeededRandom::new(seed));
         let environment = Environment {
-            // The engine knows databases by their paths.
+            // The engine identifies databases by their paths.
             disk: Arc::new(SimDisk::new(
                 PathBuf::from(format!("/node-{id}/life-{life}")),
                 disk,
@@ -212,7 +213,7 @@ impl SimNode {
         let log_writer = LogWriter::new(Arc::clone(&handle.store), to_write);
         let backup = options.backup.zip(bucket);
         let shipper = backup.map(|(config, bucket)| Shipper::new(handle.clone(), config, bucket));
-        // Few simulations take longer.
+        // Short, because few simulations run longer.
         handle.driver.rest_after(Duration::from_millis(300));
         handle.driver.attend(Arc::clone(&bells.replica));
         handle.driver.start(replica, Box::new(Posted(network)));
@@ -232,7 +233,7 @@ impl SimNode {
         })
     }
 
-    /// How often one of the node's threads had to wake so far, for the time or for a frame of another node.
+    /// How often the node's threads have woken so far, for a timer or for a frame from another node.
     #[must_use]
     pub fn wakes(&self) -> u64 {
         self.wakes.get()
@@ -242,13 +243,13 @@ impl SimNode {
         self.wakes.set(self.wakes.get() + 1);
     }
 
-    /// The node's number.
+    /// The node's id.
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.id
     }
 
-    /// Gives the replica the time, until it is stopped.
+    /// Runs the replica's timers until it stops.
     pub async fn run_replica(&self) {
         loop {
             self.wake();
@@ -265,7 +266,7 @@ impl SimNode {
         }
     }
 
-    /// Writes the log. Every batch takes the time that `takes` says.
+    /// Runs the log writer. `takes` returns the duration of each batch.
     pub async fn run_log(&self, mut takes: impl FnMut() -> Duration) {
         loop {
             self.bells.writes.notified().await;
@@ -280,8 +281,8 @@ impl SimNode {
         self.log_writer.borrow_mut().step(&*self.handle.driver)
     }
 
-    /// Runs the checkpointer. Every job takes the time that `takes` says, which is told whether it is
-    /// a leader's checkpoint. After each, `done` is called, while nobody changes the files.
+    /// Runs the checkpointer. `takes` returns the duration of each job, given whether the job is a leader's checkpoint.
+    /// `done` is called after each job, while the files are not being changed.
     pub async fn run_pages(
         &self,
         mut takes: impl FnMut(bool) -> Duration,
@@ -308,7 +309,7 @@ impl SimNode {
         }
     }
 
-    /// Whether the next job for the database files is a leader's checkpoint, if there is one.
+    /// Whether the checkpointer's next job is a leader's checkpoint; `None` if there is no job.
     fn next_job(&self) -> Option<bool> {
         let mut checkpointer = self.checkpointer.borrow_mut();
         let job = checkpointer.next_job()?;
@@ -319,7 +320,7 @@ impl SimNode {
         self.checkpointer.borrow_mut().step(&*self.handle.driver)
     }
 
-    /// Backs the cluster up whenever this node leads, if the settings ask for it.
+    /// Runs the backup uploader, if the settings enable it. It is active while this node is the leader.
     pub async fn run_backup(&self) {
         if let Some(shipper) = self.shipper.take() {
             let mut shipping = std::pin::pin!(shipper.run(self.cluster.clone()));
@@ -331,7 +332,7 @@ impl SimNode {
         }
     }
 
-    /// Whether this node leads, and the backup has all that is committed.
+    /// Whether this node is the leader and the backup has everything committed.
     #[must_use]
     pub fn is_backed_up(&self) -> bool {
         let committed = self.handle.committed();
@@ -339,7 +340,8 @@ impl SimNode {
         doing.is_some_and(|doing| doing.ships && doing.is_whole && doing.through >= committed)
     }
 
-    /// A frame of the peer `from` arrives. Says whether it made sense; if not, the connection is to be closed.
+    /// Delivers a frame from the peer `from`. Returns false if it is invalid, in which case the connection must be
+    /// closed.
     #[must_use]
     pub fn deliver(&self, from: NodeId, frame: Bytes) -> bool {
         self.wake();
@@ -352,7 +354,7 @@ impl SimNode {
         }
     }
 
-    /// What this node says when it connects to another.
+    /// The handshake that this node sends when it connects to another.
     #[must_use]
     pub fn greeting(&self) -> Greeting {
         Greeting {
@@ -366,7 +368,7 @@ impl SimNode {
         }
     }
 
-    /// A peer has connected. Says whether it is welcome.
+    /// Handles a peer's handshake. Returns whether the peer is accepted.
     #[must_use]
     pub fn greet(&self, peer: &Greeting) -> bool {
         let own = *self.cluster.borrow();
@@ -381,7 +383,7 @@ impl SimNode {
             return false;
         }
         self.handle.store.note_peer(peer.id, peer.files_done);
-        // Of the abilities, names would change what the engine writes.
+        // The capability for names is omitted, because it would change what the engine writes.
         let capabilities = SUPPORTS_FRESHNESS | SUPPORTS_USERS | SUPPORTS_HISTORY_CHECK;
         self.handle.freshness.note_peer(peer.id, capabilities);
         self.handle.send(Event::PeerAt {
@@ -393,24 +395,25 @@ impl SimNode {
         true
     }
 
-    /// This node introduces itself to another until it hears from a leader, as one does that joins.
+    /// Makes this node introduce itself to another until it hears from a leader, as a joining node does.
     pub fn meet(&self, id: NodeId) {
         self.handle.send(Event::Meet(id));
     }
 
-    /// A peer has accepted this node's connection.
+    /// Reports that a peer has accepted this node's connection.
     pub fn connected(&self, peer: NodeId) {
         self.handle
             .send(Event::Connection(peer, Connection::Established));
     }
 
-    /// A peer has opened a connection, [greeted](Self::greet) this node, and did not dial for the cause [`Redial::Greeted`].
+    /// Reports that a peer has opened a connection and sent its [handshake](Self::greet), for a cause other than
+    /// [`Redial::Greeted`].
     pub fn reconnected_by(&self, peer: NodeId) {
         self.handle
             .send(Event::Connection(peer, Connection::Greeted));
     }
 
-    /// The connection to a peer broke.
+    /// Reports that the connection to a peer broke.
     pub fn unreachable(&self, peer: NodeId) {
         self.handle.send(Event::Unreachable(peer));
     }
@@ -418,24 +421,24 @@ impl SimNode {
     /// Opens a database for a client.
     ///
     /// # Errors
-    /// What the client would be answered.
+    /// Returns the failure that a client would receive.
     pub async fn open(&self, database: &str) -> Result<SimSession, Refused> {
         SimSession::open(self.handle.clone(), database, self.busy_timeout).await
     }
 
-    /// Adds a member, as one that gets the data and does not vote yet.
+    /// Adds a member as a spare, which does not vote yet.
     ///
     /// # Errors
-    /// As a real node.
+    /// Returns the same errors as on a real node.
     pub async fn add(&self, id: NodeId, address: &str) -> Result<(), Error> {
         let member = Member::new(id, Role::Spare, address);
         self.handle.change(Change::Add(member)).await
     }
 
-    /// Makes a member a voter.
+    /// Promotes a member to voter.
     ///
     /// # Errors
-    /// As a real node.
+    /// Returns the same errors as on a real node.
     pub async fn promote(&self, id: NodeId) -> Result<(), Error> {
         let role = Role::Voter;
         self.handle.change(Change::SetRole { id, role }).await
@@ -444,20 +447,20 @@ impl SimNode {
     /// Removes a member.
     ///
     /// # Errors
-    /// As a real node.
+    /// Returns the same errors as on a real node.
     pub async fn remove(&self, id: NodeId) -> Result<(), Error> {
         self.handle.change(Change::Remove { id }).await
     }
 
-    /// Hands leadership over.
+    /// Transfers leadership.
     ///
     /// # Errors
-    /// As a real node.
+    /// Returns the same errors as on a real node.
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<(), Error> {
         self.handle.transfer(to).await
     }
 
-    /// What the node says about itself.
+    /// Returns the node's status.
     #[must_use]
     pub fn status(&self) -> SimStatus {
         let status = self.handle.status.borrow();
@@ -479,8 +482,8 @@ impl SimNode {
         }
     }
 
-    /// The entry at which the database files are: they hold it and all before it, and nothing of those that follow. `None`
-    /// where they may hold something of these, or a checkpoint is not finished.
+    /// The index up to which the database files are complete, if they contain nothing later. `None` if they may contain
+    /// later pages, or a checkpoint is unfinished.
     #[must_use]
     pub fn files_at(&self) -> Option<u64> {
         let mark = &self.handle.store.mark;
@@ -488,11 +491,12 @@ impl SimNode {
         (done == mark.target() && !mark.is_interrupted()).then_some(done)
     }
 
-    /// The file of a database as a client of this node would get it, and the entry after which the database is so. `None` where no client
-    /// would be answered at once: the node does not serve, nobody has opened the database, or no quorum has its last transaction yet.
+    /// Exports a database as a client of this node would receive it, with the log index that it corresponds to. Returns
+    /// `None` if a client would have to wait: the node is not serving, the database is not open, or its last
+    /// transaction is not committed yet.
     ///
     /// # Errors
-    /// When a page cannot be read.
+    /// Returns an error if a page cannot be read.
     pub fn copy(&self, database: &str) -> Result<Option<(u64, Vec<u8>)>, Refused> {
         let status = self.handle.status.borrow().clone();
         let open = self.handle.registry.all();
@@ -516,12 +520,12 @@ impl SimNode {
             .is_some()
     }
 
-    /// Has all pages looked at for rot from now on.
+    /// Starts a scrub of all pages.
     pub fn begin_scrub(&self) {
         self.checkpointer.borrow_mut().rounds().0.begin_round();
     }
 
-    /// Whether all pages have been looked at, and those that have rotted are put back.
+    /// Whether all pages have been scrubbed, and the corrupt ones repaired.
     #[must_use]
     pub fn is_scrubbed(&self) -> bool {
         let mut checkpointer = self.checkpointer.borrow_mut();
@@ -529,20 +533,20 @@ impl SimNode {
         scrub.is_done(store)
     }
 
-    /// The machine has lost its power. What the node had in memory is gone; what it had asked of the disk is in the disk.
+    /// Simulates a power failure. The node's memory is lost; the writes that it has issued remain with the disk.
     pub fn cut(&self) {
         self.handle.driver.cut();
-        // Those who wait for the node learn that it is gone.
+        // Fail the tasks that wait for the node.
         for database in self.handle.registry.close_all() {
             database.commits.lose_from(0);
         }
         self.handle.following.close_all();
     }
 
-    /// Stops as a program that is asked to stop: everything applied is in the database files on return.
+    /// Stops gracefully: on return, everything applied is in the database files.
     ///
     /// # Errors
-    /// When the disk fails or is full; the next start recovers.
+    /// Returns an error if the disk fails or is full. The next start recovers.
     pub fn stop(&self) -> Result<(), Error> {
         self.handle.send(Event::Stop);
         let mut is_done = self.write_log() == Next::Wait;
@@ -564,7 +568,7 @@ async fn work_off(mut step: impl FnMut() -> Next) -> bool {
     }
 }
 
-/// Frames to others, on the simulated network.
+/// Adapts the simulated network to the replica's transport.
 struct Posted(Box<dyn Network>);
 
 impl Transport for Posted {

@@ -1,7 +1,7 @@
-//! A client's session without a connection: what a simulated client has instead of the protocol.
+//! A client session without a connection, which a simulated client uses instead of the wire protocol.
 //!
-//! Everything after the protocol's decoding is the same as for real clients: where statements run, the queue of writers,
-//! shared transactions, and what an answer waits for.
+//! Everything after protocol decoding is the same as for real clients: statement scheduling, the queue of writers,
+//! group commit, and waiting for commits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,17 +19,17 @@ use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::text::Text;
 
-/// Pause between two checks whether a node serves yet.
+/// Interval between checks whether a node is serving yet.
 const LOOK: Duration = Duration::from_millis(2);
 
-/// An answer that is no success, as a client is told.
+/// A failure response, as a client receives it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refused {
-    /// The protocol's code.
+    /// The protocol's error code.
     pub code: u64,
-    /// What was refused, and why.
+    /// The error message.
     pub message: String,
-    /// Whether the server hangs up.
+    /// Whether the server closes the connection.
     pub closes: bool,
 }
 
@@ -43,7 +43,7 @@ impl From<Failure> for Refused {
     }
 }
 
-/// A client's session with one database of one node. Dropped, it is as if the client's connection broke.
+/// A client's session with one database of one node. Dropping it simulates a broken connection.
 pub struct Session {
     database: ClientDatabase,
 }
@@ -73,7 +73,7 @@ impl Session {
         name: &str,
         busy_timeout: Duration,
     ) -> Result<Self, Refused> {
-        // Looked at now and then: whom a watch wakes first is decided by chance, and not by that of the simulation.
+        // Poll, because a watch channel wakes its receivers in a random order that the simulation does not control.
         let deadline = Instant::now() + busy_timeout;
         loop {
             let (leads, serves) = {
@@ -106,24 +106,24 @@ impl Session {
         })
     }
 
-    /// Says which user the client is, as LOGIN does.
+    /// Sets the client's user, as LOGIN does.
     pub fn log_in(&mut self, user: &str) {
         self.database.set_user(Some(user.into()));
     }
 
-    /// Runs every statement of a text for its effect, as EXEC_SQL does, and returns how many rows the last one changed.
+    /// Executes every statement in `sql`, as EXEC_SQL does, and returns the number of rows that the last one changed.
     ///
     /// # Errors
-    /// What the client would be answered.
+    /// Returns the failure that a client would receive.
     pub async fn execute(&mut self, sql: &str, params: Vec<Value>) -> Result<i64, Refused> {
         let effect = self.database.exec_text(sql, params).await?;
         Ok(effect.rows_affected)
     }
 
-    /// Runs a statement for its rows, as QUERY_SQL does.
+    /// Runs a query and returns its rows, as QUERY_SQL does.
     ///
     /// # Errors
-    /// What the client would be answered.
+    /// Returns the failure that a client would receive.
     pub async fn query(
         &mut self,
         sql: &str,
@@ -148,7 +148,7 @@ impl Session {
     }
 }
 
-/// The rows in messages as they would go to a client.
+/// Decodes the rows from encoded response messages.
 fn rows(mut messages: Bytes) -> Result<Vec<Vec<Value>>, Failure> {
     let mut rows = Vec::new();
     while let Some(word) = messages.first_chunk() {

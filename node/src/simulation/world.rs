@@ -1,4 +1,4 @@
-//! Time and random numbers of a simulated node, for itself and for SQL.
+//! Simulated time and random numbers, for a node and for its SQL engine.
 
 use std::fmt;
 use std::sync::Arc;
@@ -11,9 +11,9 @@ use tokio::time::Instant;
 use crate::environment::{Clock, Random};
 use crate::error::Error;
 
-/// A node's clock.
+/// The clock of a simulated node.
 pub trait SimClock: fmt::Debug + Send + Sync {
-    /// Milliseconds since the machine was switched on, by its own clock.
+    /// Milliseconds since the machine was powered on, by its own clock.
     fn now_ms(&self) -> u64;
 
     /// Milliseconds by which the wall clock has been set forward, or back if negative.
@@ -71,7 +71,8 @@ pub(super) struct EngineWorld {
     pub(super) clock: Arc<dyn SimClock>,
 }
 
-/// What clocks on the wall show when a simulated machine is switched on: the turn of the year 2026, as seconds since 1970.
+/// The wall-clock time at which a simulated machine is powered on: the start of 2026, as a duration since the Unix
+/// epoch.
 pub const BEGINNING: Duration = Duration::from_secs(1_767_225_600);
 
 impl Surroundings for EngineWorld {

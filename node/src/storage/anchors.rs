@@ -1,8 +1,9 @@
-//! Where a log may begin: the [anchors](ferrolite_wal::frames#anchors), made by the leader and found by everyone.
+//! [Anchors](ferrolite_wal::frames#anchors): the entries at which a log may begin. The leader creates them, and every
+//! node can find them.
 //!
-//! No difference refers to an entry before an anchor. So what a node keeps of its log begins with one, at or before the first
-//! entry that is not in its database files yet; and so does the log of a node that is sent a snapshot. Only committed entries
-//! are asked about, so that no answer is ever undone.
+//! No delta refers to an entry before an anchor. The retained part of a node's log therefore begins with an anchor, at
+//! or before the first entry that is not in its database files yet. The same holds for a node that receives a snapshot.
+//! Only committed entries are queried, so no result is ever invalidated.
 
 use std::sync::Arc;
 
@@ -13,39 +14,39 @@ use parking_lot::Mutex;
 
 use crate::error::Error;
 
-/// Maximum entries, and bytes of them, from one anchor to the next. That is how much more log is kept than redo itself
-/// needs. In return a page need be written whole only once in this many entries: small changes all over a
-/// table of some tens of megabytes cost little only if most of them find their page in the log.
+/// Maximum number of entries, and of bytes, between two anchors. That much more log is retained than redo itself needs.
+/// In return, a page must be logged in full only once in this many entries. Small changes scattered over a table of
+/// tens of megabytes are cheap only if most of them find their page in the log.
 const MAX_ENTRIES: u64 = 65_536;
 const MAX_BYTES: u64 = 32 << 20;
-/// A log that is to stay small has them closer together: at least this many in what it keeps.
+/// A small log has more frequent anchors: at least this many in the retained part.
 const IN_THE_LOG: u64 = 2;
 const LEAST_BYTES: u64 = 64 << 10;
 
-/// How far back the differences may reach that a leader writes.
+/// Tracks how far back the deltas that a leader writes may refer.
 ///
-/// Nothing that it has not proposed itself, one entry after the other, comes between two that are known here: an entry of
-/// another kind, or of another term, is an anchor, and then the next one is, too.
+/// Only consecutive entries that this leader proposed itself form a run. An entry of another kind or term is an anchor,
+/// and so is the entry after it.
 #[derive(Debug)]
 pub(crate) struct Reach {
     term: Term,
-    /// The entry that would continue those since the anchor.
+    /// The index that would continue the current run.
     next: Index,
     anchor: Index,
-    /// Bytes of the entries from the anchor on.
+    /// Bytes of the entries since the anchor, inclusive.
     bytes: u64,
     max_bytes: u64,
     max_entries: u64,
 }
 
 impl Reach {
-    /// For a log of which about `log_bytes` are kept.
+    /// Creates the tracker for a log that retains about `log_bytes`.
     pub(crate) fn new(log_bytes: u64) -> Self {
         let max_bytes = (log_bytes / IN_THE_LOG).clamp(LEAST_BYTES, MAX_BYTES);
         Self::within(MAX_ENTRIES, max_bytes)
     }
 
-    /// With at most `max_entries`, and about `max_bytes` of them, from one anchor to the next.
+    /// Creates a tracker with at most `max_entries`, and about `max_bytes`, between two anchors.
     pub(crate) fn within(max_entries: u64, max_bytes: u64) -> Self {
         Self {
             term: 0,
@@ -57,7 +58,7 @@ impl Reach {
         }
     }
 
-    /// The entry that the differences of `index`, the next entry of the log, may reach back to; `None` if it is to be an
+    /// The earliest entry that the deltas of the next entry, `index`, may refer to; `None` if that entry must be an
     /// anchor.
     pub(crate) fn back_to(&self, term: Term, index: Index) -> Option<Index> {
         let continues = self.term == term && self.next == index;
@@ -66,12 +67,12 @@ impl Reach {
         (continues && !is_full).then_some(self.anchor)
     }
 
-    /// The next entry is to be an anchor, so that the log can soon let go of what is before it.
+    /// Makes the next entry an anchor, so that the log can soon drop the entries before it.
     pub(crate) fn end(&mut self) {
         self.next = 0;
     }
 
-    /// Entry `index` was proposed, with what [`back_to`](Self::back_to) said about it.
+    /// Records that entry `index` was proposed, in accordance with [`back_to`](Self::back_to).
     pub(crate) fn proposed(&mut self, term: Term, index: Index, bytes: usize) {
         if self.back_to(term, index).is_none() {
             (self.anchor, self.bytes) = (index, 0);
@@ -88,7 +89,7 @@ pub(crate) struct Anchors {
     known: Mutex<Known>,
 }
 
-/// What was found last.
+/// The cached result of the last search.
 #[derive(Debug, Clone, Copy, Default)]
 struct Known {
     /// The last anchor up to `through`.
@@ -104,15 +105,15 @@ impl Anchors {
         }
     }
 
-    /// The entry that the log may begin with if the database files hold everything up to `done`: the last anchor that is
-    /// not after it, or the entry after `done` if that is where the log begins. `None` if it cannot be told now.
+    /// The entry at which the log may begin if the database files hold everything up to `done`: the last anchor at or
+    /// before `done`, or the entry after `done` if the log begins there. `None` if that cannot be determined now.
     pub(crate) fn last(&self, done: Index) -> Result<Option<Index>, Error> {
         let (base, _) = self.log.base();
         if done <= base {
             return Ok((done == base).then_some(base.saturating_add(1)));
         }
         if done > self.log.last_index() {
-            // A snapshot is in place, and the log is about to be emptied.
+            // A snapshot is installed, and the log is about to be emptied.
             return Ok(None);
         }
         let mut known = self.known.lock();
@@ -123,7 +124,7 @@ impl Anchors {
             }
             let record = match self.log.entry(index) {
                 Ok(record) => record,
-                // One further back is as good.
+                // An earlier anchor serves as well.
                 Err(error) if error.is_damaged() => continue,
                 Err(error) => return Err(error.into()),
             };
@@ -148,15 +149,15 @@ mod tests {
     use ferrolite_wal::frames::{PartWriter, TransactionId};
     use ferrolite_wal::{LogOptions, Record};
 
-    /// A leader's entries lean on each other up to a bound in entries and in bytes; nothing leans past an entry of another
-    /// kind or term.
+    /// A leader's entries refer to earlier ones up to a bound in entries and in bytes, and never past an entry of
+    /// another kind or term.
     #[test]
     fn how_far_back() {
         let mut reach = Reach::new(1 << 30);
         assert_eq!(reach.back_to(1, 5), None);
         reach.proposed(1, 5, 100);
         assert_eq!(reach.back_to(1, 6), Some(5));
-        // A gap, another term, even where the number fits.
+        // A gap ends the run, and so does another term, even if the index fits.
         assert_eq!(reach.back_to(1, 7), None);
         assert_eq!(reach.back_to(2, 6), None);
         reach.proposed(2, 6, 100);
@@ -176,7 +177,7 @@ mod tests {
         assert_eq!(reach.back_to(1, 2), None);
     }
 
-    /// The last anchor is found, in a log from the beginning, after a snapshot, and again later when more is done.
+    /// The last anchor is found in a complete log, after a snapshot, and again after further checkpoints.
     #[test]
     fn anchors_are_found() {
         let (log, _) = Log::open(Arc::new(MemBackend::new()), LogOptions::default()).unwrap();
@@ -218,7 +219,7 @@ mod tests {
             for (done, anchor) in expected {
                 assert_eq!(anchors.last(done).unwrap(), Some(anchor), "{done}");
             }
-            // And asked for in another order.
+            // Repeat the queries in reverse order.
             expected.reverse();
         }
 

@@ -1,7 +1,7 @@
-//! The log entries that the [backup](crate::backup) still needs.
+//! The retention hold on log entries that the [backup](crate::backup) still needs.
 //!
-//! The backup reports how far it has come, and the replica does not truncate the log beyond that. In the other direction, the replica
-//! reports a database deletion whose erasure waits for the backup.
+//! The backup reports its position, and the replica does not truncate the log beyond it. In the other direction, the
+//! replica reports a database deletion whose purge waits for the backup.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -38,21 +38,21 @@ impl BackupHold {
         self.through().saturating_sub(1)
     }
 
-    /// Reports that an erasure waits until the backup has the entry `index`; 0 if no erasure waits.
+    /// Reports that a purge waits until the backup has the entry `index`; 0 if no purge waits.
     pub(crate) fn set_awaited(&self, index: Index) {
         self.awaited
             .send_if_modified(|awaited| std::mem::replace(awaited, index) != index);
     }
 
-    /// The entry for which an erasure waits, if the backup lacks it.
+    /// The entry for which a purge waits, if the backup lacks it.
     pub(crate) fn awaited(&self) -> Option<Index> {
         Some(*self.awaited.borrow()).filter(|awaited| *awaited > self.through())
     }
 
-    /// Returns when an erasure waits for the backup.
+    /// Returns when a purge waits for the backup.
     pub(crate) async fn until_awaited(&self) {
         let mut awaited = self.awaited.subscribe();
-        // The sender is in `self`.
+        // Cannot fail: `self` owns the sender.
         drop(awaited.wait_for(|index| *index > self.through()).await);
     }
 }

@@ -1,7 +1,7 @@
-//! How many databases and files a node keeps open, however many it has.
+//! Limits on the number of open databases and files, independent of how many a node has.
 //!
-//! The bounds follow the memory and the descriptor limit of the process. The limit is read each time, because it can be changed
-//! while the node runs. Nothing about a simulated node depends on this machine.
+//! The limits follow the memory and the descriptor limit of the process. The descriptor limit is read each time,
+//! because it can change while the node runs. A simulated node does not depend on the host.
 
 use crate::environment::machine;
 use crate::options::Options;
@@ -23,7 +23,7 @@ const DIRTY_DATABASES: usize = 512;
 /// See the [module](self).
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Capacity {
-    /// Engines, as far as memory and the options decide.
+    /// The limit on engines that memory and the options set.
     engines: usize,
     unused_files: usize,
     on_this_machine: bool,

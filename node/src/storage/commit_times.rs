@@ -1,8 +1,8 @@
-//! When entries were committed, by this node's wall clock.
+//! Commit times of log entries, by this node's wall clock.
 //!
-//! The log itself does not say. A [backup](crate::backup) does, so that a moment can be found in it again. Every node keeps
-//! these times for its newest entries, and so a new leader knows them for what the one before has not put away. Some of them are also in
-//! a file, for who is started again: `docs/formats-node.md` has the bytes.
+//! The log does not record them. A [backup](crate::backup) does, for point-in-time recovery. Every node keeps the times
+//! of its newest entries, so a new leader knows them for the entries that its predecessor has not uploaded. A sample is
+//! also written to a file, for use after a restart; `docs/formats-node.md` describes the format.
 //!
 //! The wall clock can be set, so these times may go backwards. Durations are measured on the monotonic clock.
 
@@ -24,20 +24,20 @@ const MAGIC: &[u8; 8] = b"FRLTTIME";
 const VERSION: u32 = 1;
 const HEAD_BYTES: usize = 16;
 const NOTE_BYTES: usize = 16;
-/// The most notes in the file.
+/// Maximum number of records in the file.
 const MOST_KEPT: usize = 1024;
 
-/// The most notes that are kept. When they are more, every second one of the older half goes: its entries then count as a little
-/// later than they were.
+/// Maximum number of records in memory. Beyond it, every second record of the older half is dropped, so that its
+/// entries count as committed slightly later.
 const MOST: usize = 1 << 16;
 
-/// All entries up to an index were committed at a time.
+/// Records that all entries up to an index were committed at a time.
 #[derive(Debug, Clone, Copy)]
 struct Note {
     index: Index,
-    /// By the wall clock, in microseconds since 1970.
+    /// The wall-clock time, in microseconds since the Unix epoch.
     time: u64,
-    /// By the monotonic clock; `None` for a note from before the process started.
+    /// The monotonic time; `None` for a record from before the process started.
     instant: Option<Instant>,
 }
 
@@ -59,7 +59,7 @@ impl Default for CommitTimes {
 }
 
 impl CommitTimes {
-    /// Everything up to `index` is committed at the time `now`.
+    /// Records that everything up to `index` is committed at the time `now`.
     pub(crate) fn note(&self, index: Index, now: u64) {
         self.push(index, now, Some(Instant::now()));
     }
@@ -95,12 +95,13 @@ impl CommitTimes {
         notes.get(at).copied()
     }
 
-    /// When the entry `index` was committed, at the latest; `None` if it is not, as far as this node knows.
+    /// An upper bound on the commit time of entry `index`; `None` if it is not known to be committed.
     pub(crate) fn of(&self, index: Index) -> Option<u64> {
         self.find(index).map(|note| note.time)
     }
 
-    /// The same by the monotonic clock; `None` also if the entry was committed before the process started.
+    /// Like [`of`](Self::of), by the monotonic clock. Also `None` if the entry was committed before the process
+    /// started.
     pub(crate) fn instant_of(&self, index: Index) -> Option<Instant> {
         self.find(index)?.instant
     }
@@ -125,7 +126,7 @@ impl CommitTimes {
 }
 
 impl CommitTimes {
-    /// What the file has; nothing if it is damaged, or not there.
+    /// Loads the file. Returns an empty set if it is corrupt or missing.
     pub(crate) fn read(directory: &dyn Backend) -> Self {
         let times = Self::default();
         let read = || -> io::Result<Vec<u8>> {
@@ -142,7 +143,7 @@ impl CommitTimes {
         times
     }
 
-    /// Writes some of the notes into the file, evenly spread, and the last one. That they are there after a crash is not promised.
+    /// Writes an evenly spaced sample of the records, including the last, to the file. The write is not durable.
     pub(crate) fn write(&self, directory: &dyn Backend) -> io::Result<()> {
         let bytes = {
             let notes = self.notes.lock();
@@ -155,7 +156,7 @@ impl CommitTimes {
     }
 }
 
-/// `newest_first` as the file has them.
+/// Encodes `newest_first` in the file format.
 fn encode(newest_first: &[(Index, u64)]) -> Vec<u8> {
     let mut bytes = MAGIC.to_vec();
     bytes.put_u32_le(VERSION);
@@ -185,7 +186,7 @@ fn decode(bytes: &[u8]) -> Option<Vec<(Index, u64)>> {
 }
 
 impl Store {
-    /// Everything up to `index` is committed from now on.
+    /// Records that everything up to `index` is committed now.
     pub(crate) fn note_commit(&self, index: Index) {
         if let Some(times) = &self.times {
             let now = self.wall_clock().as_micros();
@@ -193,7 +194,7 @@ impl Store {
         }
     }
 
-    /// When the entry `index` was committed, if that is noted here.
+    /// The commit time of entry `index`, if it is recorded.
     pub(crate) fn committed_at(&self, index: Index) -> Option<u64> {
         self.times.as_ref()?.of(index)
     }
@@ -206,7 +207,7 @@ mod tests {
 
     use super::*;
 
-    /// A node that is started again knows when its entries were committed, and believes no damaged file.
+    /// Commit times survive a restart, and a corrupt file is ignored.
     #[test]
     fn kept_over_a_start() {
         let (disk, times) = (MemBackend::new(), CommitTimes::default());
@@ -236,7 +237,7 @@ mod tests {
         }
     }
 
-    /// An entry has the time at which a quorum had it, or a later one, and never one before an entry that it follows.
+    /// An entry's time is at or after its commit, and never before that of an earlier entry.
     #[test]
     fn times_ascend() {
         let times = CommitTimes::default();
@@ -270,7 +271,7 @@ mod tests {
         }
     }
 
-    /// However many there are, the newest are exact, and the memory is bounded.
+    /// With any number of records, the newest are exact and memory is bounded.
     #[test]
     fn old_ones_are_thinned_out() {
         let times = CommitTimes::default();

@@ -1,21 +1,22 @@
-//! Deleted databases: what the log says of them, and what that means to a node.
+//! Database deletion: its representation in the log, and its effect on a node.
 //!
-//! A database is deleted by a transaction of one entry, which leaves it nothing but a [blank
-//! page](ferrolite_pager::blank). No new format is needed for that, and no word among the nodes about who knows it: a program
-//! from before this one makes an empty database of it and goes on, and once it is replaced by a newer one, the file goes too.
+//! A database is deleted by a single-entry transaction that leaves it with only a [blank page](ferrolite_pager::blank).
+//! This needs no new format and no capability negotiation: an older version treats the result as an empty database and
+//! continues, and the file is removed once that node is upgraded.
 //!
 //! ```text
 //!  old transactions ─► deletion ─► transactions of the next database of that name
 //!                      1 page, the blank one: an anchor; nothing after it refers to anything before it
 //! ```
 //!
-//! - **Files.** [Redo](crate::storage::redo) removes the file where it would write one with that page alone. It needs no engine, so a
-//!   database that none can read is deleted like any other. A node that was away gets the entry, or a snapshot without the
-//!   database, which removes the file as well.
-//! - **The leader** closes the engine under its sessions in the moment in which the entry goes into its log: what they
-//!   committed before is before it, and nothing of theirs comes after it. Nobody opens the database until the entry is
-//!   committed and the file is gone; opening it then makes a new one.
-//! - **Followers** that have it [open for stale reads](crate::databases::follower_reads) close it when the feed comes to the entry.
+//! - **Files.** [Redo](crate::storage::redo) removes the file instead of writing one with only that page. It needs no
+//!   engine, so a database that no engine can read is deleted like any other. A node that was offline receives the
+//!   entry, or a snapshot without the database, which also removes the file.
+//! - **The leader** closes the engine, despite open sessions, at the moment when the entry is appended to its log.
+//!   Their earlier commits precede the entry, and none follow it. The database cannot be opened until the entry is
+//!   committed and the file is removed; opening it then creates a new one.
+//! - **Followers** that have it [open for stale reads](crate::databases::follower_reads) close it when the feed reaches
+//!   the entry.
 
 use bytes::Bytes;
 use ferrolite_pager::{blank_page, is_blank_page};
@@ -23,7 +24,7 @@ use ferrolite_wal::frames::{Part, PartHeader, PartWriter, TransactionId};
 
 use crate::error::Error;
 
-/// The entry that deletes a database, and says who does that.
+/// Builds the entry that deletes a database and records the deleting user.
 pub(crate) fn entry(
     database: &str,
     page_size: u32,
@@ -41,7 +42,7 @@ pub(crate) fn is_deletion(last: &Part) -> bool {
     let (Some(frame), 1) = (frames.next(), last.db_size()) else {
         return false;
     };
-    // The page is looked at only where it can be this one.
+    // The cheap checks come first, so that the page is decoded only if it can be the blank one.
     frames.len() == 0
         && last.number() == 0
         && !last.leans()
@@ -51,7 +52,7 @@ pub(crate) fn is_deletion(last: &Part) -> bool {
             .is_ok_and(|page| is_blank_page(&page))
 }
 
-/// [`is_deletion`] of the payload of an entry, most of which are seen not to be one by their headers.
+/// Like [`is_deletion`], for the payload of an entry. Most entries are ruled out by their header.
 pub(crate) fn is_deletion_entry(payload: &Bytes) -> Result<bool, Error> {
     let header = PartHeader::decode(payload)?;
     if header.db_size != 1 || header.number != 0 || header.leans {
@@ -67,7 +68,7 @@ mod tests {
 
     const ID: TransactionId = TransactionId(1, 2);
 
-    /// A deletion is known as one, and nothing else is; to every program it is a sound transaction.
+    /// Only a deletion is recognized as one, and it is a valid transaction for every version.
     #[test]
     fn known_by_its_page() {
         for page_size in [512, 4096, 65536] {

@@ -1,21 +1,21 @@
-//! How much room the disk has, looked at before it is gone.
+//! Free space monitoring: rejects writes before the disk is full.
 //!
-//! A write that finds the disk full half-way can only wait: it is in the engine, perhaps in other nodes' logs, and
-//! later readers wait as well. So the leader begins no new write when less than a *reserve* is left. What is
-//! under way then has the reserve to end in, reads go on, and writes go on as soon as there is room again.
+//! A write that finds the disk full halfway can only wait: it is in the engine, perhaps in other nodes' logs, and later
+//! readers wait as well. The leader therefore starts no new write when less than a *reserve* is free. Writes in
+//! progress can finish within the reserve, reads continue, and writes resume as soon as space is available.
 //!
-//! What is in the log and not in the database files yet will be written once more, and only then can the log let go of it. So
-//! as much room is *owed* to the files, on top of the reserve: without it a checkpoint could not end, and nothing would ever
-//! go.
+//! Data that is in the log but not yet in the database files will be written once more before the log can drop it. That
+//! much space is *owed* to the files, in addition to the reserve. Without it a checkpoint could not finish, and no
+//! space would ever be freed.
 //!
-//! On a disk that has just become short the node lets go of what it does not need. That takes a moment, for which writes
-//! wait instead of being refused.
+//! When the disk first runs short, the node frees what it does not need. That takes a moment, during which writes wait
+//! instead of failing.
 //!
-//! Part of the reserve is for those who make room: when a database itself has filled the disk, DELETE, DROP and VACUUM are the
-//! way out. What they change has to go through the log first, which is why it must not all be taken by then. A database whose
-//! rows were deleted has room within its file, and takes writes again.
+//! Part of the reserve is for statements that free space: when a database has filled the disk, DELETE, DROP and VACUUM
+//! are the way out. Their changes must go through the log first, so the reserve must not be used up by then. A database
+//! whose rows were deleted has free pages in its file, and accepts writes again.
 //!
-//! No thread watches the disk for this: a writer looks before it begins, if the last look is not recent.
+//! No thread polls the disk for this: a writer checks before it starts, unless the last check is recent.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -29,16 +29,16 @@ use tokio::time::Instant;
 use crate::environment::{Disk, Space};
 use crate::error::Error;
 
-/// How long an answer is believed.
+/// How long the result of a check is cached.
 const STALE_AFTER: Duration = Duration::from_millis(100);
-/// Of a small file system only one part in this number is reserved. To delete most rows of a database takes about as much room
-/// as a quarter of it, in the log and beside it.
+/// The reserve is at most the file system's size divided by this. Deleting most rows of a database takes space of about
+/// a quarter of its size, in the log and beside it.
 const SMALLEST_SHARE: u64 = 4;
 
-/// What the node does not need is given up by then, if there was anything: it looks at its disk once a second.
+/// By this time the node has freed whatever it can, since it checks its disk once a second.
 const LETS_GO_WITHIN: Duration = Duration::from_secs(4);
 
-/// One part in this number of the reserve is not for those who make room either.
+/// The reserve divided by this is unavailable even to statements that free space.
 const LAST_SHARE: u64 = 4;
 
 /// See the [module](self).
@@ -48,7 +48,7 @@ pub(crate) struct DiskSpace {
     reserve_bytes: u64,
     owed_bytes: AtomicU64,
     state: Mutex<State>,
-    /// What the disk had at the last look, for those who cannot wait for it.
+    /// The space at the last check, for callers that must not wait for the disk.
     seen: Mutex<Option<Space>>,
 }
 
@@ -56,37 +56,37 @@ pub(crate) struct DiskSpace {
 struct State {
     looked_at: Option<Instant>,
     is_short: bool,
-    /// Since when it is.
+    /// Since when the disk is short of space.
     short_since: Option<Instant>,
-    /// The system did not say how much room there is when it was asked last.
+    /// Whether the last query for free space failed.
     is_unknown: bool,
     free_bytes: u64,
-    /// What no new write may use: it is for the end of those under way.
+    /// The space that no new write may use. It lets writes in progress finish.
     last_bytes: u64,
 }
 
-/// What a look at the data directory has found.
+/// The result of a check of the data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Look {
-    /// There is room.
+    /// There is enough free space.
     Enough,
     /// The disk is nearly full.
     Short,
-    /// The directory is not there any more.
+    /// The directory no longer exists.
     Gone,
 }
 
-/// There is not enough room to begin a write.
+/// There is not enough free space to start a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Short {
-    /// Bytes that are left.
+    /// The free space in bytes.
     pub(crate) free_bytes: u64,
-    /// The node may be about to make room.
+    /// Whether the node may be about to free space.
     pub(crate) may_pass: bool,
 }
 
 impl DiskSpace {
-    /// Watches the file system of `disk`, of which `reserve_bytes` are to stay free.
+    /// Monitors the file system of `disk`, on which `reserve_bytes` must stay free.
     pub(crate) fn new(disk: Arc<dyn Disk>, reserve_bytes: u64) -> Self {
         let state = State {
             looked_at: None,
@@ -105,12 +105,12 @@ impl DiskSpace {
         }
     }
 
-    /// Says how many bytes of the log are not in the database files yet.
+    /// Sets the number of log bytes that are not in the database files yet.
     pub(crate) fn owe(&self, bytes: u64) {
         self.owed_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// A directory in the data directory, made if it is not there.
+    /// A subdirectory of the data directory, created if it does not exist.
     pub(crate) fn part(&self, name: &str) -> Result<Arc<dyn Backend>, Error> {
         self.disk.part(name)
     }
@@ -120,7 +120,7 @@ impl DiskSpace {
         self.disk.path()
     }
 
-    /// Looks at the data directory and its disk; `None` if the system does not answer.
+    /// Checks the data directory and its disk. Returns `None` if the query fails.
     pub(crate) fn look(&self) -> Option<Look> {
         if !self.disk.exists() {
             return Some(Look::Gone);
@@ -165,18 +165,19 @@ impl DiskSpace {
         self.fresh_state().is_short
     }
 
-    /// How much is left, for the answer to a refused write.
+    /// The current shortage, for the error of a rejected write.
     pub(crate) fn shortage(&self) -> Short {
         self.state.lock().short()
     }
 
-    /// What the disk has, and how much of that no new write may take. Nothing, if the system does not say it.
+    /// The disk's space, and how much of it is unavailable to new writes. `None` if the query fails.
     pub(crate) fn whole(&self) -> Option<(Space, u64)> {
         let space = self.disk.space().ok()?;
         Some(self.with_reserve(space))
     }
 
-    /// The same as of the last look, of which there is one a second. It does not ask the disk, which may hang.
+    /// Like [`whole`](Self::whole), as of the last check, which runs once a second. Does not query the disk, which may
+    /// hang.
     pub(crate) fn seen(&self) -> Option<(Space, u64)> {
         let seen = *self.seen.lock();
         seen.map(|space| self.with_reserve(space))
@@ -191,7 +192,8 @@ impl DiskSpace {
         self.reserve_bytes.min(space.total / SMALLEST_SHARE)
     }
 
-    /// Whether a write may begin; `makes_room` is asked on a disk that is nearly full: whether the write needs no more of it.
+    /// Checks whether a write may start. On a nearly full disk, `makes_room` is called to decide whether the write
+    /// needs no additional space.
     pub(crate) fn begin_write(&self, makes_room: impl FnOnce() -> bool) -> Result<(), Short> {
         let (short, has_last) = {
             let state = self.fresh_state();
@@ -207,7 +209,7 @@ impl DiskSpace {
         }
     }
 
-    /// Whether a write may begin that needs about `bytes`.
+    /// Checks whether a write that needs about `bytes` may start.
     pub(crate) fn check(&self, bytes: u64) -> Result<(), Short> {
         let state = self.fresh_state();
         if state.is_short || state.free_bytes < bytes {
@@ -219,7 +221,7 @@ impl DiskSpace {
     fn note(&self, state: &mut State, space: Space) {
         let reserve = self.reserve(space);
         let owed = self.owed_bytes.load(Ordering::Relaxed);
-        // Some more than the reserve must be free again, so that it does not go to and fro.
+        // Hysteresis: somewhat more than the reserve must be free again, so that the state does not flap.
         let needed = if state.is_short {
             reserve.saturating_add(reserve / 4)
         } else {
@@ -276,7 +278,7 @@ mod tests {
         state.is_short
     }
 
-    /// Writes end at the reserve, and go on a little above it.
+    /// Writes stop at the reserve, and resume slightly above it.
     #[test]
     fn the_reserve_stays_free() {
         let directory = tempfile::tempdir().unwrap();
@@ -287,7 +289,7 @@ mod tests {
         assert!(!is_short(&room, 1000 * MIB, 40 * MIB));
     }
 
-    /// What the log holds for the database files is written once more, and needs its room.
+    /// Space is reserved for log data that has yet to be checkpointed.
     #[test]
     fn what_is_owed_stays_free() {
         let directory = tempfile::tempdir().unwrap();
@@ -298,7 +300,7 @@ mod tests {
         assert!(!is_short(&room, 1000 * MIB, 51 * MIB));
     }
 
-    /// Writers wait while the node may still make room, and only then.
+    /// Writers wait only while the node may still free space.
     #[test]
     fn a_new_shortage_may_pass() {
         let directory = tempfile::tempdir().unwrap();
@@ -317,7 +319,7 @@ mod tests {
         assert!(room.shortage().may_pass);
     }
 
-    /// A small file system is not all reserve.
+    /// The reserve does not take up all of a small file system.
     #[test]
     fn small_disks_can_be_used() {
         let directory = tempfile::tempdir().unwrap();
@@ -326,7 +328,7 @@ mod tests {
         assert!(is_short(&room, 64 * MIB, 15 * MIB));
     }
 
-    /// A real file system answers, and a write that is larger than it is refused.
+    /// A real file system is queried, and a write that exceeds it is rejected.
     #[test]
     fn a_real_disk_is_asked() {
         let directory = tempfile::tempdir().unwrap();

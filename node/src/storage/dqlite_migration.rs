@@ -1,15 +1,17 @@
-//! The data of a dqlite or cowsql server, taken over as that of a new cluster.
+//! Migration of a dqlite or cowsql server's data into a new cluster.
 //!
-//! The databases are made into what a cluster has, like those of an import, and go into a log after the founder. So what comes of it is
-//! an ordinary data directory, and the node starts on it as after a crash. Nothing in the old directory is changed, and the new one may
-//! lie in the same place.
+//! The databases are converted as in an import, and appended to a log after the bootstrap entry. The result is an
+//! ordinary data directory, on which the node starts as after a crash. Nothing in the old directory is changed, and the
+//! new directory may have the same path.
 //!
-//! Everything is written aside. When it is complete it gets a name that says so, and is moved to its place part by part, the file that
-//! makes it a data directory last. A crash before that name begins again, one after it goes on.
+//! Everything is written to a staging directory. When it is complete it is renamed, and its contents are moved into
+//! place one by one, ending with the file that marks a data directory. After a crash before the rename the migration
+//! starts over; after a later crash it resumes.
 //!
-//! **Several servers** cannot each take over what they have: they would found as many clusters. Nor can they go on with their logs and
-//! votes as one, entry by entry: the old directories stay, and what is converted a second time would vote again. So a node by itself
-//! refuses what has several members, and somebody decides whose data goes on.
+//! **Several servers** cannot each migrate their own data, because each would bootstrap a separate cluster. Nor can
+//! they continue as one cluster with their logs and votes converted entry by entry: the old directories remain, and a
+//! directory converted a second time would vote again. A node therefore refuses to migrate a cluster with several
+//! members until the operator chooses whose data to keep.
 
 use std::fs::File;
 use std::io::{BufReader, Read};
@@ -32,25 +34,26 @@ use crate::storage::identity::is_data_directory;
 use crate::storage::recovered_members::{self, DATA, move_into, remove};
 use crate::storage::store::Store;
 
-/// What is being made.
+/// The staging directory while it is being written.
 const UNFINISHED: &str = "takeover.new";
-/// What only has to be moved.
+/// The complete staging directory, whose contents only have to be moved.
 const FINISHED: &str = "takeover";
 /// The term of the first entries.
 const TERM: u64 = 1;
 
-/// A node's wish to have what a dqlite server had.
+/// The migration options of a node.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct DqliteMigration {
-    /// The server's directory. If there is none, files of dqlite may still lie in the node's own.
+    /// The server's directory. If `None`, the node's own directory is searched for dqlite files.
     pub(crate) from: Option<PathBuf>,
-    /// Whether the cluster had other servers, which are not to take over what they have.
+    /// Whether to migrate even though the cluster had other servers, which must then not migrate their data.
     pub(crate) alone: bool,
 }
 
-/// Makes a node's data directory what it has to be before the node opens it: it takes over what a dqlite server has left, and goes on
-/// with what was left for [several nodes](successors). `joins` tells that the node gets its data from others. Returns the
-/// role that the node waits for, if it is to get its data from a founder, and does not found a cluster then.
+/// Prepares a node's data directory before it is opened: migrates the files of a dqlite server, and claims a directory
+/// that was recovered for [several nodes](recovered_members). `joins` means that the node receives its data from
+/// others. If the node must receive its data from the bootstrapping node, returns the role that it waits for; it then
+/// does not bootstrap a cluster.
 pub(crate) fn prepare(
     directory: &Path,
     (id, address): (u64, &str),
@@ -73,7 +76,7 @@ pub(crate) fn prepare(
     recovered_members::claim(directory, id)
 }
 
-/// The directory of a dqlite server that has belonged to a cluster, if there is one.
+/// Opens the directory of a dqlite server that has belonged to a cluster, if there is one.
 fn left(from: &Path) -> Result<Option<dqlite::Directory>, Error> {
     let Some(old) = dqlite::Directory::open(from)? else {
         return Ok(None);
@@ -115,7 +118,7 @@ fn refused(from: &Path, reason: String) -> Error {
     }
 }
 
-/// Makes `directory` that of a node which has founded a cluster, with the databases of a dqlite server.
+/// Turns `directory` into that of a node that has bootstrapped a cluster with the databases of a dqlite server.
 fn take_over(
     old: &dqlite::Directory,
     directory: &Path,
@@ -124,7 +127,7 @@ fn take_over(
 ) -> Result<(), Error> {
     let root = DirBackend::open(directory)?;
     let place = directory.join(UNFINISHED);
-    // What an earlier attempt has left.
+    // Remove the leftovers of an earlier attempt.
     remove(&place)?;
     let made = make(old, &place, founder, options);
     let databases = match made {
@@ -148,7 +151,7 @@ fn take_over(
     Ok(())
 }
 
-/// Makes the whole directory at `place`. Returns the names of the databases.
+/// Builds the complete directory at `place`. Returns the names of the databases.
 fn make(
     old: &dqlite::Directory,
     place: &Path,
@@ -175,7 +178,7 @@ fn make(
     Ok(names)
 }
 
-/// Makes the file `new`, which a cluster can have, of a database.
+/// Converts a database into the file `new`, in a form that a cluster can use.
 fn adapt(database: &Database, new: &Path, from: &Path, page_size: u32) -> Result<(), Error> {
     let Database { name, path, .. } = database;
     let refuse = |why: String| {
@@ -224,7 +227,7 @@ fn first_page(path: &Path) -> Result<Vec<u8>, Error> {
     Ok(page)
 }
 
-/// Appends a database as one transaction after the entry `last`. Returns the last entry then.
+/// Appends a database as one transaction after the entry `last`. Returns the new last index.
 fn log_database(store: &Store, name: &str, path: &Path, last: Index) -> Result<Index, Error> {
     let unable = |error| Error::io(format!("reading {}", path.display()), error);
     let mut index = last;
@@ -253,7 +256,7 @@ fn log_database(store: &Store, name: &str, path: &Path, last: Index) -> Result<I
     Ok(index)
 }
 
-/// Moves a directory that is complete to its place, if there is one.
+/// Moves a complete staging directory into place, if there is one.
 pub(super) fn finish(directory: &Path) -> Result<(), Error> {
     let made = directory.join(FINISHED);
     if is_data_directory(&made) {

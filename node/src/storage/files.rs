@@ -1,11 +1,11 @@
-//! The database files of a node, of which only a bounded number are open.
+//! The cache of open database files, of which only a bounded number are open.
 //!
-//! A file costs two descriptors, its own and that of its sums, and a node may have thousands of databases. So a file is open
-//! while it is in use, and a [bounded number](Capacity::unused_files) of others stay open for the next user. A file with a failure or
-//! a corrupt page stays open, because closing it would forget that.
+//! A database costs two descriptors, for its file and its checksums, and a node may have thousands of databases. A file
+//! is therefore open while it is in use, and a [bounded number](Capacity::unused_files) of others stay open for the
+//! next use. A file with a failure or a corrupt page stays open, because closing it would lose that information.
 //!
-//! Redo can write more files than may be open. Those are closed without a sync, and reopened for [`Files::sync`]. The system may
-//! forget a failed write-back of a file that is closed, so the written pages are verified when the file is reopened.
+//! Redo can write more files than may be open. Those are closed without a sync, and reopened for [`Files::sync`]. The
+//! system may forget a failed write-back of a closed file, so the written pages are verified when the file is reopened.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -32,7 +32,7 @@ struct State {
     open: BTreeMap<String, Arc<PageFile>>,
     closed: BTreeSet<String>,
     unsynced: BTreeMap<String, Unsynced>,
-    /// The directory may have names that are not durable.
+    /// Whether the directory may have entries that are not durable.
     has_new_names: bool,
 }
 
@@ -45,7 +45,7 @@ struct Unsynced {
 }
 
 impl Files {
-    /// No file is known so far.
+    /// Creates an empty cache.
     pub(crate) fn new(
         directory: Directory,
         page_size: u32,
@@ -61,7 +61,8 @@ impl Files {
         }
     }
 
-    /// The file of the database `name`, created if there is none. Its name is durable after the next [`sync`](Self::sync).
+    /// Returns the file of the database `name`, creating it if necessary. Its name is durable after the next
+    /// [`sync`](Self::sync).
     pub(crate) fn get(&self, name: &str) -> Result<Arc<PageFile>, Error> {
         self.open(&mut self.state.lock(), name)
     }
@@ -71,7 +72,7 @@ impl Files {
             return Ok(Arc::clone(file));
         }
         state.close_unused(self.capacity.unused_files());
-        // Also if the file exists: the previous process may not have synced its name.
+        // Even if the file exists, the previous process may not have synced its name.
         state.has_new_names |= !state.closed.contains(name);
         let file = Arc::new(PageFile::open_without_directory_sync(
             &self.directory,
@@ -87,7 +88,8 @@ impl Files {
         Ok(file)
     }
 
-    /// Lets `write` write these pages into the file of a database. They are durable after the next [`sync`](Self::sync).
+    /// Calls `write` to write these pages into the file of a database. They are durable after the next
+    /// [`sync`](Self::sync).
     pub(crate) fn write(
         &self,
         name: &str,
@@ -140,7 +142,7 @@ impl Files {
         Ok(!state.unsynced.is_empty())
     }
 
-    /// The file of a database that is known.
+    /// Returns the file of a database if it is known.
     pub(crate) fn known(&self, name: &str) -> Result<Option<Arc<PageFile>>, Error> {
         let mut state = self.state.lock();
         if !state.open.contains_key(name) && !state.closed.contains(name) {
@@ -149,7 +151,7 @@ impl Files {
         self.open(&mut state, name).map(Some)
     }
 
-    /// The first database whose name is not before this one.
+    /// Returns the first database whose name sorts at or after `name`.
     pub(crate) fn first_from(&self, name: &str) -> Result<Option<(String, Arc<PageFile>)>, Error> {
         let mut state = self.state.lock();
         let from = (Bound::Included(name), Bound::Unbounded);
@@ -163,14 +165,14 @@ impl Files {
         Ok(Some((first, file)))
     }
 
-    /// The names of all databases that are known.
+    /// The names of all known databases.
     pub(crate) fn names(&self) -> Vec<String> {
         let state = self.state.lock();
         let open = state.open.keys().cloned();
         open.chain(state.closed.iter().cloned()).collect()
     }
 
-    /// The files that are open, which include all that have corrupt pages.
+    /// The open files, which include all that have corrupt pages.
     pub(crate) fn all_open(&self) -> Vec<(String, Arc<PageFile>)> {
         let state = self.state.lock();
         let open = state.open.iter();
@@ -205,7 +207,7 @@ impl Files {
 impl State {
     /// Closes unused files until fewer than `limit` are open, as far as possible.
     fn close_unused(&mut self, limit: usize) {
-        // A file cannot come into use meanwhile: that takes the lock.
+        // No file can come into use in the meantime, because that takes the lock.
         let is_unused = |file: &Arc<PageFile>| Arc::strong_count(file) == 1;
         let Self {
             open,
@@ -222,7 +224,8 @@ impl State {
                 is_unused(file)
                     && match unsynced.get_mut(name) {
                         Some(unsynced) => closes_unsynced && unsynced.suspend(file),
-                        // Rare: the first page of a new database, or sums that the scrubber added. The mark does not cover them.
+                        // Rare: the first page of a new database, or checksums that the scrubber added. The mark does
+                        // not cover them.
                         None if !file.is_at_rest() => {
                             closes_unsynced && file.is_healthy() && file.sync().is_ok()
                         }
@@ -235,7 +238,8 @@ impl State {
 }
 
 impl Unsynced {
-    /// Prepares the file for being closed without a sync. Returns false if it has to stay open; its sync reports the reason.
+    /// Prepares the file for being closed without a sync. Returns false if it must stay open; its sync reports the
+    /// reason.
     fn suspend(&mut self, file: &PageFile) -> bool {
         if file.is_healthy() && file.flush().is_ok() {
             self.closed_with = self.digest(file).ok();
@@ -265,7 +269,7 @@ impl Unsynced {
         Ok(())
     }
 
-    /// A checksum of the file's length and of the sums of the written pages.
+    /// A checksum of the file's length and of the checksums of the written pages.
     fn digest(&self, file: &PageFile) -> Result<u32, Error> {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(&file.pages()?.to_le_bytes());

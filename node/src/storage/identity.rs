@@ -1,4 +1,4 @@
-//! Whose data directory it is, and what the consensus must never forget: two slot files.
+//! The node's identity and Raft hard state, each stored in a slot file.
 
 use std::path::Path;
 
@@ -20,12 +20,12 @@ pub(crate) const HARD_STATE: SlotKind = SlotKind {
     version: 1,
 };
 
-/// Bytes of a node's number and incarnation.
+/// The encoded size of a node's id and incarnation.
 const IDENTITY_BYTES: usize = 16;
-/// Stands behind them once the node leaves its role to the cluster.
+/// Follows them once the node allows automatic role assignment.
 const AUTOMATIC_ROLE: u8 = 1;
 
-/// The node whose directory this is, and its incarnation, if it is anyone's.
+/// The id and incarnation of the directory's owner, if it has one.
 fn identity(root: &dyn Backend) -> Result<Option<(u64, u64)>, Error> {
     let Some((_, payload)) = SlotFile::open(root, IDENTITY)? else {
         return Ok(None);
@@ -34,26 +34,26 @@ fn identity(root: &dyn Backend) -> Result<Option<(u64, u64)>, Error> {
     Ok(Some(identity))
 }
 
-/// Number and incarnation of a node, as the file [`IDENTITY`] has them.
+/// Decodes the id and incarnation from the payload of [`IDENTITY`].
 pub(crate) fn identity_of(payload: &[u8]) -> Option<(u64, u64)> {
     Some((u64_at(payload, 0)?, u64_at(payload, 8)?))
 }
 
-/// The node whose data directory this is; `None` if it is no data directory.
+/// The id of the node that owns this data directory; `None` if it is not a data directory.
 pub(crate) fn owner(directory: &Path) -> Result<Option<u64>, Error> {
-    // Opening makes what is missing, and nobody who asks wants that.
+    // Opening would create a missing directory, which a query must not do.
     if !is_data_directory(directory) {
         return Ok(None);
     }
     Ok(identity(&DirBackend::open(directory)?)?.map(|(id, _)| id))
 }
 
-/// Whether there is the data of a node.
+/// Whether the directory holds the data of a node.
 pub(crate) fn is_data_directory(directory: &Path) -> bool {
     directory.join(IDENTITY.name).exists()
 }
 
-/// Checks that the directory is node `id`'s, or makes it so; returns its incarnation.
+/// Checks that the directory belongs to node `id`, or claims it if it has no owner. Returns its incarnation.
 pub(super) fn identify(root: &dyn Backend, id: u64, random: &dyn Random) -> Result<u64, Error> {
     if let Some((found, incarnation)) = identity(root)? {
         if found != id {
@@ -68,7 +68,7 @@ pub(super) fn identify(root: &dyn Backend, id: u64, random: &dyn Random) -> Resu
     renew(root, id, random)
 }
 
-/// Makes the directory node `id`'s, whoever had it, with an incarnation that nobody knows yet, which is returned.
+/// Assigns the directory to node `id`, regardless of its previous owner, and returns its new incarnation.
 pub(super) fn renew(root: &dyn Backend, id: u64, random: &dyn Random) -> Result<u64, Error> {
     let incarnation = random.next()?.max(1);
     let payload = [id.to_le_bytes(), incarnation.to_le_bytes()].concat();
@@ -80,8 +80,8 @@ pub(super) fn open_hard_state(root: &dyn Backend) -> Result<(SlotFile, HardState
     match SlotFile::open(root, HARD_STATE)? {
         Some((slot, payload)) => {
             let state = HardState::decode(&payload).map_err(|_| damaged(HARD_STATE.name))?;
-            // What was read may be in the system's cache only, from a save that the crash cut short. Nothing
-            // may be built on it before it is durable.
+            // The value read may exist only in the page cache, from a save that a crash interrupted. It must be durable
+            // before anything depends on it.
             slot.save(&payload)?;
             Ok((slot, state))
         }
@@ -92,7 +92,7 @@ pub(super) fn open_hard_state(root: &dyn Backend) -> Result<(SlotFile, HardState
     }
 }
 
-/// Whether the node leaves its role to the cluster: it is `asked` to now, or was at an earlier start.
+/// Whether the node allows automatic role assignment: it is `asked` to now, or was at an earlier start.
 pub(super) fn leaves_role(root: &dyn Backend, asked: bool) -> Result<bool, Error> {
     let Some((slot, payload)) = SlotFile::open(root, IDENTITY)? else {
         return Ok(asked);

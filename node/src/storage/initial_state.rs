@@ -1,4 +1,4 @@
-//! What a node knows of the past when it starts, for the consensus: read from the log, or made by founding a cluster.
+//! The initial Raft state of a starting node: recovered from the log, or created by bootstrapping a cluster.
 
 use ferrolite_consensus as consensus;
 use ferrolite_consensus::{
@@ -12,11 +12,11 @@ use crate::storage::deletion::is_deletion_entry;
 use crate::storage::membership;
 use crate::storage::store::Store;
 
-/// What the consensus needs to know about the past.
+/// The state from which the replica starts.
 #[derive(Debug)]
 pub(crate) struct InitialState {
     pub(crate) recovered: Recovered,
-    /// The last entry that the files hold and that deletes a database, if the log may have something of that.
+    /// The last checkpointed entry that deletes a database, if the log may still contain data of that database.
     pub(crate) deletion: Option<u64>,
 }
 
@@ -32,7 +32,7 @@ impl InitialState {
 }
 
 impl Store {
-    /// What the consensus needs to know of the log.
+    /// Recovers the initial state from the log.
     pub(super) fn past(&self, hard_state: HardState) -> Result<InitialState, Error> {
         let (boundary_index, boundary_term) = self.log.base();
         let mut recovered = Recovered::empty();
@@ -75,7 +75,7 @@ impl Store {
         })
     }
 
-    /// Makes this node the founder and only member of a new cluster.
+    /// Bootstraps a new cluster with this node as its only member.
     pub(crate) fn found_cluster(
         &self,
         id: u64,
@@ -86,7 +86,7 @@ impl Store {
         let configuration = Configuration::new(vec![member]).map_err(consensus::Error::from)?;
         let cluster = random_cluster(self.random())?;
         let (state, first) = bootstrap(cluster, &configuration);
-        // The entry first: a crash in between leaves a directory without a cluster, which founds one again.
+        // Write the entry first: a crash in between leaves a directory without a cluster, which bootstraps again.
         self.log.append(&[Record {
             index: first.index,
             term: first.term,
@@ -102,13 +102,13 @@ impl Store {
     }
 }
 
-/// A number for a new cluster.
+/// Generates a cluster id.
 pub(crate) fn random_cluster(random: &dyn Random) -> Result<u128, Error> {
     Ok(u128::from(random.next()?) << 64 | u128::from(random.next()?.max(1)))
 }
 
-/// The log's terms as the consensus wants them: damaged entries whose term is not known have the highest that they can have,
-/// that of the next ones, or `last`.
+/// Converts the log's terms for Raft. Corrupt entries of unknown term get the highest possible one: that of the
+/// following entries, or `last`.
 fn terms(runs: &[ferrolite_wal::TermRun], last: u64) -> Vec<consensus::TermRun> {
     let mut terms: Vec<consensus::TermRun> = Vec::new();
     let mut next = last;

@@ -1,8 +1,7 @@
-//! What is in the data directory of a node that does not run, and what of it is damaged. Nothing is changed.
+//! Read-only inspection and verification of the data directory of a stopped node.
 //!
-//! [`inspect`] is quick and says what there is: whose directory it is, its votes, its log, its databases. [`verify`]
-//! reads every record and every page. Both keep a node from being started on the directory meanwhile, and refuse one
-//! that runs.
+//! [`inspect`] is quick, and reports the directory's owner, votes, log and databases. [`verify`] reads every record and
+//! every page. Both lock the directory so that no node can start on it meanwhile, and fail if a node is running.
 
 use std::path::Path;
 
@@ -17,36 +16,37 @@ use crate::storage::identity::{HARD_STATE, IDENTITY, identity_of, is_data_direct
 use crate::storage::membership;
 use crate::storage::store::LOG_DIRECTORY;
 
-/// See [`inspect`].
+/// The result of [`inspect`].
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Inspection {
-    /// Number and incarnation of the node whose directory it is; `None` if the file that says it is damaged.
+    /// The id and incarnation of the directory's owner; `None` if the identity file is corrupt.
     pub node: Option<(u64, u64)>,
-    /// Term, vote and cluster; `None` if the node never saved them, or the file is damaged.
+    /// The term, vote and cluster; `None` if the node never saved them, or the file is corrupt.
     pub hard_state: Option<HardState>,
-    /// The members before the log's first entry, and the index from which on they were so. Later changes are in the log.
+    /// The configuration before the log's first entry, and the index at which it took effect. Later changes are in the
+    /// log.
     pub members: Option<(Index, Configuration)>,
     /// The log.
     pub log: LogReport,
-    /// The databases, the checkpoint's mark, and a snapshot that is being received.
+    /// The databases, the checkpoint mark, and any snapshot that is being received.
     pub files: pages::Inspection,
 }
 
-/// Something that is not as it was written.
+/// A corruption found in a data directory.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Damage {
-    /// In a file of the log, or a file of fixed values.
+    /// Corruption in a log file or a slot file.
     Record {
-        /// The file, from the data directory on.
+        /// The path of the file, relative to the data directory.
         file: String,
-        /// What is wrong, and where.
+        /// The kind and location of the corruption.
         damage: log::Damage,
     },
-    /// In a database, the checksums beside it, the checkpoint's mark or a snapshot.
+    /// Corruption in a database, its checksums, the checkpoint mark or a snapshot.
     Page(pages::Damage),
-    /// The file of the members cannot be read.
+    /// The membership file cannot be read.
     Members(String),
 }
 
@@ -76,17 +76,18 @@ impl std::fmt::Display for Damage {
     }
 }
 
-/// How much [`verify`] has looked at.
+/// The totals of a [`verify`] run.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct Verified {
-    /// Records of the log.
+    /// The number of log records.
     pub records: u64,
-    /// Bytes of a write to the log that a crash cut short. They are no damage: nobody was told that it was done.
+    /// Bytes of a log write that a crash interrupted. They are not corruption, because the write was never
+    /// acknowledged.
     pub torn_bytes: u64,
-    /// The databases.
+    /// The totals for the databases.
     pub files: pages::Verified,
-    /// Places that are damaged.
+    /// The number of corruptions found.
     pub damaged: u64,
 }
 
@@ -98,18 +99,18 @@ fn open(directory: &Path) -> Result<ReadOnlyDir, Error> {
 }
 
 fn read_log(root: &ReadOnlyDir, directory: &Path) -> Result<LogReport, Error> {
-    // A node that was started for the first time, and stopped at once.
+    // The node stopped immediately after its first start.
     if !directory.join(LOG_DIRECTORY).exists() {
         return Ok(log::log(&ferrolite_wal::backend::MemBackend::new())?);
     }
     Ok(log::log(&root.subdirectory(LOG_DIRECTORY)?)?)
 }
 
-/// Says what is in a data directory.
+/// Reports the contents of a data directory.
 ///
 /// # Errors
-/// When `directory` is none, belongs to a live process, was written by a newer program, cannot be read, or is so damaged
-/// that there is nothing to say; [`verify`] then tells more.
+/// Returns an error if `directory` is not a data directory, is in use by a running process, was written by a newer
+/// version, or cannot be read. Also fails if it is too corrupt to report on; [`verify`] then gives details.
 pub fn inspect(directory: &Path) -> Result<Inspection, Error> {
     let root = open(directory)?;
     let value = |kind: SlotKind| -> Result<Option<Vec<u8>>, Error> {
@@ -127,17 +128,17 @@ pub fn inspect(directory: &Path) -> Result<Inspection, Error> {
     })
 }
 
-/// Index and term of the last entry that was in the log.
+/// The index and term of the last entry that was in the log.
 pub(super) fn last_entry(directory: &Path) -> Result<(Index, Term), Error> {
     let log = read_log(&open(directory)?, directory)?;
     let newest = log.terms.last().filter(|_| log.last_index > log.base.0);
     Ok(newest.map_or(log.base, |run| (log.last_index, run.term)))
 }
 
-/// Reads every record and every page, and gives whatever is damaged to `found`.
+/// Reads every record and every page, and passes each corruption to `found`.
 ///
 /// # Errors
-/// As [`inspect`], for what makes it impossible to look.
+/// Returns the errors of [`inspect`] that prevent reading the directory.
 pub fn verify(directory: &Path, mut found: impl FnMut(Damage)) -> Result<Verified, Error> {
     let root = open(directory)?;
     let mut damaged = 0;

@@ -1,9 +1,9 @@
-//! The thread that writes the log: everything that gathers during one sync goes into the next.
+//! The log writer thread, with group commit: all work that arrives during one sync shares the next.
 //!
-//! The replica hands over work and goes on; this thread takes all that waits, writes it in order, syncs
-//! once, and reports. It is the only writer. A failed write or sync ends it for good: what the disk holds
-//! is no longer known, and the replica takes no further part. A full disk is different. Nothing was
-//! written then, so the same work is tried again until there is room.
+//! The replica queues work and continues. This thread takes all queued work, writes it in order, syncs once, and
+//! reports. It is the log's only writer. A failed write or sync ends it permanently: the disk's contents are then
+//! unknown, and the replica halts. A full disk is different. Nothing was written, so the same work is retried until
+//! there is space.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,28 +21,28 @@ use crate::storage::{Completions, FULL_PAUSE, Next};
 /// Work for the log writer, done in order.
 #[derive(Debug)]
 pub(crate) enum Work {
-    /// Entries; a first index that the log has already supersedes from there on.
+    /// Append entries. If the log already has the first index, they replace the log from there.
     Append { seq: u64, entries: Vec<Entry> },
-    /// The hard state.
+    /// Save the hard state.
     HardState { seq: u64, state: HardState },
-    /// The new content of a file in the data directory that may be lost. It is not synced.
+    /// Replace the content of an optional file in the data directory, without a sync.
     Hint { file: &'static str, bytes: Vec<u8> },
-    /// Entries before this one are not needed any more.
+    /// Drop the entries before `first`.
     Purge { first: Index },
-    /// Nor is a byte of them to be left on the disk.
+    /// Drop the entries before `first`, and leave none of their bytes on the disk.
     Erase { first: Index },
-    /// The disk is nearly full: files that are kept for reuse are to go.
+    /// Delete the files that are kept for reuse, because the disk is nearly full.
     GiveBack,
-    /// A snapshot is in place: the log is emptied, and continues after it. `token` is the consensus's.
+    /// Empty the log and continue after an installed snapshot. `token` comes from the Raft core.
     Reset { token: u64, install: Box<Install> },
 }
 
 /// Result of a [`Work`] item.
 #[derive(Debug)]
 pub(crate) enum Stored {
-    /// An append is on disk.
+    /// An append is durable.
     Appended { seq: u64, index: Index, term: Term },
-    /// The hard state is on disk.
+    /// The hard state is durable.
     HardState { seq: u64 },
     /// The log now begins with this entry.
     Purged { first: Index },
@@ -50,16 +50,16 @@ pub(crate) enum Stored {
     Erased { first: Index },
     /// The log was emptied, and continues after a snapshot.
     Reset { token: u64 },
-    /// Nothing is written any more.
+    /// The log writer has failed and stopped.
     Failed(String),
 }
 
 /// How far a batch was written.
 #[derive(Debug, PartialEq, Eq)]
 enum Progress {
-    /// All of it is written.
+    /// The whole batch is written.
     Done,
-    /// The disk is full. What is left of the batch is to be tried again once there is room.
+    /// The disk is full. The rest of the batch must be retried once there is space.
     Full,
 }
 
@@ -68,9 +68,9 @@ enum Progress {
 pub(crate) struct LogWriter {
     store: Arc<Store>,
     work: Receiver<Work>,
-    /// What was taken out of the queue and is not written yet.
+    /// Work that was dequeued and is not written yet.
     batch: VecDeque<Work>,
-    /// There was no room on the disk for the last batch.
+    /// Whether the last batch found the disk full.
     is_full: bool,
 }
 
@@ -84,7 +84,7 @@ impl LogWriter {
         }
     }
 
-    /// The thread: writes until the replica is gone.
+    /// The thread's main loop. Runs until the replica stops.
     pub(crate) fn run(mut self, replica: &impl Completions<Stored>) {
         while let Ok(first) = self.work.recv() {
             self.batch.push_back(first);
@@ -94,7 +94,7 @@ impl LogWriter {
         }
     }
 
-    /// Writes all that waits.
+    /// Writes all queued work.
     pub(crate) fn step(&mut self, replica: &impl Completions<Stored>) -> Next {
         self.batch.extend(self.work.try_iter());
         match write(&self.store, &mut self.batch, replica) {
@@ -113,7 +113,7 @@ impl LogWriter {
                 }
                 replica.drive();
                 if replica.has_stopped() {
-                    // Nobody was promised any of it.
+                    // None of this work was acknowledged.
                     log::warn!("there is no room for the last entries of the log");
                     return Next::End;
                 }
@@ -128,7 +128,7 @@ impl LogWriter {
     }
 }
 
-/// Writes a batch, in order, and tells the replica's queue what is on disk.
+/// Writes a batch in order, and posts completions to the replica.
 fn write(
     store: &Store,
     batch: &mut VecDeque<Work>,
@@ -180,7 +180,7 @@ fn write(
                     Err(error) if error.is_full() => false,
                     erased => erased?,
                 };
-                // What cannot be erased now may go all the same; it is asked for again.
+                // Entries that cannot be erased now can still be dropped. The erase is requested again.
                 report(Stored::Purged {
                     first: store.log.drop_prefix(first)?,
                 });
@@ -216,13 +216,13 @@ fn write(
     Ok(Progress::Done)
 }
 
-/// Work that makes room does not wait for work that needs it. Says whether there was any.
+/// Runs the work that frees space ahead of the work that needs it. Returns whether there was any.
 fn make_room(
     store: &Store,
     batch: &mut VecDeque<Work>,
     report: &impl Fn(Stored),
 ) -> Result<bool, Error> {
-    // After a snapshot, indexes are those of another log.
+    // After a reset, indexes refer to another log.
     let this_log = batch
         .iter()
         .position(|work| matches!(work, Work::Reset { .. }))
@@ -234,7 +234,7 @@ fn make_room(
     let Some(first) = purges.max() else {
         return Ok(false);
     };
-    // What is still to be written may come before what was there once, and has rotted.
+    // After corruption, entries that are still to be written may precede the purge point.
     let written = batch.iter().filter_map(|work| match work {
         Work::Append { entries, .. } => entries.first().map(|entry| entry.index),
         _ => None,

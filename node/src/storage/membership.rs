@@ -1,9 +1,8 @@
-//! The configuration at the log's beginning, which the log itself no longer tells.
+//! The membership file: the configuration at the start of the log, which compaction removes from the log itself.
 //!
-//! When entries are dropped from the log's front, the members that they named are kept in a small file of
-//! their own, written before the entries go. It may hold several configurations with their indexes: the log
-//! drops whole segments, so where it will begin is known only afterwards, and the reader takes the last one
-//! that is not after the log's boundary.
+//! The file is written before entries are dropped from the front of the log. It may hold several configurations with
+//! their indexes. The log drops whole segments, so its new start is known only afterwards, and the reader takes the
+//! last configuration that is not after the log's boundary.
 //!
 //! ```text
 //! "FRLTMEMB" · u32 version = 1 · u32 CRC-32 of what follows
@@ -44,7 +43,7 @@ pub(crate) fn save(directory: &dyn Backend, known: &[(Index, Configuration)]) ->
     out.put_slice(&body);
     let write = || -> std::io::Result<()> {
         let file = directory.open(NEW, true)?;
-        // What an earlier attempt has left.
+        // Discard the leftovers of an earlier attempt.
         file.set_len(0)?;
         file.write_at(0, &out)?;
         file.sync()?;
@@ -54,7 +53,8 @@ pub(crate) fn save(directory: &dyn Backend, known: &[(Index, Configuration)]) ->
     write().map_err(|error| Error::io("saving the members of the cluster", error))
 }
 
-/// Has the file say this, and does not write what it says already: a disk without any room can have its log shortened.
+/// Saves the configurations unless the file already has them, so that the log can be compacted on a completely full
+/// disk.
 pub(crate) fn keep(directory: &dyn Backend, known: &[(Index, Configuration)]) -> Result<(), Error> {
     // A file that cannot be read is replaced.
     if load(directory).is_ok_and(|saved| saved == known) {
@@ -63,7 +63,7 @@ pub(crate) fn keep(directory: &dyn Backend, known: &[(Index, Configuration)]) ->
     save(directory, known)
 }
 
-/// What [`save`] wrote last; nothing if it never did.
+/// Loads what [`save`] wrote last; empty if there is no file.
 pub(crate) fn load(directory: &dyn Backend) -> Result<Vec<(Index, Configuration)>, Error> {
     let read = || -> std::io::Result<Option<Vec<u8>>> {
         let file = match directory.open(FILE, false) {
@@ -111,7 +111,7 @@ mod tests {
     use ferrolite_consensus::{Member, Role};
     use ferrolite_wal::backend::DirBackend;
 
-    /// What was saved comes back; what was damaged is noticed, bit by bit.
+    /// The file round-trips, and every flipped bit is detected.
     #[test]
     fn keeps_members() {
         let dir = tempfile::tempdir().unwrap();

@@ -1,9 +1,10 @@
-//! The data directory: everything that a node has on its disk, and the code that reads and writes it.
+//! Storage: the data directory, and the code that reads and writes it.
 //!
-//! [`open`](open()) opens it, and [`store`] holds its parts. [`log_writer`] is the only writer of the log. [`redo`] writes
-//! committed pages from the log into the database files where no SQL engine has them open; [`pages`], [`page_image_cache`] and
-//! [`anchors`] are about how pages stand in the log. [`snapshot`] copies files between nodes, and [`scrub`] finds pages that
-//! have rotted, which [`repair`] puts back. Nothing here knows who leads.
+//! [`open`](open()) opens the directory, and [`store`] holds its parts. [`log_writer`] is the only writer of the log.
+//! [`redo`] writes committed pages from the log into the database files that no SQL engine has open. [`pages`],
+//! [`page_image_cache`] and [`anchors`] deal with the encoding of pages in the log. [`snapshot`] copies files between
+//! nodes. [`scrub`] finds corrupt pages, and [`repair`] restores them. Nothing here depends on which node is the
+//! leader.
 
 pub(crate) mod anchors;
 pub(crate) mod backup_hold;
@@ -34,22 +35,22 @@ use std::time::Duration;
 
 pub(crate) use self::open::open;
 
-/// How long to wait for room on a full disk before the next try.
+/// Retry delay on a full disk.
 pub(crate) const FULL_PAUSE: Duration = Duration::from_millis(250);
 
-/// What a thread that writes to the disk does after a step of its loop. In a simulation it is a task, which does the same.
+/// What a disk-writing thread, or its task in a simulation, does after a step of its loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Next {
-    /// Everything is done: it waits for more to do.
+    /// All work is done; wait for more.
     Wait,
-    /// There was no room on the disk: it repeats the step after this time.
+    /// The disk is full; repeat the step after this delay.
     Retry(Duration),
-    /// It ends.
+    /// Exit.
     End,
 }
 
 impl Next {
-    /// Takes steps, and sleeps between them, until everything is done. Returns whether the thread goes on.
+    /// Repeats `step`, sleeping between retries, until all work is done. Returns whether the thread continues.
     pub(crate) fn work_off(mut step: impl FnMut() -> Self) -> bool {
         loop {
             match step() {
@@ -61,23 +62,23 @@ impl Next {
     }
 }
 
-/// Where the threads that write to the disk report what they have done.
+/// The receiver of the completions of the disk-writing threads.
 pub(crate) trait Completions<T> {
-    /// Leaves a report, to be looked at with the next [`drive`](Self::drive).
+    /// Queues a completion for the next [`drive`](Self::drive).
     fn post(&self, done: T);
 
-    /// [Leaves](Self::post) a report, and has it looked at.
+    /// [Queues](Self::post) a completion and processes it.
     fn send(&self, done: T) {
         self.post(done);
         self.drive();
     }
 
-    /// Has the reports looked at, by this thread if no other does it already.
+    /// Processes the queued completions on this thread, unless another thread already does.
     fn drive(&self);
 
-    /// Whether nobody needs the work any more: who waits for room on a full disk may give up.
+    /// Whether the replica has stopped, so that a thread waiting for disk space may give up.
     fn has_stopped(&self) -> bool;
 
-    /// Whether no statement has come for a moment.
+    /// Whether no statement has run recently.
     fn is_quiet(&self) -> bool;
 }

@@ -1,4 +1,4 @@
-//! Opens a data directory, and finishes what a crash has interrupted.
+//! Crash recovery: opens a data directory and finishes interrupted operations.
 
 use crate::environment::Environment;
 use crate::error::Error;
@@ -7,8 +7,8 @@ use crate::storage::initial_state::InitialState;
 use crate::storage::snapshot::{self, Install};
 use crate::storage::store::Store;
 
-/// Opens the data directory of node `id` that `environment` has, or makes one. Its database files are of one state on return,
-/// unless the log is damaged or the disk full.
+/// Opens or creates the data directory of node `id` in `environment`. On return its database files are consistent,
+/// unless the log is corrupt or the disk is full.
 pub(crate) fn open(
     environment: Environment,
     id: u64,
@@ -20,16 +20,16 @@ pub(crate) fn open(
         install.put_in_place(&store)?;
         install.finish(&store)?;
     }
-    // The leader sends an incomplete one again from the beginning.
+    // The leader resends an incomplete snapshot from the beginning.
     snapshot::discard(&store.incoming)?;
     store.redo_interrupted_checkpoint()?;
-    // What cannot be used is to be known now, and not when a client asks for it.
+    // Detect unusable files now, and not when a client requests them.
     store.open_all()?;
     let past = store.past(hard_state)?;
     Ok((store, past))
 }
 
-/// The store of node 1 in this directory.
+/// Opens the store of node 1 in this directory.
 #[cfg(test)]
 pub(crate) fn open_for_test(directory: &std::path::Path, options: &Options) -> Store {
     let opened = Environment::system(directory).and_then(|found| open(found, 1, options));

@@ -1,16 +1,16 @@
-//! The last images of pages that went into the log, kept in memory for a while.
+//! A cache of the latest logged image of each recently written page.
 //!
-//! Two need them, and both soon after. The replica writes the next change of a page as the
-//! [difference](ferrolite_wal::frames#differences) against its last image. And the engine's other connections read the page,
-//! which without this would be put together again out of a chain of differences for each of them.
+//! It has two users, both shortly after the write. The replica logs the next change of a page as a
+//! [delta](ferrolite_wal::frames) against its last image. The engine's other connections read the page, and would
+//! otherwise each rebuild it from a chain of deltas.
 //!
-//! Memory is for the pages that are written again and again. Of the others, rows here and there in a large table, only the
-//! place is remembered, for as long as a difference may reach back to it. Before such a page is written, its last image is
-//! [read back](PageImageCache::recall) from the log, while the replica does something else.
+//! Images are kept for hot pages. For other pages, such as scattered rows of a large table, only the log position is
+//! kept, as long as a delta may refer to it. Before such a page is written, its last image is
+//! [read back](PageImageCache::recall) from the log, while the replica does other work.
 //!
-//! An image is known by the place in the log that it stands at, and by nothing else: so it does not matter whether it is
-//! still the page's newest, or whether the database has been closed or replaced meanwhile. Only when the log itself may
-//! have become another, because leadership was lost, are they forgotten.
+//! An image is identified only by its position in the log. It therefore does not matter whether it is still the page's
+//! newest, or whether the database has been closed or replaced since. The cache is cleared only when the log itself may
+//! have changed, because leadership was lost.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -21,25 +21,25 @@ use ferrolite_wal::frames::Base;
 use ferrolite_wal::view::FramePlace;
 use parking_lot::Mutex;
 
-/// Memory for images, of all databases together.
+/// Total memory for the images of all databases.
 const MAX_BYTES: usize = 2 << 20;
-/// Maximum further pages of which only the place is known. More than that, written whole, are as much log as differences can
-/// refer back over.
+/// Maximum number of additional pages of which only the position is kept. That many full pages fill as much log as
+/// deltas can refer back over.
 const MAX_PLACES: usize = 16_384;
 
-/// An image of a page, and where the log has it.
+/// An image of a page, and its position in the log.
 #[derive(Debug, Clone)]
 pub(crate) struct Logged {
     pub(crate) place: FramePlace,
-    /// How many differences it stands on in the log.
+    /// The length of its delta chain in the log.
     pub(crate) depth: u8,
-    /// The entry with the whole image that these stand on.
+    /// The entry with the full image at the start of that chain.
     pub(crate) root: Index,
     pub(crate) image: Bytes,
 }
 
 impl Logged {
-    /// The image as the base of a difference.
+    /// The image as the base of a delta.
     pub(crate) fn base(&self) -> Base<'_> {
         Base {
             place: self.place,
@@ -52,22 +52,22 @@ impl Logged {
 
 #[derive(Debug)]
 struct Kept {
-    /// With an empty image, if only the place is known.
+    /// The image is empty if only the position is kept.
     logged: Logged,
-    /// Its place in [`State::order`], or in [`State::places`].
+    /// Its key in [`State::order`] or [`State::places`].
     used: u64,
 }
 
 #[derive(Debug, Default)]
 struct State {
     databases: HashMap<Arc<str>, HashMap<u32, Kept>>,
-    /// The pages by when they were written or changed last, which is when they are worth something.
+    /// The pages with an image, ordered by their last write.
     order: BTreeMap<u64, (Arc<str>, u32)>,
-    /// The same for pages of which only the place is known.
+    /// The same for pages of which only the position is kept.
     places: BTreeMap<u64, (Arc<str>, u32)>,
     next: u64,
     bytes: usize,
-    /// No difference refers to an entry before this one.
+    /// No delta refers to an entry before this one.
     anchor: Index,
 }
 
@@ -85,7 +85,7 @@ impl Default for PageImageCache {
 }
 
 impl State {
-    /// Keeps an image, in place of the one before.
+    /// Stores an image, replacing the previous one.
     fn put(&mut self, name: &Arc<str>, page_no: u32, logged: Logged) {
         debug_assert!(
             logged.root <= logged.place.index,
@@ -108,7 +108,7 @@ impl State {
         }
     }
 
-    /// Those that nobody has written for longest give way, the images first.
+    /// Evicts the least recently written pages: first their images, then their positions.
     fn shrink(&mut self, max_bytes: usize) {
         while self.bytes > max_bytes
             && let Some((used, (name, page_no))) = self.order.pop_first()
@@ -142,7 +142,7 @@ impl State {
 }
 
 impl PageImageCache {
-    /// With this much memory for images.
+    /// Creates a cache with this much memory for images.
     pub(crate) fn within(max_bytes: usize) -> Self {
         Self {
             state: Mutex::default(),
@@ -150,14 +150,14 @@ impl PageImageCache {
         }
     }
 
-    /// The last image of a page, if it is here.
+    /// The last image of a page, if it is cached.
     pub(crate) fn last(&self, database: &str, page_no: u32) -> Option<Logged> {
         let state = self.state.lock();
         let kept = state.databases.get(database)?.get(&page_no)?;
         (!kept.logged.image.is_empty()).then(|| kept.logged.clone())
     }
 
-    /// Has the last image of a page here, if its place is known: `read` finds it there.
+    /// Loads the last image of a page with `read`, if only its position is cached.
     pub(crate) fn recall(
         &self,
         database: &str,
@@ -175,7 +175,7 @@ impl PageImageCache {
             return;
         };
         let mut state = self.state.lock();
-        // It may have been written again meanwhile, or forgotten.
+        // The page may have been rewritten or evicted in the meantime.
         if known(&state).is_some_and(|now| now.place == logged.place)
             && let Some((name, _)) = state.databases.get_key_value(database)
         {
@@ -185,7 +185,7 @@ impl PageImageCache {
         }
     }
 
-    /// Entry `index` is to be an anchor: what is known by its place alone serves no more.
+    /// Records that entry `index` will be an anchor, and drops the pages of which only the position is kept.
     pub(crate) fn begin_anew(&self, index: Index) {
         let mut state = self.state.lock();
         state.anchor = index;
@@ -194,7 +194,7 @@ impl PageImageCache {
         }
     }
 
-    /// The image that the log has at `place`, if it is here.
+    /// The image that the log has at `place`, if it is cached.
     pub(crate) fn at(&self, database: &str, page_no: u32, place: FramePlace) -> Option<Bytes> {
         let state = self.state.lock();
         let kept = state.databases.get(database)?.get(&page_no)?;
@@ -202,7 +202,7 @@ impl PageImageCache {
         is_here.then(|| kept.logged.image.clone())
     }
 
-    /// Keeps an image, in place of the one before. Those that nobody has written for longest give way.
+    /// Stores an image, replacing the previous one, and evicts the least recently written pages.
     pub(crate) fn put(&self, database: &str, page_no: u32, logged: Logged) {
         let mut state = self.state.lock();
         let state = &mut *state;
@@ -214,7 +214,7 @@ impl PageImageCache {
         state.shrink(self.max_bytes);
     }
 
-    /// Forgets all: what the log has at these places may be something else from now on.
+    /// Clears the cache, because the log may have different content at these positions from now on.
     pub(crate) fn clear(&self) {
         *self.state.lock() = State::default();
     }
@@ -242,7 +242,8 @@ mod tests {
         }
     }
 
-    /// The last image of each page is known, under its own place only; memory is bounded, and the oldest goes first.
+    /// The last image of each page is found only under its own position. Memory is bounded, and the oldest image is
+    /// evicted first.
     #[test]
     fn the_last_images() {
         let images = PageImageCache::default();
@@ -258,7 +259,7 @@ mod tests {
         let fit = u32::try_from(MAX_BYTES / PAGE).unwrap();
         for page_no in 1..=2 * fit {
             images.put("many", page_no, logged(u64::from(page_no), 3));
-            // Written again and again.
+            // A hot page.
             images.put("hot", 1, logged(u64::from(page_no), 4));
             assert!(images.state.lock().bytes <= MAX_BYTES);
         }
@@ -281,7 +282,7 @@ mod tests {
         assert_eq!(images.state.lock().bytes, 0);
     }
 
-    /// The image of a page that has not been written for a while is had again from its place, for as long as it may serve.
+    /// An evicted image is reloaded from its position, as long as a delta may refer to it.
     #[test]
     fn images_are_recalled() {
         let images = PageImageCache::within(2 * PAGE);
@@ -301,7 +302,7 @@ mod tests {
         images.recall("a", 1, |_| panic!("it is here"));
         images.recall("a", 9, |_| panic!("it never was"));
 
-        // Written again while its old image is being read.
+        // The page is rewritten while its old image is being read.
         images.recall("a", 2, |_| {
             images.put("a", 2, logged(9, 9));
             Some(logged(2, 2).image)
@@ -315,12 +316,13 @@ mod tests {
         assert_eq!((state.order.len(), state.bytes), (2, 2 * PAGE));
         assert_eq!(state.databases["a"].len(), 2);
         drop(state);
-        // What is in memory still can be read; it serves no more once it is not.
+        // An image from before the anchor is readable while it is in memory, but its position is not kept after
+        // eviction.
         images.put("a", 10, logged(10, 1));
         assert!(images.state.lock().places.is_empty());
     }
 
-    /// Places have a bound, too.
+    /// The number of positions is bounded too.
     #[test]
     fn places_are_bounded() {
         let images = PageImageCache::within(PAGE);

@@ -1,4 +1,4 @@
-//! Pages in log entries: how a transaction becomes entries, and how a page is found in one again.
+//! Page encoding: turns a transaction into log entries, and reads pages back from them.
 
 use std::io;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::storage::page_image_cache::{Logged, PageImageCache};
 use crate::storage::store::Store;
 use crate::thresholds::Thresholds;
 
-/// Where the engine's view of the log reads pages back from: the log, and the database file.
+/// The source from which the engine's log view reads pages: the log and the database file.
 #[derive(Debug)]
 pub(crate) struct LogPages {
     pub(crate) database: String,
@@ -36,7 +36,7 @@ impl PageSource for LogPages {
             return Ok(());
         }
         frames::page_at(&self.log, page_no, place, page).map_err(|error| {
-            // What the log has let go of is in the file.
+            // A page that the log has dropped is in the file.
             if !error.is_compacted() {
                 log::error!(
                     index = place.index,
@@ -62,8 +62,8 @@ impl PageSource for LogPages {
 /// Earlier releases put a counter into the second half of an id. No counter reaches this, and no working clock is below it.
 const EARLIEST_MICROS: u64 = 1 << 44;
 
-/// Gives every transaction that this process makes an id that no other has. The first half counts up from a random number. The second
-/// half is the time, which thereby is as durable as the transaction and equal on all nodes.
+/// Generates unique transaction ids. The first half counts up from a random number. The second half is the time, which
+/// is thus as durable as the transaction and equal on all nodes.
 #[derive(Debug)]
 pub(crate) struct TransactionIds {
     process: u64,
@@ -71,7 +71,7 @@ pub(crate) struct TransactionIds {
 }
 
 impl TransactionIds {
-    /// Ids of this process, told apart from every other by a random number.
+    /// Creates a generator. The random number `process` distinguishes its ids from those of other processes.
     pub(crate) fn new(process: u64) -> Self {
         Self {
             process,
@@ -79,55 +79,55 @@ impl TransactionIds {
         }
     }
 
-    /// The id of a transaction that is committed at `now`, since 1970.
+    /// The id of a transaction that commits at `now`, measured from the Unix epoch.
     pub(crate) fn next(&self, now: std::time::Duration) -> TransactionId {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let micros = u64::try_from(now.as_micros()).unwrap_or(u64::MAX);
         TransactionId(self.process.wrapping_add(number), micros)
     }
 
-    /// The time in an id, in microseconds since 1970; none if a leader of an earlier release made it.
+    /// The time in an id, in microseconds since the Unix epoch; `None` if a leader of an earlier release created it.
     pub(crate) fn time_of(id: TransactionId) -> Option<u64> {
         Some(id.1).filter(|micros| *micros >= EARLIEST_MICROS)
     }
 }
 
-/// A transaction, or some of a large one, encoded: the payloads of its entries, and where each frame went.
+/// An encoded transaction, or part of a large one: the payloads of its entries, and the position of each frame.
 #[derive(Debug, Default)]
 pub(crate) struct Encoded {
-    /// Number of the first of these parts.
+    /// The number of the first of these parts.
     pub(crate) first_part: u32,
     pub(crate) payloads: Vec<Bytes>,
     pub(crate) placed: Vec<(u64, Placed)>,
 }
 
-/// A small transaction on its way to the thread that knows which entry it will be, and so to which earlier entries its
-/// differences may refer.
+/// A small transaction that is not encoded yet. Only the replica knows its log index, and therefore which earlier
+/// entries its deltas may refer to.
 #[derive(Debug)]
 pub(crate) struct SmallTransaction {
     pub(crate) id: TransactionId,
     pub(crate) page_size: u32,
     pub(crate) pages: Vec<StagedPage>,
-    /// Who has committed it, for those who are to be told.
+    /// The committing user, for change data capture.
     pub(crate) user: Option<Arc<str>>,
 }
 
-/// A [`SmallTransaction`], encoded: its entry, and the images that can be the bases of later differences.
+/// An encoded [`SmallTransaction`]: its entry, and the images that can be the bases of later deltas.
 pub(crate) struct EncodedSmall {
     pub(crate) encoded: Encoded,
     pub(crate) images: Vec<(u32, Logged)>,
 }
 
 impl SmallTransaction {
-    /// Whether this transaction is one: it fits into one part, and is soon encoded.
+    /// Whether a transaction is small: it fits into one part, and is quick to encode.
     pub(crate) fn is_one(transaction: &TakenTransaction, thresholds: &Thresholds) -> bool {
         let most_bytes = transaction.pages * u64::from(transaction.page_size);
         transaction.pages <= thresholds.small_transaction_pages
             && most_bytes < PART_BYTES as u64 / 2
     }
 
-    /// The transaction as entry `index` of the log, whose differences may reach back to entry `reach`; without that it is
-    /// an anchor.
+    /// Encodes the transaction as log entry `index`, whose deltas may refer back to entry `reach`. Without `reach` the
+    /// entry is an anchor.
     pub(crate) fn encode(
         self,
         database: &str,
@@ -183,12 +183,12 @@ impl SmallTransaction {
 }
 
 impl Store {
-    /// Has the last images of these pages in memory, as far as the log has them and they can serve as bases.
+    /// Loads the last images of these pages into the cache, if the log has them and they can serve as bases.
     pub(crate) fn recall(&self, database: &str, pages: &[StagedPage]) {
         for StagedPage { page_no, image, .. } in pages {
             self.images.recall(database, *page_no, |place| {
                 let mut base = vec![0; image.len()];
-                // Without it the page is written whole.
+                // Without a base, the page is logged in full.
                 frames::page_at(&self.log, *page_no, place, &mut base).ok()?;
                 Some(base.into())
             });
@@ -196,10 +196,10 @@ impl Store {
     }
 }
 
-/// Turns the pages of a large transaction into entries, some of them at a time.
+/// Encodes the pages of a large transaction into entries, in batches.
 pub(crate) struct Encoder {
     writer: PartWriter,
-    /// What was not handed out yet.
+    /// The parts that have not been returned yet.
     ready: Encoded,
 }
 
@@ -217,7 +217,7 @@ impl Encoder {
         self
     }
 
-    /// Adds a page. Once there are `parts_at_once` whole parts, they are handed out.
+    /// Adds a page. Returns the complete parts once there are `parts_at_once` of them.
     pub(crate) fn push(
         &mut self,
         page: &StagedPage,
@@ -232,7 +232,7 @@ impl Encoder {
         let count = u32::try_from(self.ready.payloads.len()).unwrap_or(u32::MAX);
         let next_part = self.ready.first_part.saturating_add(count);
         let mut handed_out = std::mem::take(&mut self.ready);
-        // The last page may be in the part that has just been begun.
+        // The last page may be in the part that has just been started.
         let is_out = |(_, place): &(u64, Placed)| place.part < next_part;
         let (out, kept) = handed_out.placed.into_iter().partition(is_out);
         handed_out.placed = out;
@@ -241,7 +241,7 @@ impl Encoder {
         Ok(Some(handed_out))
     }
 
-    /// The rest, which commits, and says who does that.
+    /// Returns the remaining parts, the last of which commits the transaction and records its user.
     pub(crate) fn finish(mut self, db_size: u32, user: Option<&str>) -> Encoded {
         let last = self.writer.finish_for(db_size, user);
         self.ready.payloads.push(last);

@@ -1,23 +1,27 @@
-//! Who goes on with a data directory: what [`reconfigure`](crate::recovery::reconfigure) leaves for the next start.
+//! The members of a recovered cluster: the state that [`reconfigure`](crate::recovery::reconfigure) leaves for the next
+//! start.
 //!
-//! The folder `successors` names the members of a new cluster. Each of them may start on the directory, or on a copy of it:
+//! The folder `successors` lists the members of a new cluster. Each of them may start on the directory, or on a copy of
+//! it:
 //!
-//! - The *founder*, the voter with the lowest number, goes on with the data. It founds the cluster, as its only voter, and keeps the names
-//!   in `promised` until the others have [their votes](crate::node).
-//! - *Any other* begins with nothing, like a node that joins, and gets the data from the founder. What lay in the directory is put
-//!   aside, with the names. It founds no cluster, whatever it is told.
+//! - The *founder*, the voter with the lowest id, keeps the data. It bootstraps the cluster as its only voter, and
+//!   keeps the list in `promised` until the others are [promoted](crate::node).
+//! - *Any other member* starts empty, like a joining node, and receives the data from the founder. The directory's
+//!   previous contents are set aside, together with the list. It never bootstraps a cluster, regardless of its options.
 //!
 //! # Why no node can vote twice
 //!
-//! A vote is a promise that stands in a directory, and a directory can be copied. So nobody takes one over: the founder is alone in a
-//! cluster that did not exist before it started, and the others are made voters as in any cluster, with the data that they have by
-//! then. The number of the cluster and the incarnation of each directory are drawn at the start, and tell apart what began as copies:
+//! A vote is recorded in a directory, and a directory can be copied. No node therefore inherits a vote: the founder is
+//! alone in a cluster that did not exist before it started, and the others are promoted as in any cluster, with the
+//! data that they have by then. The cluster id and the incarnation of each directory are generated randomly at the
+//! start, and distinguish directories that began as copies:
 //!
-//! - *Two copies start as the founder.* These are two clusters, and each node belongs to the one that speaks to it first.
-//! - *A copy is laid over a node that has a vote.* The cluster knows that voter by its incarnation, and does not listen to the copy.
-//!   It has to be removed and added again, like any voter that has lost its directory.
-//! - *Several nodes are told the same members*, each with its own directory. The founder's data goes on. If another had more, that
-//!   is not lost: what was its own and no copy stays where it was put aside.
+//! - *Two copies start as the founder.* They form two clusters, and each other node belongs to the one that contacts it
+//!   first.
+//! - *A copy overwrites a voter.* The cluster knows that voter by its incarnation, and ignores the copy. It must be
+//!   removed and added again, like any voter that has lost its directory.
+//! - *Several nodes are given the same members*, each with its own directory. The founder's data is used. If another
+//!   node had more, that is not lost: data that was its own, and not a copy, stays where it was set aside.
 
 use std::path::Path;
 
@@ -30,11 +34,12 @@ use crate::storage::identity::{HARD_STATE, IDENTITY, is_data_directory, owner};
 use crate::storage::{membership, recovery};
 
 const SUCCESSORS: &str = "successors";
-/// What becomes of the same folder where the founder has started.
+/// The name of the same folder once the founder has started.
 const PROMISED: &str = "promised";
-/// Where the data of a member is that has begun with nothing.
+/// The folder with the previous data of a member that started empty.
 const ASIDE: &str = "superseded";
-/// What a node has to keep, the file that makes it a data directory last. The rest is made anew at each start.
+/// The files that a node must keep, ending with the one that marks a data directory. All others are recreated at each
+/// start.
 pub(super) const DATA: [&str; 6] = [
     "log",
     "databases",
@@ -44,13 +49,13 @@ pub(super) const DATA: [&str; 6] = [
     IDENTITY.name,
 ];
 
-/// Has these members go on with the directory.
+/// Records the members that will continue with the directory.
 pub(super) fn name(directory: &Path, members: &Configuration) -> Result<(), Error> {
     let folder = DirBackend::open(directory)?.subdirectory(SUCCESSORS)?;
     membership::save(&folder, &[(0, members.clone())])
 }
 
-/// The members that are to go on with the directory, if it waits for them.
+/// The members that will continue with the directory, if it is waiting for them.
 pub(super) fn named(directory: &Path) -> Result<Option<Configuration>, Error> {
     read(directory, SUCCESSORS)
 }
@@ -63,30 +68,30 @@ fn read(directory: &Path, folder: &str) -> Result<Option<Configuration>, Error> 
     Ok(membership::load(&folder)?.pop().map(|(_, members)| members))
 }
 
-/// Whether node `id` goes on with the data itself.
+/// Whether node `id` keeps the data.
 pub(super) fn is_founder(members: &Configuration, id: u64) -> bool {
     members.voter_ids().first() == Some(&id)
 }
 
-/// Nobody is waited for any more, and nobody is owed a vote.
+/// Removes the list of members and the pending promotions.
 pub(super) fn forget(directory: &Path) -> Result<(), Error> {
     remove(&directory.join(SUCCESSORS))?;
     keep_promises(directory)
 }
 
-/// The nodes to which this one, their cluster's founder, still owes a vote.
+/// The nodes that this node, their cluster's founder, still has to promote.
 pub(crate) fn promised(directory: &Path) -> Result<Vec<NodeId>, Error> {
     let members = read(directory, PROMISED)?;
     Ok(members.map_or(Vec::new(), |members| members.voter_ids().to_vec()))
 }
 
-/// They all have it.
+/// Records that all promotions are done.
 pub(crate) fn keep_promises(directory: &Path) -> Result<(), Error> {
     remove(&directory.join(PROMISED))
 }
 
-/// Has node `id` go on with the directory, if it was left for members of a new cluster. Says which role it is to get from
-/// the founder, if it is none itself.
+/// Claims the directory for node `id`, if it was left for the members of a new cluster. Unless the node is the founder,
+/// returns the role that the founder will give it.
 pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
     let Some(members) = named(directory)? else {
         return awaited(directory, id);
@@ -116,11 +121,11 @@ pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
     awaited(directory, id)
 }
 
-/// Moves everything out of the way, the names last. Doing it again goes on with it.
+/// Sets all data aside, the list of members last. Calling it again resumes an interrupted move.
 fn put_aside(directory: &Path) -> Result<(), Error> {
     let (root, aside) = (DirBackend::open(directory)?, directory.join(ASIDE));
     if is_data_directory(directory) && is_data_directory(&aside) {
-        // It is of another time.
+        // Left over from an earlier recovery.
         remove(&aside)?;
     }
     root.subdirectory(ASIDE)?;
@@ -130,7 +135,8 @@ fn put_aside(directory: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// The role that the node is to get, as long as there is what was put aside. A copy goes once a leader has taken the node in.
+/// The role that the node will get, as long as the data set aside exists. Data that was a copy is removed once a leader
+/// has adopted the node.
 fn awaited(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
     let aside = directory.join(ASIDE);
     let Some(members) = named(&aside)? else {
@@ -149,7 +155,7 @@ fn is_member(directory: &Path) -> Result<bool, Error> {
     Ok(state.is_some_and(|state| state.cluster != 0))
 }
 
-/// Moves a file or folder into another directory of the same disk, if it is there; durable on return.
+/// Moves a file or folder, if it exists, into another directory on the same file system. Durable on return.
 pub(super) fn move_into(from: &Path, to: &Path, name: &str) -> Result<(), Error> {
     let (old, new) = (from.join(name), to.join(name));
     if !old.exists() {
@@ -165,7 +171,7 @@ pub(super) fn move_into(from: &Path, to: &Path, name: &str) -> Result<(), Error>
     moved.map_err(|error| Error::io(format!("moving {}", old.display()), error))
 }
 
-/// Removes a folder, if it is there.
+/// Removes a folder if it exists.
 pub(super) fn remove(folder: &Path) -> Result<(), Error> {
     match std::fs::remove_dir_all(folder) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

@@ -1,15 +1,16 @@
-//! A new cluster out of one data directory, when a majority of the old one is gone for good, or all its members have moved.
+//! Disaster recovery: forms a new cluster from one data directory, when a majority of the old cluster is permanently
+//! lost or all its members have moved.
 //!
-//! No election can be won any more then, and rightly so: what is left cannot know whether the lost nodes have
-//! acknowledged more than it holds. Calling a function of this module is the decision to go on with what this directory
-//! has. One node becomes the only voter of a cluster with a *new* number; every other node of the old cluster is
-//! refused by it from then on, whatever it holds, and can come back only with an empty directory. So two
-//! halves of one cluster can never be recovered and then meet.
+//! No election can succeed in that situation, and rightly so: the remaining nodes cannot know whether the lost ones
+//! acknowledged more than they hold. Calling a function of this module is the decision to continue with the data in
+//! this directory. One node becomes the only voter of a cluster with a *new* id. It rejects every other node of the old
+//! cluster, whatever data that node holds; such a node can return only with an empty directory. Two halves of one
+//! cluster can thus never be recovered and then merge.
 //!
-//! Everything in this directory's log counts as committed afterwards, also what was never acknowledged.
+//! Everything in this directory's log counts as committed afterwards, including entries that were never acknowledged.
 //!
-//! [`found_anew`] does this at once, for the node whose directory it is. [`reconfigure`] leaves it to the next start, for any
-//! members, which go on with copies of the directory.
+//! [`found_anew`] does this immediately, for the node that owns the directory. [`reconfigure`] defers it to the next
+//! start, for any set of members, which continue with copies of the directory.
 
 use std::path::Path;
 
@@ -26,46 +27,47 @@ use crate::storage::{
     self, dqlite_migration, identity, initial_state, inspection, recovered_members,
 };
 
-/// A member of the cluster that [`reconfigure`] is to bring about.
+/// A member of the cluster that [`reconfigure`] creates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
-    /// Its number, not 0.
+    /// The node's id, which must not be 0.
     pub id: u64,
-    /// Where the others reach it.
+    /// The address at which the other nodes reach it.
     pub address: String,
-    /// What it is to do.
+    /// The node's role.
     pub role: Role,
 }
 
-/// Result of [`found_anew`].
+/// The result of [`found_anew`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct NewCluster {
-    /// The node whose directory it is.
+    /// The id of the node that owns the directory.
     pub id: u64,
-    /// Number of the cluster that is no more.
+    /// The id of the old cluster.
     pub old_cluster: u128,
-    /// Number of the new one.
+    /// The id of the new cluster.
     pub cluster: u128,
-    /// Log index and term up to which the directory's databases reach.
+    /// The log index and term of the last entry that the directory's databases include.
     pub last: (Index, Term),
-    /// The members that the directory knew.
+    /// The ids and addresses of the old members.
     pub old_members: Vec<(u64, String)>,
 }
 
-/// The number of the node whose data directory this is; `None` if it is no data directory.
+/// Returns the id of the node that owns this data directory, or `None` if it is not a data directory.
 ///
 /// # Errors
-/// When the directory is damaged, in use by a live process, or written by a newer program.
+/// Returns an error if the directory is corrupt, in use by a running process, or written by a newer version.
 pub fn owner(directory: &Path) -> Result<Option<u64>, Error> {
     identity::owner(directory)
 }
 
-/// Index and term of the last entry in a directory's log; (0, 0) where there is no data. Changes nothing, and does not ask whose it
-/// is. Of several directories the one with the highest term, and among those the highest index, has the most.
+/// Returns the index and term of the last entry in a directory's log, or (0, 0) if there is no data. Changes nothing,
+/// and does not check the owner. Of several directories, the one with the highest term, and among those the highest
+/// index, is the most up to date.
 ///
 /// # Errors
-/// When the directory is in use by a live process, written by a newer program, or cannot be read.
+/// Returns an error if the directory is in use by a running process, written by a newer version, or unreadable.
 pub fn last_entry(directory: &Path) -> Result<(Index, Term), Error> {
     match identity::is_data_directory(directory) {
         true => inspection::last_entry(directory),
@@ -73,12 +75,13 @@ pub fn last_entry(directory: &Path) -> Result<(Index, Term), Error> {
     }
 }
 
-/// Makes the node of this data directory the only voter of a new cluster, with `address` as its own. Durable on
-/// return; the node is then started as always. See the [module](self) for what that means.
+/// Makes the node of this data directory the only voter of a new cluster, with `address` as its address. The change is
+/// durable on return, and the node is then started as usual. See the [module](self) for the consequences.
 ///
 /// # Errors
-/// When `directory` is not a data directory of a node that held data, is damaged, in use by a live process, or not
-/// writable. Nothing was changed then, unless writing failed half-way; it can be called again in any case.
+/// Returns an error if `directory` is not the data directory of a node that held data, or is corrupt, in use by a
+/// running process, or not writable. Nothing was changed, unless a write failed halfway. The call can be repeated in
+/// any case.
 pub fn found_anew(directory: &Path, address: &str) -> Result<NewCluster, Error> {
     let Some(id) = owner(directory)? else {
         return Err(Error::NoDataDirectory(directory.to_owned()));
@@ -93,21 +96,21 @@ pub fn found_anew(directory: &Path, address: &str) -> Result<NewCluster, Error> 
     Ok(new)
 }
 
-/// Has `members` go on as a new cluster with the data of this directory, when they are started next: each on this directory, on a copy
-/// of it, or on an empty one. An empty directory will do as well, and need not exist.
+/// Arranges for `members` to form a new cluster with the data of this directory when they next start. Each may start on
+/// this directory, on a copy of it, or on an empty one. `directory` itself may be empty, and need not exist.
 ///
-/// The voter with the lowest number founds the cluster and sends the others the data, so it has to be there first. The other voters get
-/// their votes from it once they have the data. Where the nodes have directories of their own, and each of these is given the same members,
-/// it is the founder's data that goes on.
+/// The voter with the lowest id bootstraps the cluster and sends the data to the others, so it must be running first.
+/// It promotes the other voters once they have the data. If the nodes have their own directories and each is given the
+/// same members, the data of that first voter is used.
 ///
 /// # Errors
-/// When the directory is damaged, in use by a live process, or not writable, and when the members make no cluster. Nothing was changed
-/// then.
+/// Returns an error, and changes nothing, if the directory is corrupt, in use by a running process, or not writable, or
+/// if the members are not a valid configuration.
 pub fn reconfigure(directory: &Path, members: &[Member]) -> Result<(), Error> {
     let members = configuration(members)?;
     dqlite_migration::finish(directory)?;
     if let Some(id) = owner(directory)? {
-        // What keeps the data from going on is to be known now.
+        // Detect now anything that would prevent the recovery.
         let environment = Environment::system(directory)?;
         let (store, past) = storage::open(environment, id, &Options::default())?;
         force(&past.recovered, store.incarnation(), &members)?;
@@ -121,7 +124,7 @@ fn configuration(members: &[Member]) -> Result<Configuration, Error> {
     Ok(Configuration::new(members.collect()).map_err(consensus::Error::from)?)
 }
 
-/// Makes the directory that of the first voter, which founds a cluster of these members with what is in it.
+/// Assigns the directory to the first voter, and bootstraps a cluster of these members with its data.
 pub(super) fn found(directory: &Path, members: &Configuration) -> Result<NewCluster, Error> {
     let id = members.voter_ids().first().copied().unwrap_or_default();
     identity::renew(&DirBackend::open(directory)?, id, &SystemRandom)?;
@@ -146,7 +149,7 @@ pub(super) fn found(directory: &Path, members: &Configuration) -> Result<NewClus
     })
 }
 
-/// What a directory has to be given for that. Only the first voter has its vote from the beginning.
+/// The hard state and the entry that force this configuration. Only the first voter is a voter from the start.
 fn force(
     recovered: &Recovered,
     incarnation: u64,
@@ -166,7 +169,7 @@ fn force(
     Ok(force_members(recovered, cluster, &members)?)
 }
 
-/// The members that the log knows, with their addresses.
+/// The members in the log's last configuration, with their addresses.
 fn members_of(recovered: &Recovered) -> Vec<(u64, String)> {
     let newest = recovered.configurations.last();
     let members = newest.or(recovered.configuration.as_ref());

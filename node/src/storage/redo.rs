@@ -1,16 +1,15 @@
-//! Redo: what committed in the log, brought into the database files of a node on which no engine has them open.
+//! Redo: writes committed transactions from the log into the database files that no engine has open.
 //!
-//! The entries are read in their order, and what they come to is put together in memory: of each page the last image. So a
-//! page that a hundred transactions changed, each a little, is written once, and each of these changes is applied to the
-//! image that the one before has left here, instead of to one that is put together from the log again. When there are too
-//! many pages they are written out, and the next difference on one of them finds its base in the log, as any reader does.
+//! The entries are read in order, and the last image of each page is assembled in memory. A page that a hundred
+//! transactions each changed a little is thus written once, and each delta is applied to the image in memory instead of
+//! to one rebuilt from the log. When there are too many pages they are written out, and the next delta on one of them
+//! finds its base in the log, as any reader does.
 //!
-//! Doing it twice changes nothing, so a crash in the middle needs no other answer than to do it again; what the files hold
-//! in the meantime does not matter. That is why no difference is ever put onto a page of a file, which may be of any entry
-//! up to the mark's target.
+//! Redo is idempotent, so after a crash it is simply repeated, whatever the files hold. For that reason a delta is
+//! never applied to a page read from a file, which may stem from any entry up to the mark's target.
 //!
-//! A database that was [deleted](crate::storage::deletion) starts over there: its file is cut to nothing, and removed unless
-//! another transaction comes.
+//! A [deleted](crate::storage::deletion) database starts over: its file is truncated, and removed unless another
+//! transaction follows.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -24,26 +23,26 @@ use crate::error::Error;
 use crate::storage::deletion;
 use crate::storage::store::Store;
 
-/// Maximum bytes of pages that wait in memory to be written; in tests so few that they often do not fit.
+/// Maximum bytes of pages buffered in memory. Tests use a small limit, so that it is often exceeded.
 const MOST_BYTES: usize = if cfg!(test) { 20 << 10 } else { 4 << 20 };
 
 impl Store {
-    /// Brings the files from wherever a checkpoint was when the node stopped to the mark's target.
+    /// Finishes a checkpoint that was interrupted when the node stopped, up to the mark's target.
     pub(crate) fn redo_interrupted_checkpoint(&self) -> Result<(), Error> {
         let (done, target) = (self.mark.done(), self.mark.target());
-        // What is left of a log without its end may have been superseded: the consensus compares it first.
+        // The rest of a log that has lost its end may have been superseded, so Raft must compare it first.
         if done < target && target <= self.log.last_index() && !self.has_lost_end() {
             log::info!(from = done, to = target; "finishing an interrupted checkpoint");
             match self.redo(target) {
                 Ok(_) => self.mark.settle(),
-                // The entries will be fetched again, and the files are not used before they hold everything.
+                // The entries will be fetched again, and the files are not used before they are complete.
                 Err(Error::Storage(error)) if error.is_damaged() => {
                     log::error!(
                         error:%;
                         "the checkpoint cannot be finished before the log is whole again"
                     );
                 }
-                // It is finished later, once there is room.
+                // The checkpoint is finished later, once there is space.
                 Err(error) if error.is_full() => {
                     log::error!(
                         error:%;
@@ -56,13 +55,13 @@ impl Store {
         Ok(())
     }
 
-    /// Writes everything committed up to `to` into the files, syncs them, and moves the mark. Returns how
-    /// far it got: not into a transaction whose last part comes after `to`.
+    /// Writes everything committed up to `to` into the files, syncs them, and advances the mark. Returns the index
+    /// reached, which is before any transaction whose last part comes after `to`.
     pub(crate) fn redo(&self, to: Index) -> Result<Index, Error> {
         self.redo_of(to, |_| true)
     }
 
-    /// The same where no databases are kept but those that are `wanted`.
+    /// Like [`redo`](Self::redo), for a store that keeps only the `wanted` databases.
     pub(crate) fn redo_of(&self, to: Index, wanted: impl Fn(&str) -> bool) -> Result<Index, Error> {
         let from = self.mark.done();
         if to <= from {
@@ -80,8 +79,8 @@ impl Store {
         Ok(done.max(from))
     }
 
-    /// Makes what [`write_pages`](Self::write_pages) wrote durable, and the names of new files. The mark may move only if this
-    /// returns true: a new leader postpones most of the syncs until it serves.
+    /// Makes the writes of [`write_pages`](Self::write_pages), and the names of new files, durable. The mark may
+    /// advance only if this returns true: a new leader postpones most of the syncs until it serves.
     pub(crate) fn sync_pages(&self) -> Result<bool, Error> {
         // The files of a snapshot are validated when the mark reaches its end, which must happen before they are served.
         let postpones =
@@ -89,8 +88,8 @@ impl Store {
         Ok(self.files.sync(postpones)?)
     }
 
-    /// Writes the pages of the transactions that committed in `(from, to]`, of the databases that are `wanted`, without a
-    /// sync. Returns the first entry of a transaction of theirs that is not complete, if any.
+    /// Writes the pages of the `wanted` databases' transactions that committed in `(from, to]`, without a sync. Returns
+    /// the first entry of an incomplete transaction of theirs, if any.
     pub(crate) fn write_pages(
         &self,
         from: Index,
@@ -111,14 +110,14 @@ impl Store {
     }
 }
 
-/// What the entries of one database have come to, as far as it is not in the file.
+/// The accumulated changes of one database that are not in its file yet.
 struct Outcome {
     page_size: u32,
     pages: BTreeMap<u32, Page>,
-    /// Pages of the database now, and the fewest since the file was written; none if it is deleted.
+    /// The current size in pages, and the smallest since the file was written; 0 if the database is deleted.
     db_size: u32,
     least_size: u32,
-    /// The file does not have the last of it.
+    /// Whether the file lacks the latest changes.
     is_unwritten: bool,
 }
 
@@ -127,7 +126,7 @@ const UNKNOWN: Error = Error::Bug("redo writes pages of a database that it does 
 /// The last image of a page.
 struct Page {
     image: Vec<u8>,
-    /// Where the log has it.
+    /// Its position in the log.
     place: FramePlace,
     /// The entry that committed it.
     committed: Index,
@@ -135,17 +134,17 @@ struct Page {
 
 struct Redo<'a> {
     store: &'a Store,
-    /// The transactions of which some parts have been seen, and not the last.
+    /// The transactions whose last part has not been seen yet.
     open: Assembler,
     files: BTreeMap<String, Outcome>,
-    /// Bytes of all pages that wait.
+    /// Total bytes of the buffered pages.
     bytes: usize,
 }
 
 impl Redo<'_> {
     fn follow(&mut self, entry: Entry, wanted: &impl Fn(&str) -> bool) -> Result<(), Error> {
         if entry.kind == EntryKind::Noop {
-            // A new leader: what the one before did not finish never will be.
+            // A new leader: an incomplete transaction of its predecessor will never be completed.
             self.open.new_leader();
         }
         if entry.kind != EntryKind::Normal {
@@ -160,8 +159,8 @@ impl Redo<'_> {
             return Ok(());
         };
         if !committed.whole {
-            // It began before the first entry. The mark stops there only for another transaction that was still
-            // open, and this one was complete then and is in the file.
+            // The transaction began before the first entry. The mark stops there only for another transaction that was
+            // still open; this one was complete then and is in the file.
             return Ok(());
         }
         if deletion::is_deletion(&part) {
@@ -175,7 +174,7 @@ impl Redo<'_> {
         self.take_in(name, entry.index, &part, entry.index)
     }
 
-    /// Gives the database the size that it has after the transaction which ends with this part.
+    /// Sets the database's size to that after the transaction that ends with this part.
     fn resize(&mut self, last: &Part, db_size: u32) -> Result<(), Error> {
         let name = last.database();
         if !self.files.contains_key(name) {
@@ -206,7 +205,7 @@ impl Redo<'_> {
         Ok(())
     }
 
-    /// Takes in the pages of a part, which is entry `index`, of the transaction that entry `committed` commits.
+    /// Buffers the pages of the part in entry `index`, of the transaction that entry `committed` commits.
     fn take_in(
         &mut self,
         name: &str,
@@ -216,7 +215,7 @@ impl Redo<'_> {
     ) -> Result<(), Error> {
         let outcome = self.files.get_mut(name).ok_or(UNKNOWN)?;
         for frame in part.frames() {
-            // A page that the same transaction cut off again is not written after the end.
+            // Skip pages that the same transaction truncated away.
             if frame.page_no() > outcome.db_size {
                 continue;
             }
@@ -237,7 +236,7 @@ impl Redo<'_> {
         Ok(())
     }
 
-    /// Writes all that waits into the files.
+    /// Writes all buffered pages into the files.
     fn write(&mut self) -> Result<(), Error> {
         let target = self.store.mark.target();
         for (name, outcome) in &mut self.files {
@@ -275,8 +274,8 @@ impl Redo<'_> {
     }
 }
 
-/// The image of a frame of entry `index`. `before` is the last image of the page, of which this frame most often is a
-/// difference.
+/// Resolves the image of a frame of entry `index`. `before` is the page's last image, which is usually the base of this
+/// frame's delta.
 fn image(
     store: &Store,
     index: Index,

@@ -1,8 +1,8 @@
-//! Pages that have rotted, put back.
+//! Repair of corrupt pages.
 //!
-//! A rotten page comes back from the log, if the log still has it, and otherwise from any other node, from its log or its file:
-//! it is asked for by name. An answer is taken only if it has the checksum that the page must have, or is of a later entry that
-//! this node is about to write anyway. So a wrong answer, or a late one, does no harm.
+//! A corrupt page is restored from the log if the log still has it. Otherwise it is requested from the other nodes,
+//! which read it from their log or their file. A response is accepted only if it has the expected checksum, or stems
+//! from a later entry that this node is about to write anyway. A wrong or late response is therefore harmless.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use crate::error::Error;
 use crate::messages::{PageCopy, PageId};
 use crate::storage::store::Store;
 
-/// Maximum images of a page that are tried.
+/// Maximum number of images of a page that are tried.
 const MOST_IMAGES: usize = 256;
 
-/// Maximum images of a page that a peer is given out of the log.
+/// Maximum number of images of a page that are sent to a peer from the log.
 const IMAGES_GIVEN: usize = 32;
 
-/// Gives the images of a page in the entries up to `last` that this node still has to `take`, the newest first and not more
-/// than [`MOST_IMAGES`], with the entries that they are in, until it says that it has what it wanted.
+/// Passes the images of a page in the retained entries up to `last` to `take`, with their indexes, until `take` returns
+/// true. Images come newest first, at most [`MOST_IMAGES`] of them.
 fn images_in_log(
     store: &Store,
     name: &PageId,
@@ -41,7 +41,7 @@ fn images_in_log(
         if part.database() != name.database {
             return Ok(());
         }
-        // That of a transaction that was given up does no harm: nobody wants its checksum.
+        // An image from an abandoned transaction is harmless, because its checksum will not match.
         let mut frames = part.frames();
         if let Some(frame) = frames.rfind(|frame| frame.page_no() == name.page_no) {
             if found.len() == MOST_IMAGES {
@@ -58,9 +58,9 @@ fn images_in_log(
                     return Ok(true);
                 }
             }
-            // It is a difference, and the log begins after its base.
+            // The image is a delta, and its base has been compacted.
             Err(error) if error.is_compacted() => return Ok(false),
-            // Nor can its base be read; another one may do.
+            // Its base is corrupt; another image may serve.
             Err(error) if error.is_damaged() => {}
             Err(error) => return Err(error.into()),
         }
@@ -68,7 +68,7 @@ fn images_in_log(
     Ok(false)
 }
 
-/// Gives the entries from `first` to `last` to `visit`, except those that are damaged.
+/// Passes the entries from `first` to `last` to `visit`, skipping corrupt ones.
 fn scan_undamaged(
     store: &Store,
     first: Index,
@@ -85,7 +85,7 @@ fn scan_undamaged(
         match scanned {
             Ok(()) if stop == end => return Ok(()),
             Ok(()) => (next, stop) = (stop.saturating_add(1), end),
-            // What is before it comes first.
+            // Scan the entries before the corrupt one first.
             Err(Error::Storage(ferrolite_wal::Error::Damaged {
                 index: Some(damaged),
                 ..
@@ -95,8 +95,8 @@ fn scan_undamaged(
     }
 }
 
-/// Looks for the page as it has to be in the entries that this node still has. The log index that is known of it may be higher
-/// than that of the entry which it is of, so what it has to be need not be the newest.
+/// Searches the retained entries for the expected image of the page. The page's recorded log index may be higher than
+/// that of the entry that wrote it, so the expected image need not be the newest.
 pub(super) fn from_log(
     store: &Store,
     file: &Arc<PageFile>,
@@ -124,8 +124,8 @@ pub(super) fn from_log(
     Ok(repaired)
 }
 
-/// This node's copies of a page for a peer: the newest of its log, up to `applied`, which may not be in its file yet, and that
-/// of its file. The peer takes the one that it has lost.
+/// Returns this node's copies of a page for a peer: the newest in its log up to `applied`, which may not be in its file
+/// yet, and the one in its file. The peer picks the one that it has lost.
 pub(crate) fn read(store: &Store, name: &PageId, applied: Index) -> Vec<PageCopy> {
     let mut given = Vec::new();
     let unable = |error: &dyn std::fmt::Display| {
@@ -140,7 +140,7 @@ pub(crate) fn read(store: &Store, name: &PageId, applied: Index) -> Vec<PageCopy
             index,
             bytes: Bytes::from(bytes),
         });
-        // The newest may be of a transaction that was given up, or newer than what the peer knows of.
+        // The newest may belong to an abandoned transaction, or be newer than the peer knows.
         Ok(given.len() == IMAGES_GIVEN)
     });
     if let Err(error) = newest {
@@ -161,7 +161,7 @@ pub(crate) fn read(store: &Store, name: &PageId, applied: Index) -> Vec<PageCopy
     given
 }
 
-/// Puts a page back that a peer has given, if it is the one that was lost.
+/// Repairs a page with a peer's copy, if that is the lost version.
 pub(crate) fn from_peer(store: &Store, from: NodeId, given: &PageCopy) -> Result<(), Error> {
     let name = &given.name;
     let file = store
@@ -170,7 +170,7 @@ pub(crate) fn from_peer(store: &Store, from: NodeId, given: &PageCopy) -> Result
         .into_iter()
         .find(|(database, _)| *database == name.database)
         .map(|(_, file)| file);
-    // It may have been put back, or written again, since it was asked for.
+    // The page may have been repaired or rewritten since it was requested.
     let is_rotten =
         |file: &Arc<PageFile>| file.rotten().iter().any(|rot| rot.page_no == name.page_no);
     let Some(file) = file.filter(is_rotten) else {
@@ -253,7 +253,7 @@ mod tests {
         }
     }
 
-    /// A byte of page 2 changes on the disk.
+    /// Corrupts a byte of page 2 on the disk.
     fn rot(file: &PageFile) -> Rot {
         let on_disk = std::fs::File::options().write(true).open(file.path());
         on_disk.unwrap().write_all_at(&[8], 5000).unwrap();
@@ -261,7 +261,7 @@ mod tests {
         file.rotten().pop().unwrap()
     }
 
-    /// A page whose last image is a difference comes back from the log, as long as the log has what it stands on.
+    /// A page whose last image is a delta is repaired from the log, as long as the log has its base.
     #[test]
     fn pages_come_back_from_differences() {
         let directory = tempfile::tempdir().unwrap();
@@ -278,7 +278,7 @@ mod tests {
         assert!(from_log(&store, &file, &name, &rot(&file)).unwrap());
         assert_eq!(file.read_page(2).unwrap().bytes, page);
 
-        // The last entry is all that is left.
+        // Keep only the last entry.
         let last = store.log.entry(3).unwrap();
         store.log.reset(2, 1).unwrap();
         store.log.append(&[last]).unwrap();
@@ -286,8 +286,8 @@ mod tests {
         assert!(file.read_page(2).unwrap_err().is_rot());
     }
 
-    /// An entry that is damaged keeps nobody from the page in a later one: neither this node nor a peer that asks, which is
-    /// given older images of the page as well.
+    /// A corrupt entry hides the page in a later entry neither from this node nor from a peer, which also receives
+    /// older images of the page.
     #[test]
     fn damaged_entries_are_passed_over() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
-//! Pages that have rotted on this node's disk: how they are found.
+//! Scrubbing: background detection of corrupt pages on this node's disk.
 //!
-//! The thread that writes the database files also reads all of them, a little at a time, when it has nothing else to do. A page
-//! that is not what was written is [repaired](crate::storage::repair). Until then, reading the page is an error, and never
-//! gives the rotten bytes.
+//! The thread that writes the database files also reads all of them, a little at a time, when it is otherwise idle. A
+//! page that fails its checksum is [repaired](crate::storage::repair). Until then, reading the page is an error, and
+//! never returns the corrupt bytes.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -14,19 +14,19 @@ use crate::messages::PageId;
 use crate::storage::repair;
 use crate::storage::store::Store;
 
-/// Pages that are looked at in one go, and how often that happens: with pages of 4 KiB, four MiB a second.
+/// Pages checked per step, and the interval between steps: 4 MiB per second with 4 KiB pages.
 const PAGES_AT_ONCE: u32 = 256;
 const STEP_PAUSE: Duration = Duration::from_millis(250);
-/// The same when nobody reads, and nothing is left to look at.
+/// The interval when the node is idle and nothing is left to check.
 const QUIET_PAUSE: Duration = Duration::from_secs(2);
-/// Between two rounds through everything.
+/// Interval between two complete passes.
 const ROUND_PAUSE: Duration = Duration::from_secs(3600);
-/// How long until a page that nobody had is asked for again.
+/// Delay before a page that no peer had is requested again.
 const ASK_PAUSE: Duration = Duration::from_secs(2);
-/// Maximum pages that are repaired in one step.
+/// Maximum number of pages repaired in one step.
 const REPAIRS_AT_ONCE: usize = 64;
 
-/// Where the walk is, and what was asked for.
+/// The scrubber's position, and the pages requested from peers.
 #[derive(Debug)]
 pub(crate) struct Scrub {
     scrubber: Scrubber,
@@ -46,26 +46,26 @@ impl Scrub {
         }
     }
 
-    /// Has all pages looked at from now on, and once more those that this round has passed.
+    /// Starts a pass over all pages now, including those that the current pass has already checked.
     #[cfg(feature = "simulation")]
     pub(crate) fn begin_round(&mut self) {
         self.next_round = Instant::now();
     }
 
-    /// Whether the round is over, and nothing has been found that is not put back.
+    /// Whether the pass is complete and all corrupt pages are repaired.
     #[cfg(feature = "simulation")]
     pub(crate) fn is_done(&self, store: &Store) -> bool {
         let files = store.files.all_open();
         self.next_round > Instant::now() && files.iter().all(|(_, file)| file.rotten().is_empty())
     }
 
-    /// How long until the next step.
+    /// Time until the next step.
     pub(crate) fn due_in(&self) -> Duration {
         self.due.saturating_duration_since(Instant::now())
     }
 
-    /// Looks at some pages, puts back what the log has of those that have rotted, and returns the others, which peers
-    /// are to be asked for.
+    /// Checks some pages, and repairs corrupt ones from the log where possible. Returns the others, which must be
+    /// requested from peers.
     pub(crate) fn step(&mut self, store: &Store, is_quiet: bool) -> Vec<PageId> {
         let now = Instant::now();
         if now >= self.next_round {

@@ -1,25 +1,26 @@
-//! Snapshots: the database files, sent while they are in use, and installed by one switch.
+//! Snapshot transfer: the database files are streamed while in use, and installed atomically.
 //!
-//! A snapshot is of the files as they are when it is begun, and while it is sent: checkpoints go on, so that some of its pages
-//! are newer than others. It claims to be of an earlier log index, that before the last [anchor](crate::storage::anchors) of
-//! which everything is in the files. That is where the receiver's log will begin, so all that entries may refer to is in it.
-//! And that the files are newer than was claimed does no harm, because pages are images: the receiver gets the entries from
-//! that index on anyway, and writing what they come to over the files brings every page to one state. It only has to be far
-//! enough in the log before it opens the files, and how far that is, the end of the stream says.
+//! A snapshot is fuzzy: checkpoints continue while it is sent, so some of its pages are newer than others. It claims an
+//! earlier log index, the one before the last [anchor](crate::storage::anchors) that the files fully contain. The
+//! receiver's log will begin there, so it contains everything that entries may refer to. Files that are newer than
+//! claimed are harmless, because pages are images: the receiver gets the entries from that index onward anyway, and
+//! redoing them brings every page to the same state. It only has to reach a certain index before it opens the files,
+//! and the stream's trailer gives that index.
 //!
 //! ```text
 //! stream    the page store's stream of database files, then one last chunk:
 //! trailer   "FRLTSNAP" · u64 index up to which pages may be newer · u32 CRC-32 of the sixteen bytes before
 //! ```
 //!
-//! Several chunks are handed out before the first is answered; how many, the consensus decides. The end of a stream is read
-//! when everything before it has arrived: a page that is sent again is read again, and may be newer than an end allows
-//! that was read before.
+//! Several chunks are sent before the first is acknowledged; Raft decides how many. The trailer is read only once
+//! everything before it has arrived: a page that is resent is read again, and could be newer than an earlier trailer
+//! allows.
 //!
-//! A node that has been away has most of the pages: it said how far its files are when it connected, and gets the pages that
-//! have changed since. The receiver collects the files aside. Once all are there and on disk, a durable note says so, and from
-//! then on the snapshot *will* be installed, by this process or the next: the files are moved into place, the members and the
-//! mark are saved, the log is emptied and continues after the snapshot, the note is removed.
+//! A node that has been offline has most of the pages. It reports its checkpoint index when it connects, and receives
+//! only the pages that have changed since. The receiver stages the files in a separate directory. Once all are durable,
+//! a durable note records that, and from then on the snapshot *will* be installed, by this process or the next: the
+//! files are moved into place, the members and the mark are saved, the log is reset to continue after the snapshot, and
+//! the note is removed.
 
 mod copy;
 
@@ -42,13 +43,13 @@ pub(crate) use self::copy::{CopiedChunk, CopyChunk};
 
 const TRAILER_MAGIC: &[u8; 8] = b"FRLTSNAP";
 const TRAILER_BYTES: usize = 20;
-/// Snapshots that are sent at one time; the oldest gives way.
+/// Maximum number of snapshots sent concurrently. The oldest is dropped first.
 const MAX_SENDING: usize = 4;
 
-/// How long to wait for room on a full disk before a snapshot is begun again.
+/// Delay before a snapshot is restarted on a full disk.
 const FULL_PAUSE: Duration = Duration::from_secs(1);
 
-/// A chunk that a peer wants.
+/// A request to read a chunk for a peer.
 #[derive(Debug)]
 pub(crate) struct Read {
     pub(crate) token: u64,
@@ -58,12 +59,12 @@ pub(crate) struct Read {
     pub(crate) max_bytes: u64,
 }
 
-/// The chunk.
+/// A chunk that was read.
 #[derive(Debug)]
 pub(crate) struct ChunkRead {
     pub(crate) token: u64,
     pub(crate) id: u64,
-    /// The log index that the snapshot is of.
+    /// The snapshot's log index.
     pub(crate) index: Index,
     pub(crate) offset: u64,
     pub(crate) data: Bytes,
@@ -83,11 +84,11 @@ pub(crate) struct Write {
 /// Result of a [`Write`].
 #[derive(Debug)]
 pub(crate) enum ChunkWritten {
-    /// It is kept.
+    /// The chunk is stored.
     Kept { token: u64 },
-    /// It does not continue the snapshot that is being received.
+    /// The chunk does not continue the snapshot that is being received.
     Refused { token: u64 },
-    /// It was the last; the files are in place, and the log is to continue after the snapshot.
+    /// The chunk was the last. The files are in place, and the log must be reset to continue after the snapshot.
     Ready { token: u64, install: Box<Install> },
 }
 
@@ -104,24 +105,24 @@ struct Receiving {
     sink: SnapshotSink,
 }
 
-/// The snapshots under way.
+/// The snapshots being sent and received.
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     store: Arc<Store>,
     sending: BTreeMap<u64, Sending>,
     next_id: u64,
     receiving: Option<Receiving>,
-    /// A complete one that is to be put in place, with the token of its last chunk. The work on that chunk is done again
-    /// when there was no room for the files, and must then find it.
+    /// A complete snapshot that must be moved into place, with the token of its last chunk. If the disk was full, that
+    /// chunk's job is repeated and must find the snapshot here.
     arrived: Option<(u64, Install)>,
-    /// The only database that is kept of what comes, if it is not all of them.
+    /// If set, only this database of a received snapshot is kept.
     pub(crate) only: Option<String>,
     buffers: Arc<Buffers>,
 }
 
 impl Snapshots {
     pub(crate) fn new(store: Arc<Store>) -> Self {
-        // Ids of this process must not be those of the one before it, whose streams a peer may remember.
+        // Ids must differ from those of the previous process, whose streams a peer may remember.
         let next_id = store.process_id() << 20;
         Self {
             store,
@@ -136,7 +137,7 @@ impl Snapshots {
 
     /// Reads a chunk; `None` if the stream has none at that offset.
     pub(crate) fn read(&mut self, read: &Read) -> Result<Option<ChunkRead>, Error> {
-        // A node that was away for a while has most of the pages.
+        // A node that was offline for a while has most of the pages.
         let known = read.id.filter(|id| self.sending.contains_key(id));
         let (id, offset) = match known {
             Some(id) => (id, read.offset),
@@ -189,7 +190,7 @@ impl Snapshots {
         }))
     }
 
-    /// Begins one of the pages that have changed since the entry `base`, or of all pages. The backup is peer 0.
+    /// Begins a snapshot of the pages changed since the entry `base`, or of all pages. The backup is peer 0.
     fn begin(&mut self, peer: NodeId, base: Index) -> Result<u64, Error> {
         if self.sending.len() >= MAX_SENDING
             && let Some(oldest) = self.sending.keys().min().copied()
@@ -200,8 +201,7 @@ impl Snapshots {
         let Some(anchor) = self.store.anchors.last(done)? else {
             return Err(Error::NoAnchor { done });
         };
-        // The receiver's log begins with the anchor. That it writes some of what the files hold already once more changes
-        // nothing.
+        // The receiver's log begins with the anchor. Rewriting some pages that the files already hold is harmless.
         let index = anchor.saturating_sub(1);
         let base = Some(base).filter(|base| *base <= done).unwrap_or(0);
         let names = self.store.list()?.into_iter().map(|(name, _)| name);
@@ -258,8 +258,8 @@ impl Snapshots {
         }
     }
 
-    /// Removes what has come of a snapshot from before the entry `before`, which this node has applied: others may not go on
-    /// with it.
+    /// Removes a partly received snapshot from before the entry `before`, which this node has applied. Its sender may
+    /// never continue it.
     pub(crate) fn forget(&mut self, before: Index) -> Result<(), Error> {
         let is_old = |receiving: &Receiving| receiving.index < before;
         if self.arrived.is_some() || !self.receiving.as_ref().is_none_or(is_old) {
@@ -279,7 +279,7 @@ impl Snapshots {
             return Ok(ChunkWritten::Refused { token });
         };
         install.put_in_place(&self.store)?;
-        // What this node was sending is of files that are no more.
+        // The snapshots that this node was sending refer to files that no longer exist.
         self.sending.clear();
         let (_, install) = self
             .arrived
@@ -291,11 +291,11 @@ impl Snapshots {
         })
     }
 
-    /// Notes durably that the snapshot of which this is the last chunk will be installed, if it is whole.
+    /// Durably records that the snapshot that ends with this chunk will be installed, if it is complete.
     fn complete(&mut self, write: &Write) -> Result<Option<Install>, Error> {
         let receiving = self.receiving.take();
         let receiving = receiving.filter(|receiving| receiving.id == write.meta.id);
-        // The files hold everything up to the snapshot's index, so no end says less.
+        // The files hold everything up to the snapshot's index, so a valid trailer is never below it.
         let newest = trailer(&write.data).filter(|end| *end >= write.meta.position.index);
         let (Some(newest), Some(Receiving { sink, .. })) = (newest, receiving) else {
             return Ok(None);
@@ -322,7 +322,7 @@ impl DatabaseFiles for Store {
     }
 }
 
-/// Removes what has come of a snapshot that is not complete. One that is will be installed.
+/// Removes an incomplete snapshot. A complete one is kept and will be installed.
 pub(crate) fn discard(incoming: &Directory) -> Result<(), Error> {
     match ferrolite_pager::snapshot::discard_in(incoming) {
         Ok(()) | Err(ferrolite_pager::Error::InstallPending { .. }) => Ok(()),
@@ -330,7 +330,7 @@ pub(crate) fn discard(incoming: &Directory) -> Result<(), Error> {
     }
 }
 
-/// What ends a stream whose pages may be as new as the entry `newest`.
+/// The trailer of a stream whose pages may be as new as the entry `newest`.
 pub(crate) fn last_chunk(newest: Index) -> Bytes {
     let mut trailer = Vec::with_capacity(TRAILER_BYTES);
     trailer.put_slice(TRAILER_MAGIC);
@@ -347,14 +347,14 @@ fn trailer(mut bytes: &[u8]) -> Option<Index> {
     (bytes.try_get_u32_le().ok()? == crc && bytes.is_empty()).then_some(newest)
 }
 
-/// What is noted about a snapshot that will be installed.
+/// The record of a snapshot that will be installed.
 #[derive(Debug)]
 struct Note {
     meta: SnapshotMeta,
     newest: Index,
 }
 
-/// The note as it stands on disk, encoded by postcard. A later version begins with another number.
+/// The on-disk form of the note, encoded by postcard. A later version begins with another number.
 #[derive(Serialize, Deserialize)]
 struct NoteOnDisk {
     version: u32,
@@ -401,7 +401,7 @@ impl Note {
     }
 }
 
-/// A complete snapshot that waits for its installation to be finished.
+/// A complete snapshot whose installation is not finished.
 #[derive(Debug)]
 pub(crate) struct Install {
     pending: PendingInstall,
@@ -409,7 +409,7 @@ pub(crate) struct Install {
 }
 
 impl Install {
-    /// The one that there is, if there is one.
+    /// Returns the pending installation, if any.
     pub(crate) fn pending(store: &Store) -> Result<Option<Self>, Error> {
         let Some(pending) = ferrolite_pager::pending_install_in(&store.incoming)? else {
             return Ok(None);
@@ -423,14 +423,14 @@ impl Install {
         Ok(Some(Self { pending, note }))
     }
 
-    /// Moves the files into place, and saves members and mark. Doing it again changes nothing.
+    /// Moves the files into place, and saves the members and the mark. Idempotent.
     pub(crate) fn put_in_place(&self, store: &Store) -> Result<(), Error> {
         if let Some(witness) = store.witness.get() {
             witness.replacing_files();
         }
         self.pending.apply_in(&store.databases)?;
         let meta = &self.note.meta;
-        // Files that changed in part may hold what this node had written beyond its own mark.
+        // Partly updated files may hold pages that this node had written beyond its own mark.
         let newest = self
             .note
             .newest
@@ -444,7 +444,7 @@ impl Install {
         store.files_replaced(newest)
     }
 
-    /// The log index that the snapshot is of.
+    /// The snapshot's log index.
     pub(crate) fn index(&self) -> Index {
         self.note.meta.position.index
     }
@@ -457,8 +457,8 @@ impl Install {
         )
     }
 
-    /// Empties the log, which continues after the snapshot, and removes the note. If there is no room for the log, nothing
-    /// happened.
+    /// Resets the log to continue after the snapshot, and removes the note. Has no effect if there is no space for the
+    /// log.
     pub(crate) fn finish(&self, store: &Store) -> Result<(), Error> {
         let position = self.note.meta.position;
         store.log.reset(position.index, position.term)?;
@@ -474,7 +474,7 @@ mod tests {
     use super::*;
     use ferrolite_consensus::{Member, Role};
 
-    /// A note comes back as it was; one of a later version is not mistaken for it.
+    /// A note round-trips, and one of a later version is rejected.
     #[test]
     fn notes() {
         let configuration = Configuration::new(vec![Member::new(1, Role::Voter, "a:1")]).unwrap();
@@ -497,7 +497,7 @@ mod tests {
         assert!(Note::decode(bytes.get(..bytes.len() - 1).unwrap()).is_none());
     }
 
-    /// The end of a stream is known by its checksum.
+    /// A trailer is validated by its checksum.
     #[test]
     fn trailers() {
         let bytes = last_chunk(42);

@@ -1,6 +1,7 @@
-//! The file for the pages of a large transaction that do not fit into memory.
+//! The spill file, for the pages of a large transaction that do not fit into memory.
 //!
-//! Most databases never need one, so it is created by the first write. It has no name, so nothing is left of it after a crash.
+//! Most databases never need one, so it is created by the first write. It is unlinked immediately, so a crash leaves
+//! nothing behind.
 
 use std::io;
 use std::sync::Arc;

@@ -1,15 +1,14 @@
-//! The parts of a data directory: the log, the database files, and how far these hold what the log has. The files in it are
-//! listed in `docs/formats-node.md`.
+//! The store: the log, the database files, and the checkpoint mark that relates them. `docs/formats-node.md` lists the
+//! files of a data directory.
 //!
-//! What a [`Store`] does besides stands with its subject: [`past`](crate::storage::initial_state) reads the log for the consensus,
-//! [`redo`](crate::storage::redo) writes pages into the files, and [`pages`](crate::storage::pages) reads pages back that are
-//! the bases of differences. [`open`](crate::storage::open()) is how to get one.
+//! Further methods of [`Store`] are in other modules: [`initial_state`](crate::storage::initial_state) reads the log
+//! for Raft, [`redo`](crate::storage::redo) writes pages into the files, and [`pages`](crate::storage::pages) reads
+//! back the bases of deltas. [`open`](crate::storage::open()) creates a store.
 //!
-//! The checkpoint mark says `done`: the database files hold everything up to that log index. Everything
-//! after it is in the log. While a checkpoint runs, the files may already hold pages up to the mark's
-//! `target`; those entries are committed, and writing their pages again changes nothing. So a start brings
-//! the files to one state by writing the pages of the entries from `done` to `target` once more, and goes on
-//! from there like any follower.
+//! The checkpoint mark records `done`: the database files hold everything up to that log index. Everything after it is
+//! in the log. While a checkpoint runs, the files may already hold pages up to the mark's `target`. Those entries are
+//! committed, and rewriting their pages is harmless. A starting node therefore makes the files consistent by redoing
+//! the entries from `done` to `target`, and continues from there like any follower.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -48,7 +47,7 @@ use crate::storage::spill::SpillFile;
 use crate::sys::descriptors::limit_for_databases;
 use crate::thresholds::Thresholds;
 
-/// Where in the data directory the log is.
+/// The log's subdirectory of the data directory.
 pub(crate) const LOG_DIRECTORY: &str = "log";
 const SPILL_DIRECTORY: &str = "spill";
 const IMPORTS_DIRECTORY: &str = "imports";
@@ -57,15 +56,16 @@ const CANTOPEN: u32 = 14;
 /// How much of the log is read at once when it is scanned.
 const SCAN_BYTES: usize = 4 << 20;
 
-/// Somebody who has to see what has been committed before the database files do.
+/// An observer that must see committed entries before they are written to the database files.
 pub(crate) trait CheckpointObserver: std::fmt::Debug + Send + Sync {
-    /// Sees the entries up to `to`, all of them committed. Says whether the log has them: an engine that leads may be ahead of it.
+    /// Processes the entries up to `to`, which are all committed. Returns whether the log has them: a leader's engine
+    /// may be ahead of it.
     fn see(&self, store: &Store, to: u64) -> bool;
 
-    /// The database files are about to be replaced by others.
+    /// Called before the database files are replaced.
     fn replacing_files(&self);
 
-    /// They were replaced.
+    /// Called after they were replaced.
     fn files_replaced(&self);
 }
 
@@ -74,37 +74,38 @@ pub(crate) trait CheckpointObserver: std::fmt::Debug + Send + Sync {
 pub(crate) struct Store {
     pub(crate) log: Arc<Log>,
     pub(crate) mark: Arc<CheckpointMark>,
-    /// Who has to see pages before they are written into the files; see [`begin`](Self::begin).
+    /// Sees pages before they are written into the files; see [`begin`](Self::begin).
     pub(crate) witness: OnceLock<Arc<dyn CheckpointObserver>>,
-    /// Pages that went into the log a moment ago, on the node that leads.
+    /// Recently logged pages, on the leader.
     pub(crate) images: Arc<PageImageCache>,
     pub(crate) anchors: Anchors,
     pub(crate) databases: Directory,
     pub(crate) incoming: Directory,
     imports: PathBuf,
-    /// Numbers for the names of files that do not outlive the process.
+    /// The counter for the names of temporary files.
     next_file: AtomicU64,
-    /// Where large transactions go that do not fit into memory.
+    /// The directory for large transactions that do not fit into memory.
     spill: Arc<dyn Backend>,
     pub(crate) page_size: u32,
     pub(crate) space: DiskSpace,
     incarnation: u64,
     hard_state: SlotFile,
     pub(crate) files: Files,
-    /// The last entry that may have changed the cluster's users, of those that this node has applied; 0 if it never had any.
+    /// The last applied entry that may have changed the cluster's users; 0 if it never had any.
     pub(crate) users_changed: watch::Sender<u64>,
     pub(crate) capacity: Capacity,
-    /// This node was elected and clients wait for it, so a checkpoint in progress postpones its remaining syncs.
+    /// Whether this node was elected and clients wait for it, so that a running checkpoint postpones its remaining
+    /// syncs.
     pub(crate) awaits_takeover: AtomicBool,
-    /// The checkpointer waits for disk space or a file descriptor.
+    /// Whether the checkpointer is waiting for disk space or a file descriptor.
     pub(crate) is_stalled: AtomicBool,
-    /// How far the database files of other nodes are at least, as they said when they connected.
+    /// A lower bound on each peer's checkpoint index, as reported when it connected.
     peers_done: Mutex<BTreeMap<u64, u64>>,
-    /// The files came with a snapshot and were not looked at since; they can be once they hold everything up to there.
+    /// Set if the files came from a snapshot and are not validated yet: the index that they must reach first.
     unexamined: Mutex<Option<u64>>,
-    /// Present where there is a backup.
+    /// Present if a backup is configured.
     pub(crate) times: Option<CommitTimes>,
-    /// A quorum has everything up to this entry. Clients are told after this is set, and the replica publishes its state after that.
+    /// The commit index. It is set before clients are answered, and the replica publishes its status after that.
     pub(crate) committed: AtomicU64,
     pub(crate) backup_hold: BackupHold,
     ids: TransactionIds,
@@ -112,21 +113,21 @@ pub(crate) struct Store {
     max_transaction_bytes: u64,
     statement_limits: Limits,
     pub(crate) thresholds: Thresholds,
-    /// The most that the page caches of all sessions take together.
+    /// The shared budget of the page caches of all sessions.
     caches: Arc<Caches>,
-    /// Readers whose snapshots keep more log than this are ended.
+    /// Readers whose snapshots pin more log than this are aborted.
     pub(crate) reader_log_bytes: u64,
     /// Holds the lock on the directory for as long as the store lives.
     root: Arc<dyn Backend>,
     random: Arc<dyn Random>,
     engine: Option<Engine>,
     pub(crate) workers: Workers,
-    /// What this node has done. It is here because everybody who does something has the store.
+    /// The node's metrics. They are here because every component that records them has the store.
     pub(crate) counters: Counters,
 }
 
 impl Store {
-    /// Opens the parts of the data directory of node `id`, or makes them. What a crash has interrupted is finished by
+    /// Opens or creates the parts of the data directory of node `id`. Crash recovery is left to
     /// [`open`](crate::storage::open()).
     pub(super) fn open(
         environment: Environment,
@@ -199,7 +200,7 @@ impl Store {
             process_id,
             counters: Counters::default(),
             max_transaction_bytes: options.max_transaction_bytes,
-            // A simulated node has an engine environment, and nothing of it may depend on this machine.
+            // A simulated node has an engine environment, and must not depend on the host.
             statement_limits: statement_limits(options, engine.is_none()),
             thresholds: Thresholds::new(options.tiny_thresholds),
             caches: Arc::new(Caches::new(options.cache_bytes)),
@@ -213,7 +214,7 @@ impl Store {
     }
 }
 
-/// The log goes segment by segment, so a log that is to stay small has small ones.
+/// The log is dropped in whole segments, so a small log needs small segments.
 fn log_options(options: &Options, salt: u64) -> LogOptions {
     const LEAST: u64 = 64 << 10;
     let mut log = LogOptions::default();
@@ -225,7 +226,7 @@ fn log_options(options: &Options, salt: u64) -> LogOptions {
     log
 }
 
-/// A directory without what a crash has left there.
+/// Removes the files that a crash has left in a directory.
 fn emptied(directory: Arc<dyn Backend>, name: &str) -> Result<Arc<dyn Backend>, Error> {
     let empty = || -> std::io::Result<()> {
         for file in directory.list()? {
@@ -237,7 +238,7 @@ fn emptied(directory: Arc<dyn Backend>, name: &str) -> Result<Arc<dyn Backend>, 
     Ok(directory)
 }
 
-/// A log record as the consensus knows it; `None` for a kind that this program does not know.
+/// Converts a log record to a Raft entry; `None` for a kind that this version does not know.
 pub(crate) fn entry(record: Record) -> Option<Entry> {
     Some(Entry {
         index: record.index,
@@ -248,13 +249,13 @@ pub(crate) fn entry(record: Record) -> Option<Entry> {
 }
 
 impl Store {
-    /// Whether the log's newest part is gone, and nobody knows how much it was.
+    /// Whether the end of the log is lost, and its extent unknown.
     pub(crate) fn has_lost_end(&self) -> bool {
         let damaged = self.log.damaged();
         damaged.last().is_some_and(|range| range.last.is_none())
     }
 
-    /// Gives the entries from `lo` up to, not including, `hi` to `visit`, in order.
+    /// Passes the entries in `lo..hi` to `visit`, in order.
     pub(crate) fn scan(
         &self,
         lo: u64,
@@ -290,12 +291,12 @@ impl Store {
         self.incarnation
     }
 
-    /// Whether this node leaves its role to the cluster: it is `asked` to now, or was at an earlier start.
+    /// Whether this node allows automatic role assignment: it is `asked` to now, or was at an earlier start.
     pub(crate) fn leaves_role(&self, asked: bool) -> Result<bool, Error> {
         identity::leaves_role(&*self.root, asked)
     }
 
-    /// The time by the wall clock, since 1970.
+    /// The wall-clock time since the Unix epoch.
     pub(crate) fn wall_clock(&self) -> Duration {
         if let Some(engine) = &self.engine {
             return engine.0.wall_clock();
@@ -304,8 +305,8 @@ impl Store {
         now.unwrap_or_default()
     }
 
-    /// Says that pages of the entries up to `to`, all of them committed, may be written into the files from now on. Says whether they
-    /// may: not yet, if the log does not have all of these entries.
+    /// Records that pages of the committed entries up to `to` may now be written into the files. Returns false if they
+    /// may not, because the log does not have all of these entries yet.
     pub(crate) fn begin(&self, to: u64) -> Result<bool, Error> {
         if self
             .witness
@@ -318,12 +319,12 @@ impl Store {
         Ok(true)
     }
 
-    /// A random number of this process.
+    /// A random number that identifies this process.
     pub(crate) fn process_id(&self) -> u64 {
         self.process_id
     }
 
-    /// A path for the pages of an import, where no file is.
+    /// Returns an unused path for the pages of an import.
     pub(crate) fn new_import(&self) -> PathBuf {
         let number = self.next_file.fetch_add(1, Ordering::Relaxed);
         self.imports.join(format!("{number}.sqlite"))
@@ -342,23 +343,23 @@ impl Store {
         self.hard_state.save(&state.encode())
     }
 
-    /// The file of the database `name`, made if there is none.
+    /// Returns the file of the database `name`, creating it if necessary.
     pub(crate) fn file(&self, name: &str) -> Result<Arc<PageFile>, Error> {
         Ok(self.files.get(name)?)
     }
 
-    /// Says how much of the log the database files do not hold, so that [room](crate::storage::disk_space) is kept for it.
+    /// Reports how much of the log is not checkpointed, so that [space](crate::storage::disk_space) is reserved for it.
     pub(crate) fn note_owed(&self) {
         let first = self.mark.done().saturating_add(1);
         self.space.owe(self.log.bytes_from(first));
     }
 
-    /// Removes the file of a database that is [deleted](crate::storage::deletion), durably. It need not be there.
+    /// Durably removes the file of a [deleted](crate::storage::deletion) database. It need not exist.
     pub(crate) fn remove_file(&self, name: &str) -> Result<(), Error> {
         Ok(self.files.remove(name)?)
     }
 
-    /// Opens the files again, because a snapshot has replaced them; they are consistent once they hold everything up to
+    /// Reopens the files after a snapshot has replaced them. They are consistent once they hold everything up to
     /// `newest`.
     pub(crate) fn files_replaced(&self, newest: u64) -> Result<(), Error> {
         self.files.forget();
@@ -369,14 +370,14 @@ impl Store {
         self.open_all()
     }
 
-    /// Opens the files of all databases, and removes those in which nothing was ever written: nobody has them open. That may
-    /// be files whose only page a crash has taken, here or where a snapshot comes from.
+    /// Opens the files of all databases, and removes those to which nothing was ever written; no engine has them open.
+    /// These may be files whose only page was lost in a crash, on this node or on the sender of a snapshot.
     pub(super) fn open_all(&self) -> Result<(), Error> {
         let mut has_users = false;
         for (name, _) in self.list()? {
             let file = self.file(&name)?;
             let is_unwritten = match ferrolite_sql::is_unwritten(&file, self.page_size) {
-                // It is put back like any other page.
+                // The page is repaired like any other.
                 Err(error) if Rot::of(&error).is_some() => false,
                 read => read.map_err(|error| Error::io(format!("reading {name}"), error))?,
             };
@@ -396,7 +397,7 @@ impl Store {
         Ok(())
     }
 
-    /// Removes the file of a database that nobody has open, if nothing was ever written in it.
+    /// Removes the file of a database that is not open, if nothing was ever written to it.
     pub(crate) fn remove_if_blank(&self, name: &str) -> Result<(), Error> {
         if self.databases.is_blank(name, self.page_size)? {
             self.remove_file(name)?;
@@ -404,8 +405,8 @@ impl Store {
         Ok(())
     }
 
-    /// Whether something was written in the database `name`, as far as its file has it. One that was only opened, or that was to be
-    /// imported and was not, is as good as none.
+    /// Whether the file of the database `name` has content. A database that was only opened, or whose import failed,
+    /// counts as nonexistent.
     pub(crate) fn has_written(&self, name: &str) -> Result<bool, Error> {
         Ok(self.has_file(name)? && !self.databases.is_blank(name, self.page_size)?)
     }
@@ -418,7 +419,7 @@ impl Store {
         Ok(self.databases.len_of(&file)?.is_some_and(|len| len > 0))
     }
 
-    /// Names and sizes in bytes of those in which something was.
+    /// The names and sizes in bytes of the databases that have content.
     pub(crate) fn list_written(&self) -> Result<BTreeMap<String, u64>, Error> {
         let mut written = BTreeMap::new();
         for (name, len) in self.list()? {
@@ -429,12 +430,12 @@ impl Store {
         Ok(written)
     }
 
-    /// The index that the files have to reach before those of a snapshot can be [examined](Self::examine).
+    /// The index that the files of a snapshot must reach before they can be [validated](Self::examine).
     pub(crate) fn unexamined(&self) -> Option<u64> {
         *self.unexamined.lock()
     }
 
-    /// Looks whether the databases that a snapshot has brought are sound, if the files hold everything up to `done`.
+    /// Validates the databases of an installed snapshot, once the files hold everything up to `done`.
     pub(crate) fn examine(&self, done: u64) -> Result<(), Error> {
         if self.unexamined().is_none_or(|newest| newest > done) {
             return Ok(());
@@ -447,13 +448,13 @@ impl Store {
         Ok(())
     }
 
-    /// Notes what a peer said of its database files.
+    /// Records the checkpoint index that a peer has reported.
     pub(crate) fn note_peer(&self, peer: u64, done: u64) {
         log::debug!(peer, done; "a peer said how far its files are");
         self.peers_done.lock().insert(peer, done);
     }
 
-    /// How far a peer's database files are at least; 0 if that is not known.
+    /// A lower bound on a peer's checkpoint index; 0 if unknown.
     pub(crate) fn peer_done(&self, peer: u64) -> u64 {
         let known = self.peers_done.lock();
         known.get(&peer).copied().unwrap_or(0)
@@ -475,10 +476,10 @@ impl Store {
         Ok(found)
     }
 
-    /// Opens the SQL engine on the database `name`, whose file holds everything committed. One that the engine cannot read is
-    /// opened as well, and gives the reason when a session is asked for.
+    /// Opens the SQL engine on the database `name`, whose file holds everything committed. A database that the engine
+    /// cannot read is opened too, and reports the error when a session is requested.
     ///
-    /// The last file descriptors are not for that, but for the users, without whom it is not known who may do what.
+    /// Only the users database may take the last file descriptors, because no rights can be checked without it.
     pub(crate) fn open_engine(&self, name: &str) -> Result<Arc<Database>, ferrolite_sql::Error> {
         if let Some(limit) = limit_for_databases().filter(|_| name != USERS) {
             return Err(ferrolite_sql::Error::Statement {

@@ -1,10 +1,10 @@
-//! File descriptors: how many the process may have, and which of them are not for clients.
+//! The file descriptor limit, and the reserve that clients may not use.
 //!
-//! Log, database files and connections to other nodes need descriptors as clients do, and a node without them is of no use to
-//! any client. So the last quarter of what the process may have open is a reserve, and a client who would take one of those is
-//! turned away ([`listener`](crate::node::listener)). Half of the reserve is for databases that clients open; the rest is the log's and the
-//! peers'. Nobody counts for that: the system gives every new socket or file the lowest number that is free, so a number in the
-//! reserve means that everything below it is taken, by whomever.
+//! The log, the database files and peer connections need descriptors too, and a node without them is useless to any
+//! client. The last quarter of the limit is therefore a reserve, and a client that would use it is rejected
+//! ([`listener`](crate::node::listener)). Half of the reserve is for databases that clients open, and the rest for the
+//! log and peers. No counting is needed: the system gives every new socket or file the lowest free number, so a number
+//! in the reserve means that all lower ones are in use.
 
 use std::io;
 use std::os::fd::AsRawFd;
@@ -12,21 +12,21 @@ use std::os::unix::net::UnixDatagram;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// One part in so many is the reserve, ...
+/// The reserve is the limit divided by this.
 const RESERVED_SHARE: u64 = 4;
-/// ... but no more descriptors than this.
+/// The maximum size of the reserve.
 const MOST_RESERVED: u64 = 512;
-/// What is asked for on a system that says there is no limit; some have one all the same, and this is what they allow.
+/// The limit to request if the system reports none. Some such systems still have one, and allow this value.
 const INSTEAD_OF_NO_LIMIT: u64 = 10_240;
 
-/// Lets this process have as many files and connections open as the system allows it to (the *hard* limit of `ulimit -n`),
-/// instead of the 1024 that most programs start with. Returns how many that are.
+/// Raises this process's limit on open files and connections to the *hard* limit of `ulimit -n`, from the 1024 that
+/// most programs start with. Returns the new limit.
 ///
-/// The program `ferrolite` does this when it starts. An application that embeds a node decides for itself: the limit is the whole
-/// process's, and the only programs that a high one harms are those that call `select`.
+/// The `ferrolite` program does this at startup. An application that embeds a node decides for itself, because the
+/// limit applies to the whole process. A high limit harms only programs that call `select`.
 ///
 /// # Errors
-/// The system's answer; then the limit is what it was.
+/// Returns the operating system's error, and leaves the limit unchanged.
 pub fn raise_descriptor_limit() -> io::Result<u64> {
     let limit = getrlimit(Resource::Nofile);
     let most = limit.maximum.unwrap_or(INSTEAD_OF_NO_LIMIT);
@@ -43,33 +43,33 @@ pub fn raise_descriptor_limit() -> io::Result<u64> {
     }
 }
 
-/// How many descriptors the process may have, if `socket` has one of those that clients are not to take.
+/// Returns the descriptor limit if `socket` has a descriptor from the reserve.
 pub(crate) fn limit_reached_by(socket: &impl AsRawFd) -> Option<u64> {
     let limit = limit()?;
     (number_of(socket) >= limit - reserve(limit)).then_some(limit)
 }
 
-/// How many descriptors the process may have, if there are none left for another database.
+/// Returns the descriptor limit if no descriptor is left for another database.
 pub(crate) fn limit_for_databases() -> Option<u64> {
     let limit = limit()?;
     let has_room = spare().is_some_and(|next| number_of(&next) < limit - reserve(limit) / 2);
     (!has_room).then_some(limit)
 }
 
-/// How many descriptors the process may have; `None` if there is no limit.
+/// The descriptor limit; `None` if there is none.
 pub(crate) fn limit() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
-/// Whether clients are about to be turned away: less than half a reserve is left below the reserve.
+/// Whether clients are about to be rejected: less than half a reserve is left below the reserve.
 pub(crate) fn are_scarce() -> bool {
     limit().is_some_and(|limit| {
         spare().is_none_or(|next| number_of(&next) >= limit - reserve(limit) * 3 / 2)
     })
 }
 
-/// A descriptor that is of no use but to be closed when another one is needed; none if there is none. No file is opened for it:
-/// the program runs in a root directory that has no other, too.
+/// Opens a placeholder descriptor that can be closed when another is needed; `None` if none is left. It is a socket and
+/// not a file, because the program may run in a root directory without other files.
 pub(crate) fn spare() -> Option<UnixDatagram> {
     UnixDatagram::unbound().ok()
 }
@@ -87,14 +87,14 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// A quarter is kept, and of a high limit no more than is ever needed.
+    /// The reserve is a quarter of the limit, up to a maximum.
     #[test]
     fn the_reserve() {
         assert_eq!(reserve(1024), 256);
         assert_eq!(reserve(20_000), 512);
     }
 
-    /// Afterwards the limit is what the system allows, and raising it again changes nothing.
+    /// The limit is raised to the hard limit, and raising it again changes nothing.
     #[test]
     fn the_limit_is_raised_once() {
         let raised = raise_descriptor_limit().unwrap();

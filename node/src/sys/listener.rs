@@ -1,8 +1,8 @@
-//! The sockets on which a node takes connections: what they are bound to, and whose connections they let in.
+//! Listening sockets: binding, socket activation and access control.
 //!
-//! A [`Listener`] is bound before there is a node, or was bound by somebody else, so where a node listens has nothing to do with
-//! the address by which others know it. TCP and Unix sockets differ here only: whoever takes a connection gets [a stream like any
-//! other](super::stream::enroll).
+//! A [`Listener`] is bound before the node exists, possibly by another process, so a node's listen address is
+//! independent of its advertised address. TCP and Unix sockets differ only here: every accepted connection becomes
+//! [the same kind of stream](super::stream::enroll).
 
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
@@ -19,15 +19,15 @@ use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use super::stream::{enroll, hurry};
 use crate::error::Error;
 
-/// Connections that may wait to be taken; the system makes it what it allows.
+/// The listen backlog. The system caps it at its own maximum.
 const BACKLOG: i32 = 4096;
-/// Who may connect to a socket in the file system: its owner, and the group that it belongs to.
+/// The mode of a socket file: its owner and its group may connect.
 const FILE_MODE: u32 = 0o660;
-/// How the address of a socket in the file system begins.
+/// The address prefix of a socket in the file system.
 const FILE: &str = "unix:";
 
-/// A place where a node takes connections, bound already: so a program can learn the address, and that it is free, before there is
-/// a node. See [`NodeBuilder::listen`](crate::NodeBuilder::listen).
+/// A bound socket on which a node accepts connections. Because it is bound first, a program can learn the address, and
+/// that it is free, before the node starts. See [`NodeBuilder::listen`](crate::NodeBuilder::listen).
 ///
 /// The socket is closed, and its file removed, when the node has stopped and no clone is left.
 #[derive(Debug, Clone)]
@@ -38,7 +38,7 @@ pub struct Listener {
 
 #[derive(Debug)]
 struct Bound {
-    /// Goes before the socket is closed, so that nobody finds one on which nobody listens.
+    /// Dropped before the socket is closed, so that no client finds a file without a listener.
     _file: Option<SocketFile>,
     socket: Socket,
     is_unix: bool,
@@ -46,14 +46,14 @@ struct Bound {
 }
 
 impl Listener {
-    /// Listens on `HOST:PORT` (port 0: the system chooses), `unix:PATH`, or `@NAME`, an abstract Unix socket (`@` alone: the
-    /// system chooses a name).
+    /// Listens on `HOST:PORT`, `unix:PATH`, or the abstract Unix socket `@NAME`. With port 0, or `@` alone, the system
+    /// chooses the port or the name.
     ///
-    /// To the socket at a `PATH` the file's owner and group may connect (mode 0660). One that a dead process has left there is
-    /// replaced.
+    /// The owner and the group of a socket at `PATH` may connect to it (mode 0660). A stale socket file left by a dead
+    /// process is replaced.
     ///
     /// # Errors
-    /// When somebody listens there, or may not.
+    /// Returns an error if the address is in use, or this process may not bind it.
     pub fn bind(on: &str) -> Result<Self, Error> {
         let listener = if let Some(path) = on.strip_prefix(FILE) {
             bind_file(Path::new(path)).and_then(|(socket, file)| Self::of(socket, Some(file)))
@@ -65,7 +65,7 @@ impl Listener {
         listener.map_err(|source| Error::Listen {
             address: on.to_owned(),
             source: match source.kind() {
-                // What else there is to say about that is about ports.
+                // The usual hint for this error kind is about ports.
                 ErrorKind::PermissionDenied => {
                     io::Error::other("this process may make no socket there")
                 }
@@ -74,11 +74,11 @@ impl Listener {
         })
     }
 
-    /// Listens on `HOST:PORT`, and on nothing else.
+    /// Listens on `HOST:PORT`, and accepts no other address form.
     pub(crate) fn tcp(on: &str) -> Result<Self, Error> {
         let found = on.to_socket_addrs().map_err(|error| match error.kind() {
             ErrorKind::InvalidInput => error,
-            // A name that leads nowhere yet is no address of this machine.
+            // A name that does not resolve yet is not an address of this machine.
             _ => io::Error::new(ErrorKind::AddrNotAvailable, error),
         });
         let bound = found.and_then(|found| std::net::TcpListener::bind(found.as_slice()));
@@ -89,10 +89,10 @@ impl Listener {
         })
     }
 
-    /// Takes a listening socket that somebody else has bound: TCP or Unix.
+    /// Adopts a listening TCP or Unix socket that is already bound.
     ///
     /// # Errors
-    /// When it is something else.
+    /// Returns an error if the descriptor is not such a socket.
     pub fn adopt(socket: OwnedFd) -> Result<Self, Error> {
         let given = format!("descriptor {}", socket.as_raw_fd());
         Self::of(socket.into(), None).map_err(|source| Error::Listen {
@@ -101,18 +101,18 @@ impl Listener {
         })
     }
 
-    /// Those that systemd has given to this process ([socket activation]), none if it has given none. They are handed out once, and
-    /// the variables `LISTEN_FDS` and `LISTEN_PID` are removed from the environment: ask before the program has threads that read
-    /// it.
+    /// Returns the listeners that systemd has passed to this process ([socket activation]), if any. They are returned
+    /// only once, and the variables `LISTEN_FDS` and `LISTEN_PID` are removed from the environment, so call this before
+    /// starting threads that read the environment.
     ///
     /// [socket activation]: https://www.freedesktop.org/software/systemd/man/latest/sd_listen_fds.html
     ///
     /// # Errors
-    /// When one of them is no listening socket.
+    /// Returns an error if one of the descriptors is not a listening socket.
     pub fn systemd() -> Result<Vec<Self>, Error> {
         let mut given = ListenFd::from_env();
         let mut take = |index| -> io::Result<Option<OwnedFd>> {
-            // It asks what a socket is before it lets go of it, and leaves another kind where it is.
+            // `ListenFd` checks a socket's type before handing it over, and keeps one of another type.
             match given.take_unix_listener(index) {
                 Ok(socket) => Ok(socket.map(Into::into)),
                 Err(_) => Ok(given.take_tcp_listener(index)?.map(Into::into)),
@@ -123,7 +123,7 @@ impl Listener {
             address: "what systemd has given".to_owned(),
             source,
         };
-        // The last one is followed by nothing.
+        // `take` returns `None` after the last socket.
         while let Some(socket) = take(listeners.len()).map_err(failed)? {
             listeners.push(Self::adopt(socket)?);
         }
@@ -161,7 +161,8 @@ impl Listener {
         &self.bound.address
     }
 
-    /// Closes connections of other processes at once. Only Unix sockets tell whose a connection is: TCP ones take all.
+    /// Immediately closes connections from other processes. This has no effect on a TCP listener, because only Unix
+    /// sockets identify the peer process.
     #[must_use]
     pub fn own_process_only(mut self) -> Self {
         self.own_process_only = self.bound.is_unix;
@@ -174,7 +175,7 @@ impl Listener {
         Some(address.port())
     }
 
-    /// Begins to wait for connections. To be called inside the runtime that does.
+    /// Starts accepting connections. Must be called inside the runtime that serves them.
     pub(crate) fn open(self) -> io::Result<Acceptor> {
         let socket = self.bound.socket.try_clone()?;
         let is_file = self.bound.is_unix && self.address().starts_with(FILE);
@@ -195,7 +196,7 @@ impl Listener {
     }
 }
 
-/// A [`Listener`] whose connections are waited for.
+/// A [`Listener`] that is registered with a runtime.
 pub(crate) struct Acceptor {
     _bound: Arc<Bound>,
     accepting: Accepting,
@@ -211,12 +212,13 @@ enum Accepting {
 }
 
 impl Acceptor {
-    /// Whether the system says who may connect: by the mode of a file, or because it is this process alone.
+    /// Whether the operating system controls who may connect: by the file mode, or because only this process is
+    /// accepted.
     pub(crate) fn is_local(&self) -> bool {
         self.is_local
     }
 
-    /// The next connection.
+    /// Accepts the next connection.
     pub(crate) async fn accept(&self) -> io::Result<TcpStream> {
         match &self.accepting {
             Accepting::Tcp(socket) => {
@@ -239,13 +241,13 @@ impl Acceptor {
 }
 
 fn is_of_this_process(stream: &UnixStream) -> io::Result<bool> {
-    // A process that this one cannot see has the number 0.
+    // A process that is not visible to this one has pid 0.
     let from = stream.peer_cred()?.pid().unwrap_or(0);
     Ok(u32::try_from(from).is_ok_and(|from| from == std::process::id()))
 }
 
 fn unix_socket() -> io::Result<Socket> {
-    // Who connects to a busy listener would wait.
+    // Non-blocking, because connecting to a busy listener would otherwise wait.
     Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)
 }
 
@@ -257,7 +259,7 @@ fn bind_unix(address: &SockAddr) -> io::Result<Socket> {
 
 /// Listens on an abstract socket.
 fn bind_name(name: &str) -> io::Result<Socket> {
-    // That is how the system writes it. For an empty address it chooses a name.
+    // Abstract names begin with a NUL byte. For an empty address the system chooses a name.
     let name = if name.is_empty() {
         String::new()
     } else {
@@ -268,7 +270,7 @@ fn bind_name(name: &str) -> io::Result<Socket> {
     Ok(socket)
 }
 
-/// Listens on a socket in the file system, in the place of one that a dead process has left.
+/// Listens on a socket in the file system, replacing a stale one left by a dead process.
 fn bind_file(path: &Path) -> io::Result<(Socket, SocketFile)> {
     let address = SockAddr::unix(path)?;
     let socket = match bind_unix(&address) {
@@ -279,13 +281,13 @@ fn bind_file(path: &Path) -> io::Result<(Socket, SocketFile)> {
         bound => bound?,
     };
     let file = SocketFile::at(path)?;
-    // Nobody can connect before it listens.
+    // No client can connect before `listen`.
     std::fs::set_permissions(path, Permissions::from_mode(FILE_MODE))?;
     socket.listen(BACKLOG)?;
     Ok((socket, file))
 }
 
-/// Whether a socket in the file system is one on which nobody listens any more.
+/// Whether a socket file no longer has a listener.
 fn is_left_over(path: &Path, address: &SockAddr) -> io::Result<bool> {
     if !path.symlink_metadata()?.file_type().is_socket() {
         return Err(io::Error::other("there is a file that is no socket"));
@@ -294,18 +296,18 @@ fn is_left_over(path: &Path, address: &SockAddr) -> io::Result<bool> {
     Ok(unix_socket()?.connect(address).is_err_and(refused))
 }
 
-/// A socket in the file system, which goes with this unless another has taken its place.
+/// A socket file, which is removed on drop unless another file has replaced it.
 #[derive(Debug)]
 struct SocketFile {
     path: PathBuf,
-    /// Device and number.
+    /// The device and inode numbers.
     identity: (u64, u64),
 }
 
 impl SocketFile {
     fn at(path: &Path) -> io::Result<Self> {
         Ok(Self {
-            // The process may change its directory.
+            // The process may change its working directory.
             path: std::path::absolute(path)?,
             identity: identity(path)?,
         })
@@ -327,7 +329,7 @@ impl Drop for SocketFile {
     }
 }
 
-/// The address of a Unix socket as [`Listener::bind`] takes it.
+/// Formats the address of a Unix socket as [`Listener::bind`] takes it.
 fn written(address: &SockAddr) -> String {
     match address.as_abstract_namespace() {
         Some(name) => format!("@{}", String::from_utf8_lossy(name)),
@@ -343,13 +345,14 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// A socket in the file system is there for its owner and group for as long as somebody listens, and is left to whoever has it.
+    /// A socket file is accessible to its owner and group, exists as long as its listener, and is never taken from
+    /// another owner.
     #[test]
     fn a_file_for_as_long_as_it_is_of_use() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("node.sock");
         let on = format!("unix:{}", path.display());
-        // Std leaves the file behind, as a killed process does.
+        // The standard library leaves the file behind, as a killed process does.
         drop(std::os::unix::net::UnixListener::bind(&path).unwrap());
         assert!(path.exists());
 
@@ -365,7 +368,7 @@ mod tests {
         drop(clone);
         assert!(!path.exists());
 
-        // Another has taken its place.
+        // Another file replaces the socket.
         let listener = Listener::bind(&on).unwrap();
         std::fs::remove_file(&path).unwrap();
         std::fs::write(&path, "something else").unwrap();
@@ -376,16 +379,16 @@ mod tests {
         assert!(path.exists(), "it is nobody's to remove");
     }
 
-    /// Who gives a node a name that does not resolve, perhaps not yet, is told how to start it all the same.
+    /// The error for a name that does not resolve, perhaps only temporarily, explains how to start the node anyway.
     #[test]
     fn a_name_without_an_address() {
-        // No part of a name may be so long, so nobody is asked for it.
+        // The label is too long for DNS, so no query is sent.
         let name = format!("{}:9001", "a".repeat(64));
         let refused = Listener::bind(&name).unwrap_err().to_string();
         assert!(refused.contains("--listen 0.0.0.0:9001"), "{refused}");
     }
 
-    /// What is given says where it is, in the words that would have made it.
+    /// An adopted socket reports its address in the form that `bind` accepts.
     #[test]
     fn given_sockets() {
         let tcp = std::net::TcpListener::bind("[::1]:0")

@@ -123,7 +123,7 @@ fn page_size() -> Option<u64> {
 }
 
 fn minor_faults(stat: &str) -> Option<u64> {
-    // The name of the thread, in brackets, may contain anything.
+    // The name of the thread, in parentheses, may contain anything.
     let (_, fields) = stat.rsplit_once(')')?;
     fields.split_whitespace().nth(7)?.parse().ok()
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-/// Linux tells of a process's time in these parts of a second, whatever its kernel uses.
+/// Linux reports process times in this many ticks per second, regardless of the kernel's timer frequency.
 const TICKS: f64 = 100.0;
 
 pub(crate) fn resident_bytes() -> Option<f64> {
@@ -33,7 +33,7 @@ fn resident(status: &str) -> Option<f64> {
     Some(kibibytes * 1024.0)
 }
 
-/// In the program's own name may be anything, also spaces and brackets.
+/// The program's name may contain anything, including spaces and parentheses.
 fn processor(stat: &str) -> Option<f64> {
     let (_, fields) = stat.rsplit_once(')')?;
     let mut times = fields.split_whitespace().skip(11);
@@ -51,7 +51,7 @@ fn limit(limits: &str) -> Option<f64> {
 mod tests {
     use super::*;
 
-    /// The files are read as the kernel writes them, whatever the program is called.
+    /// The files are parsed in the kernel's format, whatever the program is called.
     #[test]
     fn as_the_kernel_writes() {
         let stat = "7 (a) b) S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0 9 0 100 1 2";

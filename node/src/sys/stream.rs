@@ -1,8 +1,8 @@
-//! Streams to and from other nodes and clients, whatever they are made of.
+//! Connected stream sockets of any family, to peers and clients.
 //!
-//! A node knows one kind of stream, tokio's `TcpStream`. Of what makes it one it uses nothing that a Unix socket does not have as
-//! well: it reads, writes, and shuts down. So a connected Unix socket, one end of a pair, or a socket that a host has made can be
-//! [adopted](adopt) as one.
+//! A node uses one stream type, tokio's `TcpStream`, and only the operations that a Unix socket supports too: read,
+//! write and shutdown. A connected Unix socket, one end of a socket pair, or a socket that the application has created
+//! can therefore be [adopted](adopt) as one.
 
 use std::io;
 pub(crate) use std::os::fd::OwnedFd;
@@ -10,7 +10,8 @@ pub(crate) use std::os::fd::OwnedFd;
 use socket2::{Socket, Type};
 use tokio::net::TcpStream;
 
-/// Takes a connected stream socket, TCP or Unix, that somebody else has made. To be called inside the runtime that is to serve it.
+/// Adopts a connected TCP or Unix stream socket that was created elsewhere. Must be called inside the runtime that
+/// serves it.
 pub(crate) fn adopt(socket: OwnedFd) -> io::Result<TcpStream> {
     let socket = Socket::from(socket);
     if socket.r#type()? != Type::STREAM {
@@ -22,15 +23,15 @@ pub(crate) fn adopt(socket: OwnedFd) -> io::Result<TcpStream> {
     enroll(socket.into())
 }
 
-/// The same for one that was made here, does not block, and does not outlive the process.
+/// Like [`adopt`], for a socket created here, which is already non-blocking and close-on-exec.
 pub(crate) fn enroll(socket: OwnedFd) -> io::Result<TcpStream> {
     let stream = TcpStream::from_std(socket.into())?;
     hurry(&stream);
     Ok(stream)
 }
 
-/// Has small messages sent at once.
+/// Disables Nagle's algorithm, so that small messages are sent immediately.
 pub(crate) fn hurry(stream: &TcpStream) {
-    // A Unix socket has no such option, and does so anyhow.
+    // A Unix socket has no such option, and never delays messages.
     drop(stream.set_nodelay(true));
 }

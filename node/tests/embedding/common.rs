@@ -1,4 +1,4 @@
-//! What the tests of embedded nodes are made with.
+//! Helpers for the tests of embedded nodes.
 
 use std::io::{Read, Write};
 use std::os::linux::net::SocketAddrExt;
@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use ferrolite_wire::{Progress, Request, Response, Version, decode_response, take_message};
 
-/// So long may anything take.
+/// The timeout for any operation.
 const PATIENCE: Duration = Duration::from_secs(60);
 const ALONE: &str = "FERROLITE_TEST_ALONE";
 
-/// Looks until `look` finds something, and returns it.
+/// Polls `look` until it returns a value.
 pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let begun = Instant::now();
     loop {
@@ -25,7 +25,7 @@ pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Runs the test `name` in a process of its own, where nothing else happens. Says whether this is that process.
+/// Runs the test `name` alone in a child process. Returns whether this is that process.
 pub fn is_alone(name: &str) -> bool {
     if std::env::var_os(ALONE).is_some() {
         return true;
@@ -56,7 +56,7 @@ pub struct Wire {
 }
 
 impl Wire {
-    /// Connects to `@NAME`, and says which protocol it speaks.
+    /// Connects to `@NAME`, and sends the protocol version.
     pub fn open(address: &str) -> Self {
         let mut stream = connect(address).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
@@ -74,7 +74,7 @@ impl Wire {
         self.stream.write_all(&out)
     }
 
-    /// The next answer.
+    /// Reads the next response.
     pub fn next(&mut self) -> std::io::Result<Response> {
         loop {
             if let Progress::Message(header, body) =
@@ -90,7 +90,7 @@ impl Wire {
         }
     }
 
-    /// Sends a request, and returns its answer.
+    /// Sends a request, and returns its response.
     pub fn call(&mut self, request: &Request) -> Response {
         self.send(request).unwrap();
         self.next().unwrap()
@@ -112,7 +112,7 @@ impl Wire {
     }
 }
 
-/// Statements on the database that was opened first.
+/// A request that runs statements on the first opened database.
 pub fn statement(sql: &str) -> Request {
     Request::ExecSql {
         db: 0,

@@ -1,4 +1,6 @@
-//! A node as a guest in somebody else's process: it listens where its host says, gets its streams from it, and leaves nothing behind.
+//! A node embedded in a host process: it uses the host's listeners and streams, and leaks no resources.
+//!
+//! These tests are a separate program because they start child processes and examine process-wide state.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod common;
@@ -18,7 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use common::{Wire, connect, eventually, is_alone, statement};
 
-/// A node that is the only one of its cluster, and where it listens.
+/// Starts a single-node cluster, and returns the node and its listen address.
 fn single(directory: &std::path::Path) -> (Node, String) {
     let listener = Listener::bind("@").unwrap();
     let address = listener.address().to_owned();
@@ -28,7 +30,7 @@ fn single(directory: &std::path::Path) -> (Node, String) {
     (node, address)
 }
 
-/// Descriptors, threads, and KiB in memory of this process.
+/// The descriptor count, thread count and resident KiB of this process.
 fn belongings() -> (usize, usize, u64) {
     let count = |path| std::fs::read_dir(path).unwrap().count();
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
@@ -38,7 +40,7 @@ fn belongings() -> (usize, usize, u64) {
     (count("/proc/self/fd"), count("/proc/self/task"), memory)
 }
 
-/// Protects: a host that opens and closes nodes for as long as it lives, also while clients are connected and at work.
+/// A host can open and close nodes indefinitely without leaks, even while clients are connected and running statements.
 #[test]
 fn a_closed_node_leaves_nothing_behind() {
     const ROUNDS: usize = 100;
@@ -47,7 +49,7 @@ fn a_closed_node_leaves_nothing_behind() {
         return;
     }
     let root = tempfile::tempdir().unwrap();
-    // The first runtime of a process makes two sockets for signals, which stay.
+    // The first runtime of a process creates two permanent sockets for signals.
     drop(tokio::runtime::Runtime::new().unwrap());
     let (descriptors, threads, _) = belongings();
     let mut warm = 0;
@@ -56,7 +58,7 @@ fn a_closed_node_leaves_nothing_behind() {
         let mut client = Wire::open(&address);
         client.open_database();
         client.exec("CREATE TABLE IF NOT EXISTS t(a); INSERT INTO t VALUES (1)");
-        // It would take for ever.
+        // This query never ends.
         let endless = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n) SELECT count(*) FROM n";
         client.send(&statement(endless)).unwrap();
         node.close(true).unwrap();
@@ -70,12 +72,12 @@ fn a_closed_node_leaves_nothing_behind() {
         }
     }
     let (_, _, memory) = belongings();
-    // Of a node that was kept there would be some MiB.
+    // A leaked node would take several MiB.
     let grown = memory.saturating_sub(warm);
     assert!(grown < 16 << 10, "{warm} KiB have become {memory}");
 }
 
-/// Copies what comes in at one end to the other, until it ends.
+/// Forwards data from one stream to the other until it ends.
 fn carry(from: &UnixStream, to: &UnixStream) {
     let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
     std::thread::spawn(move || {
@@ -84,8 +86,9 @@ fn carry(from: &UnixStream, to: &UnixStream) {
     });
 }
 
-/// Protects: hosts with connections of their own, such as TLS. Members are known by names that only the host understands, and it
-/// gives one end of a tunnel for each, though not at once. The cluster replicates, and its leader hands over when it is closed.
+/// A host can provide its own connections, for example with its own TLS. Members have names that only the host
+/// understands, and it returns one end of a tunnel for each, after initial failures. The cluster replicates, and its
+/// leader transfers leadership when it is closed.
 #[test]
 fn members_are_reached_through_tunnels_of_the_host() {
     let root = tempfile::tempdir().unwrap();
@@ -101,7 +104,7 @@ fn members_are_reached_through_tunnels_of_the_host() {
         let dial = move |name: &str| -> io::Result<OwnedFd> {
             match calls.fetch_add(1, Ordering::Relaxed) {
                 0 => return Err(io::Error::other("nobody knows that name yet")),
-                // Its other end is closed at once.
+                // The other end of this pair is closed immediately.
                 1 => return Ok(UnixStream::pair()?.0.into()),
                 _ => {}
             }
@@ -154,8 +157,8 @@ fn members_are_reached_through_tunnels_of_the_host() {
     }
 }
 
-/// Protects: hosts whose function blocks while they close the node, as one does that waits for a machine which is off. The node goes
-/// first, then waits for the function, and lets go of what that uses.
+/// A node can be closed while the host's dial function blocks, as it does for an unreachable machine. The node stops
+/// first, then waits for the function, and drops what it has captured.
 #[test]
 fn a_node_closes_while_its_host_connects() {
     let root = tempfile::tempdir().unwrap();
@@ -189,7 +192,8 @@ fn a_node_closes_while_its_host_connects() {
     });
 }
 
-/// Protects: hosts that start a node where there is one already. They are told so, it goes on, and once it is closed its place is free.
+/// Starting a second node on the same port or directory fails without affecting the first. Both are free once the first
+/// is closed.
 #[test]
 fn a_place_that_is_taken() {
     let root = tempfile::tempdir().unwrap();
@@ -212,13 +216,13 @@ fn a_place_that_is_taken() {
     again.close(true).unwrap();
 }
 
-/// Protects: a host that has its node to itself. What another process says to the socket is not heard.
+/// A listener restricted to its own process ignores other processes.
 #[test]
 fn other_processes_are_turned_away() {
     const SOCKET: &str = "FERROLITE_TEST_SOCKET";
     if let Ok(address) = std::env::var(SOCKET) {
         let mut stranger = connect(&address).unwrap();
-        // It may be closed already.
+        // The connection may already be closed.
         stranger.write_all(&[1, 0, 0, 0, 0, 0, 0, 0]).ok();
         let end = stranger.read(&mut [0]);
         assert!(matches!(end, Ok(0) | Err(_)), "{end:?}");
@@ -238,15 +242,15 @@ fn other_processes_are_turned_away() {
     node.close(false).unwrap();
 }
 
-/// Protects: clients that take a failed write for a broken connection, and a missing answer for a failure. Once a node has hung up,
-/// or was closed, nothing can be written.
+/// Writes fail once the node has closed the connection or has stopped. Some clients treat a failed write as a broken
+/// connection, and a missing response as a failure.
 #[test]
 fn a_closed_connection_takes_no_request() {
     let root = tempfile::tempdir().unwrap();
     let (node, address) = single(root.path());
     for _ in 0..50 {
         let mut dropped = Wire::open(&address);
-        // A body that is longer than any message may be.
+        // Announces a body longer than the maximum message size.
         dropped.stream.write_all(&[0xff; 8]).unwrap();
         while dropped.next().is_ok() {}
         let error = dropped.send(&Request::Leader).unwrap_err();
@@ -260,7 +264,7 @@ fn a_closed_connection_takes_no_request() {
     connect(&address).unwrap_err();
 }
 
-/// Protects: hosts that end by SIGPIPE, as programs in C do. A node that writes to those who have gone raises none.
+/// A node that writes to a closed connection raises no SIGPIPE, which would terminate a host written in C.
 #[test]
 fn no_signal_reaches_the_host() {
     if !is_alone("no_signal_reaches_the_host") {
@@ -286,7 +290,7 @@ fn no_signal_reaches_the_host() {
     }
     drop(inside);
     node.close(false).unwrap();
-    // Signals are handed on in one go: with this one, any that came before.
+    // Signals are dispatched together, so any earlier one arrives with this one.
     kill_process(getpid(), Signal::USR1).unwrap();
     runtime.block_on(async {
         last.recv().await;
@@ -295,7 +299,8 @@ fn no_signal_reaches_the_host() {
     });
 }
 
-/// Protects: the host, and other nodes in it, when a node's disk fails. The node says why it has stopped, and can be closed.
+/// A disk failure stops one node, and neither the host nor its other nodes. The node reports the reason, and can be
+/// closed.
 #[test]
 fn a_failed_disk_stops_one_node_only() {
     let root = tempfile::tempdir().unwrap();
@@ -314,11 +319,11 @@ fn a_failed_disk_stops_one_node_only() {
     other.close(true).unwrap();
 }
 
-/// Protects: nodes that all start at once. None waits for another before its host can go on.
+/// Nodes can all start at once: `launch` does not wait for another node.
 #[test]
 fn a_node_is_launched_before_the_cluster_that_it_joins() {
     let root = tempfile::tempdir().unwrap();
-    // Who connects waits for an answer until there is a node.
+    // A connection to this listener gets no response until the node starts.
     let door = Listener::bind("127.0.0.1:0").unwrap();
     let address = door.address().to_owned();
     let second = Node::builder(2, "127.0.0.1:0", root.path().join("2")).join([&address]);

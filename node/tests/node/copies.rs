@@ -1,4 +1,4 @@
-//! One data directory is left, and several nodes go on with copies of it.
+//! Recovery from one surviving data directory, with several nodes starting on copies of it.
 
 use std::path::Path;
 
@@ -17,7 +17,7 @@ fn members(addresses: &[String], roles: &[Role]) -> Vec<Member> {
     members.map(member).collect()
 }
 
-/// The directory `1` of node 1, with three rows, and addresses of nodes that have stopped.
+/// Creates the directory `1` of node 1, with three rows. Returns the addresses of stopped nodes.
 async fn one_is_left(root: &Path, nodes: u64) -> Vec<String> {
     let first = Node::builder(1, "127.0.0.1:0", root.join("1"));
     let mut running = vec![first.bootstrap().start().await.unwrap()];
@@ -44,19 +44,19 @@ async fn until_voters(client: &Client, count: usize) {
         (voters.count() == count).then_some(())
     })
     .await;
-    // That changes nothing, and is answered when the last change is complete.
+    // This no-op is answered when the last change is complete.
     client.assign(1, ClientRole::Voter).await.unwrap();
 }
 
-/// A node of a program that gives roles by itself.
+/// A node of a program that assigns roles itself.
 fn unmanaged(id: u64, address: &str, directory: &Path) -> NodeBuilder {
     let mut options = Options::default();
     options.manage_roles = false;
     Node::builder(id, address, directory).options(options)
 }
 
-/// Protects: the procedure that dqlite's users know. Members are named on the directory of one node, which is copied to all; each
-/// starts on it under its own id. Nobody but the founder has a vote before the cluster knows its directory.
+/// dqlite's recovery procedure works: the members are configured in one node's directory, which is copied to all, and
+/// each starts on it under its own id. Only the founder has a vote before the cluster knows its directory.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_start_on_copies() {
     let root = tempfile::tempdir().unwrap();
@@ -71,7 +71,7 @@ async fn members_start_on_copies() {
     let error = stranger.unwrap_err();
     assert!(matches!(error, Error::NoSuccessor { id: 4, .. }), "{error}");
 
-    // An earlier start was interrupted while it put the copy aside.
+    // Simulate a start that was interrupted while it set the copy aside.
     let aside = at(2).join("superseded");
     std::fs::create_dir(&aside).unwrap();
     std::fs::rename(at(2).join("log"), aside.join("log")).unwrap();
@@ -97,7 +97,7 @@ async fn members_start_on_copies() {
     .await;
     assert_eq!(rows(&app).await, [4, 10]);
 
-    // It starts again as what it is, and the copy is gone.
+    // The node restarts as an ordinary member, and the copy is removed.
     second.stop().await;
     let second = start(&Node::builder(2, &addresses[1], at(2))).await;
     assert!(!aside.exists());
@@ -110,7 +110,8 @@ async fn members_start_on_copies() {
     }
 }
 
-/// Protects: one cluster, and what only one of the nodes has, where each is told the members on its own directory.
+/// If every node's own directory is given the same members, one cluster forms, and data that only one node has is
+/// preserved.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_are_named_everywhere() {
     let root = tempfile::tempdir().unwrap();
@@ -123,7 +124,7 @@ async fn members_are_named_everywhere() {
         recovery::reconfigure(&at(id), &members).unwrap();
     }
     let first = start(&Node::builder(1, &addresses[0], at(1))).await;
-    // Programs say so at every start of a node that may have founded a cluster once.
+    // Programs pass `bootstrap` at every start of a node that may once have created a cluster.
     let second = start(&Node::builder(2, &addresses[1], at(2)).bootstrap()).await;
     assert_eq!(second.leader().unwrap().0, 1);
     assert_eq!(rows(&client(&addresses[0]).await).await, [3, 6]);
@@ -135,7 +136,7 @@ async fn members_are_named_everywhere() {
     }
 }
 
-/// Protects: the same calls where there is nothing yet, and two copies that start as the founder.
+/// The same calls work on an empty directory, and two copies that start as the founder form different clusters.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_directory_founds_the_cluster() {
     let root = tempfile::tempdir().unwrap();

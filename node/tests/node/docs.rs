@@ -1,4 +1,4 @@
-//! The documentation speaks of files that exist.
+//! Checks that the files named in the documentation exist.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ fn pages(root: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Where the links of a text lead, except those to other sites and to headings of the same page.
+/// The link targets of a page, except external links and headings of the same page.
 fn links(text: &str) -> impl Iterator<Item = &str> {
     let inline = text.split("](").skip(1);
     let targets = inline.filter_map(|rest| rest.split(')').next());
@@ -24,7 +24,7 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
     files.filter(|target| !target.is_empty() && !target.contains("://"))
 }
 
-/// Source files that a text names by their path from the root, in backquotes.
+/// The source files that a page names in backquotes, by their path from the root.
 fn named(text: &str) -> impl Iterator<Item = &str> {
     let quoted = text.split('`').skip(1).step_by(2);
     quoted.filter(|name| {

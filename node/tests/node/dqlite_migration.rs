@@ -1,4 +1,4 @@
-//! A node starts where a dqlite server was.
+//! Migration of a dqlite server's data directory.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -37,7 +37,7 @@ async fn server(root: &Path, members: u64) -> std::path::PathBuf {
     directory
 }
 
-/// The files of a directory itself, without its folders.
+/// The files directly in a directory, without its subdirectories.
 fn files(directory: &Path) -> BTreeMap<std::ffi::OsString, Vec<u8>> {
     let entries = std::fs::read_dir(directory).unwrap().map(Result::unwrap);
     let files = entries.filter(|entry| entry.path().is_file());
@@ -46,7 +46,8 @@ fn files(directory: &Path) -> BTreeMap<std::ffi::OsString, Vec<u8>> {
         .collect()
 }
 
-/// Protects: the rows of a server that is replaced by a node in the same place, the old files, and what the node writes from then on.
+/// A node that replaces a server in the same directory keeps its rows, leaves the old files unchanged, and persists its
+/// own writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_is_taken_over() {
     let root = tempfile::tempdir().unwrap();
@@ -66,7 +67,8 @@ async fn a_server_is_taken_over() {
     assert!(old.iter().all(|(name, bytes)| now.get(name) == Some(bytes)));
 }
 
-/// Protects: several servers from founding as many clusters, and a damaged one from being half taken over.
+/// A server with several members is not migrated by default, since each would create a cluster, and a corrupt one is
+/// not partly migrated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_cannot_go_on_is_left_alone() {
     let root = tempfile::tempdir().unwrap();
@@ -93,7 +95,7 @@ async fn what_cannot_go_on_is_left_alone() {
     assert_eq!(files(&directory), old);
 }
 
-/// Protects: a start that is interrupted when the new data directory is complete, and was moved to its place in part.
+/// A migration resumes if it was interrupted while the complete staging directory was being moved into place.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_interrupted_takeover_goes_on() {
     let root = tempfile::tempdir().unwrap();
@@ -108,7 +110,7 @@ async fn an_interrupted_takeover_goes_on() {
     assert!(!complete.exists());
 }
 
-/// Protects: a cluster that is recovered where there are only dqlite's files yet.
+/// A cluster can be recovered from directories that have only dqlite's files so far.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn named_members_take_over() {
     let root = tempfile::tempdir().unwrap();

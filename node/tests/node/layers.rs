@@ -1,5 +1,5 @@
-//! Nothing looks up: a module of this crate uses only rooms below it, in the order that `src/lib.rs` lists them, and a crate only
-//! crates below it. So each can be read, tested and changed without those above.
+//! Layering checks. A module of this crate uses only lower modules, in the order that `src/lib.rs` lists them, and a
+//! crate uses only lower crates. Each can thus be read, tested and changed without the layers above it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -38,7 +38,7 @@ fn rust_files(directory: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// What a file is made of, without comments and tests: those may speak of anything.
+/// The code of a file without comments and tests, which may refer to any module.
 fn code(path: &Path) -> String {
     let text = fs::read_to_string(path).unwrap();
     let lines = text
@@ -48,7 +48,7 @@ fn code(path: &Path) -> String {
     lines.join("\n")
 }
 
-/// The rooms that a text names after `crate::`.
+/// The modules that `code` names after `crate::`.
 fn modules_in(code: &str) -> impl Iterator<Item = &str> {
     code.split("crate::").skip(1).filter_map(|rest| {
         let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?;

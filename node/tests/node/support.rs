@@ -1,4 +1,4 @@
-//! Nodes in this process, on loopback and on ports that the system chooses.
+//! Helpers for running nodes in this process, on loopback ports that the system chooses.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use ferrolite_client::{Client, params};
 use ferrolite_node::{Error, Node, NodeBuilder};
 
-/// Looks again and again until something is there.
+/// Polls `look` until it returns a value.
 pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>) -> T {
     for _ in 0..6000 {
         if let Some(found) = look().await {
@@ -17,7 +17,7 @@ pub async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Option<T>)
     panic!("{what} does not come about");
 }
 
-/// Starts a node once its port is free: one that has stopped lets go of it a moment later.
+/// Starts a node once its port is free. A stopped node releases its port after a short delay.
 pub async fn start(builder: &NodeBuilder) -> Node {
     eventually("a node starts", async || {
         match builder.clone().start().await {
@@ -34,7 +34,7 @@ pub async fn client(address: &str) -> Client {
     client.with_database("app")
 }
 
-/// The rows of the table `t`.
+/// The row count and the sum of the table `t`.
 pub async fn rows(client: &Client) -> Vec<i64> {
     let count: i64 = client
         .query_one("SELECT count(*) FROM t", params![])

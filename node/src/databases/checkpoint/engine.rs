@@ -10,15 +10,16 @@ use crate::databases::live::{Committed, LiveDatabase};
 use crate::error::Error;
 use crate::storage::store::Store;
 
-/// A log view with more frames than this is started over, which holds up writers for a moment.
+/// A log view with more frames than this is restarted, which briefly blocks writers.
 const MANY_FRAMES: u64 = 16_384;
 
-/// How long to wait for the write lock, and then for the commit of what was submitted.
+/// Timeout for acquiring the write lock, and then for the submitted transactions to commit.
 const START_OVER_PATIENCE: Duration = Duration::from_millis(100);
 const SETTLE_PAUSE: Duration = Duration::from_micros(200);
 
-/// Has the engines of these databases copy what is committed into the files, as far as their readers let them, and moves the
-/// mark. They have everything up to `applied`; nothing from `open_from` on counts as done. Returns how far the files are.
+/// Makes the engines copy committed pages into the files, as far as their readers allow, and advances the mark. The
+/// engines contain everything up to `applied`; entries from `open_from` onward do not count as done. Returns the index
+/// up to which the files are complete.
 pub(crate) fn checkpoint<'a>(
     store: &Store,
     databases: &'a [Arc<LiveDatabase>],
@@ -29,8 +30,8 @@ pub(crate) fn checkpoint<'a>(
     if done <= store.mark.done() {
         return Ok(store.mark.done());
     }
-    // Engines run ahead: what they copy may be of later entries than were applied when this was asked for. The mark has to
-    // cover all of it, because it is what the pages' log indexes and the end of a snapshot go by.
+    // Engines run ahead, so they may copy pages of entries that were not applied when this checkpoint was requested.
+    // The mark must cover all of them, because the pages' log indexes and the end of a snapshot are derived from it.
     let plan: Vec<_> = databases
         .iter()
         .map(|database| (database, database.committed_through()))
@@ -39,7 +40,7 @@ pub(crate) fn checkpoint<'a>(
     if !store.begin(newest.unwrap_or(0).max(applied))? {
         return Ok(store.mark.done());
     }
-    // One without new frames may have been closed for being unused since the checkpoint was queued.
+    // A database without new frames may have been closed as idle since the checkpoint was queued.
     let has_work =
         |database: &LiveDatabase| database.needed_from().is_some() || !database.sql.is_closed();
     let (dirty, clean): (Vec<_>, Vec<_>) = plan
@@ -59,11 +60,11 @@ pub(crate) fn checkpoint<'a>(
     for (database, copied) in copied {
         let (needed, was_busy) = match copied {
             Ok(needed) => (needed, false),
-            // A reader of the file as it was before its log view had anything is in the way: the pages stay in the log.
+            // A reader that started while the log view was empty blocks the checkpoint. The pages stay in the log.
             Err(error) if error.is_busy() => (database.needed_from(), true),
-            // A page that it has to read has rotted. It will be put back; until then the pages stay in the log as well.
+            // A page that the engine must read is corrupt. The pages stay in the log until it is repaired.
             Err(_) if has_rotten(store, database) => (database.needed_from(), true),
-            // It was closed under our hands: its pages stay in the log for now.
+            // The database was closed concurrently. Its pages stay in the log for now.
             Err(error) if error.is_closed() => return Ok(store.mark.done()),
             Err(error) => return Err(error.into()),
         };
@@ -94,7 +95,7 @@ fn has_rotten(store: &Store, database: &LiveDatabase) -> bool {
     file.is_ok_and(|file| !file.rotten().is_empty())
 }
 
-/// Starts a database's log view over if that can be had now. If not, the next checkpoint tries again.
+/// Restarts a database's log view if that is possible now. Otherwise the next checkpoint tries again.
 fn start_over(store: &Store, database: &LiveDatabase) -> Result<(), Error> {
     let patience = if store.workers.may_wait() {
         START_OVER_PATIENCE
@@ -111,7 +112,7 @@ fn start_over(store: &Store, database: &LiveDatabase) -> Result<(), Error> {
         }
         std::thread::sleep(SETTLE_PAUSE);
     }
-    // All that was committed meanwhile goes into the file as well.
+    // Everything committed in the meantime is written to the file as well.
     if !store.begin(database.committed_through().index)? {
         return Ok(());
     }
@@ -132,7 +133,7 @@ mod tests {
     use crate::options::Options;
     use crate::storage::open::open_for_test;
 
-    /// Runs a statement as a session does, and says that entry `index` commits it.
+    /// Runs a statement as a session does, and records that entry `index` commits it.
     fn write(database: &LiveDatabase, sql: &str, index: Index) {
         let mut session = database.sql.connect().unwrap();
         let mut statement = session.prepare(sql).unwrap().unwrap();
@@ -148,8 +149,8 @@ mod tests {
         });
     }
 
-    /// A page never counts as older than it is, even when a leader's engine is ahead of what the checkpoint was asked
-    /// for: a node that is sent "all pages since" would miss it.
+    /// A page never counts as older than it is, even when the leader's engine is ahead of the requested checkpoint.
+    /// Otherwise an incremental snapshot would miss it.
     #[test]
     fn the_mark_covers_what_the_engine_copies() {
         let directory = tempfile::tempdir().unwrap();
@@ -167,8 +168,8 @@ mod tests {
         assert!(file.page_sum(newest).unwrap().unwrap().index >= 9);
     }
 
-    /// A leader whose own log is slower than those of its followers learns late where the pages of a committed transaction are.
-    /// Until then their frames keep their numbers: another page would be read in the place of a new one.
+    /// A leader whose log is slower than its followers' learns the log positions of committed pages late. Until then
+    /// the frames must keep their numbers, or an old page would be read instead of a new one.
     #[test]
     fn frames_keep_their_numbers_until_they_are_bound() {
         let directory = tempfile::tempdir().unwrap();
@@ -185,8 +186,8 @@ mod tests {
         assert_eq!(database.sql.view().frame_count(), 0);
     }
 
-    /// After a VACUUM the file is as long as the database says it is: the same as on nodes that have written the pages from the
-    /// log, and what stock SQLite wants.
+    /// After a VACUUM the file is truncated to the size in the database header. That matches the nodes that wrote the
+    /// pages from the log, and stock SQLite expects it.
     #[test]
     fn a_checkpoint_cuts_the_file() {
         let directory = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! The thread that gives the engines of a node that follows what has been committed.
+//! The feed thread: applies committed transactions to the engines of a follower.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
@@ -18,24 +18,24 @@ use crate::error::Error;
 use crate::storage::deletion;
 use crate::storage::store::Store;
 
-/// How far one database has been fed.
+/// The feed state of one database.
 #[derive(Debug)]
 pub(super) struct Feed {
     applier: Applier,
-    /// Entries up to here were looked at.
+    /// The last entry that was processed.
     seen: Index,
-    /// The file held everything up to here when the engine was put on it.
+    /// The index up to which the file was complete when the engine was opened.
     opened_at: Index,
-    /// The transaction of which some parts were seen, and not the last.
+    /// The transaction whose last part has not arrived yet.
     open: Assembler,
-    /// Which schema the engine has.
+    /// The engine's schema cookie.
     cookie: Option<u32>,
 }
 
-/// Why a database cannot be fed any more. It is closed, and opened again for its next reader.
+/// Why a database can no longer be fed. It is closed, and reopened for its next reader.
 #[derive(Debug, thiserror::Error)]
 enum FeedError {
-    /// The transaction makes another database of it.
+    /// The transaction replaces the database.
     #[error("it was replaced")]
     Replaced,
     #[error("it was deleted")]
@@ -59,8 +59,8 @@ impl From<ferrolite_wal::Error> for FeedError {
 }
 
 impl Feed {
-    /// The feed of a database that was just opened, on a file with everything up to `opened_at`. The log is kept from
-    /// `done + 1`, and a transaction that is not complete begins after that.
+    /// Creates the feed of a database that was just opened on a file complete up to `opened_at`. The log is retained
+    /// from `done + 1`, and an incomplete transaction begins after that.
     pub(super) fn new(
         store: &Store,
         sql: &Arc<Database>,
@@ -78,13 +78,13 @@ impl Feed {
         })
     }
 
-    /// The first entry that is needed for what comes.
+    /// The first entry that the feed still needs.
     fn needed_from(&self) -> Index {
         let open = self.open.oldest_open();
         open.unwrap_or(self.seen.saturating_add(1))
     }
 
-    /// Takes a part of a transaction of this database.
+    /// Processes one part of a transaction of this database.
     fn take(
         &mut self,
         store: &Store,
@@ -105,7 +105,7 @@ impl Feed {
         self.commit(store, database, committed.earlier, entry.index, &last)
     }
 
-    /// The transaction of these parts has committed.
+    /// Applies the committed transaction that consists of these parts.
     fn commit(
         &mut self,
         store: &Store,
@@ -126,7 +126,7 @@ impl Feed {
             cookie: self.cookie,
             places: Vec::new(),
         };
-        // Nobody keeps it for long here: a checkpoint has it now and then.
+        // The lock is never held for long here: only an occasional checkpoint takes it.
         let lock = live.sql.write_queue().wait(Duration::MAX);
         let lock = lock.ok_or(ferrolite_sql::Error::Closed)?;
         let applied = std::panic::catch_unwind(AssertUnwindSafe(|| {
@@ -145,19 +145,19 @@ impl Feed {
     }
 }
 
-/// The pages of a transaction whose last part has come, one part after the other.
+/// Iterates over the pages of a complete transaction, part by part.
 struct Pages<'a> {
     store: &'a Store,
     page_size: u32,
     db_size: u32,
-    /// The entries of the parts before the last that were not read yet.
+    /// The unread entries of the parts before the last.
     earlier: std::vec::IntoIter<Index>,
-    /// What is left of the present part, and its entry.
+    /// The entry and the remaining frames of the current part.
     part: (Index, std::vec::IntoIter<Frame>),
     last: Option<(Index, std::vec::IntoIter<Frame>)>,
-    /// Which schema the pages so far have brought.
+    /// The schema cookie after the pages read so far.
     cookie: Option<u32>,
-    /// Where the log has them.
+    /// The log positions of these pages.
     places: Vec<FramePlace>,
 }
 
@@ -178,7 +178,7 @@ impl Pages<'_> {
         loop {
             let (index, frames) = &mut self.part;
             let index = *index;
-            // A page that the same transaction cut off again is not there afterwards.
+            // Skip pages that the same transaction truncated away.
             if let Some(frame) = frames.find(|frame| frame.page_no() <= self.db_size) {
                 return self.image(index, &frame).map(Some);
             }
@@ -198,7 +198,8 @@ impl Pages<'_> {
         if frame.page_no() == 1 {
             let cookie = schema_cookie(&image);
             if cookie < self.cookie {
-                // An engine only counts it up. Sessions that know the old schema would take the new one for it.
+                // An engine only increments the cookie. Sessions that cached the old schema would mistake the new one
+                // for it.
                 return Err(FeedError::Replaced);
             }
             self.cookie = cookie;
@@ -208,7 +209,7 @@ impl Pages<'_> {
     }
 }
 
-/// Feeds the open databases until there will be no more.
+/// Feeds the open databases until the feed is stopped.
 pub(crate) fn run(store: &Store, following: &FollowerReads) {
     while let Some((databases, to)) = following.next() {
         if let Err(error) = feed(store, following, &databases, to) {
@@ -226,7 +227,7 @@ pub(crate) fn run(store: &Store, following: &FollowerReads) {
     }
 }
 
-/// Gives all databases what the log has up to `to`.
+/// Applies the log up to `to` to all databases.
 fn feed(
     store: &Store,
     following: &FollowerReads,
@@ -248,7 +249,7 @@ fn feed(
         let index = entry.index;
         if entry.kind == EntryKind::Noop {
             for (_, feed) in feeds.values_mut().filter(|(_, feed)| feed.seen < index) {
-                // A new leader: what the one before did not finish never will be.
+                // A new leader: an incomplete transaction of its predecessor will never be completed.
                 feed.open.new_leader();
             }
         }
@@ -282,7 +283,7 @@ fn feed(
     Ok(())
 }
 
-/// Tells others how far the database is.
+/// Publishes the database's progress.
 fn note(database: &FollowedDatabase, feed: &Feed) {
     let needed_from = feed.needed_from();
     database.needed_from.store(needed_from, Ordering::Release);

@@ -1,4 +1,4 @@
-//! Redo beside databases that are open for stale reads.
+//! Redo while some databases are open for stale reads.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,18 +10,19 @@ use crate::databases::checkpoint::checkpoint;
 use crate::error::Error;
 use crate::storage::store::Store;
 
-/// What the files were given while some databases were open, and so had to be left out.
+/// Progress of a redo that had to skip the open databases.
 ///
-/// Readers of an old snapshot keep the mark where it is, and for no longer than that, only for their database. The others are
-/// not written again and again from there.
+/// Readers of an old snapshot hold back the mark, but only their own database is behind. This record keeps the other
+/// databases from being rewritten from the mark each time.
 #[derive(Debug)]
 pub(super) struct Written {
-    /// Of all other databases the files have everything up to there.
+    /// The files of all other databases are complete up to this index.
     through: Index,
     left_out: BTreeSet<String>,
 }
 
-/// Redo on a node that follows: what is open for stale reads has a checkpoint instead. Returns how far the files got.
+/// Runs redo on a follower; databases that are open for stale reads are checkpointed instead. Returns the index up to
+/// which the files are complete.
 pub(crate) fn redo(store: &Store, following: &FollowerReads, to: Index) -> Result<Index, Error> {
     let open = following.all();
     let done = store.mark.done();
@@ -42,7 +43,7 @@ pub(crate) fn redo(store: &Store, following: &FollowerReads, to: Index) -> Resul
         left_out: names,
     });
     drop(written);
-    // Before it is asked what the engines have.
+    // Must be read before the checkpoint queries the engines.
     let needed_from = open.iter().map(|open| open.needed_from());
     let open_from = needed_from.chain(open_from).min();
     let databases: Vec<_> = open.iter().map(|open| Arc::clone(&open.live)).collect();

@@ -8,7 +8,7 @@ use crate::storage::open::open_for_test;
 
 const LIMIT: usize = 8;
 
-/// A leader whose eviction passes run at once, on the thread that requests them.
+/// A leader whose eviction passes run synchronously on the requesting thread.
 struct Leader {
     store: Store,
     idle: Idle,
@@ -76,7 +76,7 @@ fn a_working_set_within_the_bound_stays_open() {
     assert_eq!(leader.passes.get(), 0);
 }
 
-/// Databases in use are neither closed nor an obstacle. Their release is requested, and they are closed after it.
+/// Databases in use are not closed and do not block others. Their release is requested, and they are closed after it.
 #[test]
 fn databases_in_use_exceed_the_bound() {
     let leader = Leader::new();

@@ -1,4 +1,4 @@
-//! How far the transactions of one database are committed by a quorum, and who waits for that.
+//! The commit watermark: how many transactions of one database a quorum has committed.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -7,19 +7,19 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// How far the transactions of one database are committed, and who waits for that.
+/// The number of committed transactions of one database, and the tasks that wait for it to advance.
 #[derive(Debug, Default)]
 pub(crate) struct CommitWatermark {
     state: Mutex<LineState>,
-    /// Copy of the state's counter, so that the common question costs no lock.
+    /// The watermark, kept outside the mutex so that the common check needs no lock.
     committed: AtomicU64,
 }
 
 #[derive(Debug, Default)]
 struct LineState {
-    /// Transactions from this number on will never be known to be committed.
+    /// Transactions from this number onward will never be known to be committed.
     lost_from: Option<u64>,
-    /// Transactions from this number on were not even proposed: they certainly did not happen.
+    /// Transactions from this number onward were never proposed, so they certainly had no effect.
     refused_from: Option<u64>,
     waiting: BinaryHeap<Reverse<Waiter>>,
 }
@@ -47,12 +47,12 @@ impl Ord for Waiter {
     }
 }
 
-/// Why nobody will learn that a transaction was committed.
+/// Why the commit of a transaction will never be confirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lost {
-    /// Leadership went before it was known: it may have been committed or not.
+    /// Leadership was lost first. The transaction may or may not have been committed.
     Unknown,
-    /// It was never proposed.
+    /// The transaction was never proposed.
     Refused,
 }
 
@@ -84,7 +84,7 @@ impl CommitWatermark {
         self.committed.load(Ordering::Acquire) >= number
     }
 
-    /// Says that transactions up to `number` are committed.
+    /// Records that the transactions up to `number` are committed.
     pub(crate) fn advance(&self, number: u64) {
         let mut due = Vec::new();
         {
@@ -104,17 +104,17 @@ impl CommitWatermark {
             }
         }
         for Reverse(waiter) in due {
-            // The waiting task may have left; nobody else needs to know.
+            // The waiting task may have been cancelled, which is harmless.
             let _ = waiter.wake.send(());
         }
     }
 
-    /// Says that transactions from `number` on will never be known to be committed.
+    /// Records that transactions from `number` onward will never be known to be committed.
     pub(crate) fn lose_from(&self, number: u64) {
         self.drop_waiting(|state| &mut state.lost_from, number);
     }
 
-    /// Says that transactions from `number` on were not proposed, and never will be.
+    /// Records that transactions from `number` onward were not proposed, and never will be.
     pub(crate) fn refuse_from(&self, number: u64) {
         self.drop_waiting(|state| &mut state.refused_from, number);
     }
@@ -158,7 +158,7 @@ mod tests {
         std::pin::Pin::new(future).poll(&mut Context::from_waker(Waker::noop()))
     }
 
-    /// Nobody is answered before a quorum has what the answer depends on.
+    /// No waiter completes before a quorum has its transaction.
     #[test]
     fn waits_for_the_commit() {
         let line = CommitWatermark::default();
@@ -194,7 +194,7 @@ mod tests {
         );
     }
 
-    /// Those who wait when leadership is lost are told so, and so are later ones.
+    /// When leadership is lost, current and later waiters fail.
     #[test]
     fn leadership_lost() {
         let line = CommitWatermark::default();

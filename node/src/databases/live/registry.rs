@@ -1,4 +1,4 @@
-//! Which databases are open on this node: none, unless it leads.
+//! The registry of open databases. It is empty unless this node is the leader.
 
 mod eviction;
 
@@ -20,13 +20,13 @@ use crate::error::Error;
 /// Why a database cannot be opened on this node now.
 #[derive(Debug)]
 pub(crate) enum OpenRefusal {
-    /// This node does not lead, or does not serve yet.
+    /// This node is not the leader, or is not serving yet.
     NotLeader,
-    /// The engine or the disk said no.
+    /// The engine or the disk failed.
     Failed(ferrolite_sql::Error),
 }
 
-/// Tells a client that has released a database whether it was deleted since.
+/// Lets a client that has released a database detect whether it was deleted since.
 #[derive(Debug)]
 pub(crate) struct DeletionWatch(Arc<AtomicBool>);
 
@@ -36,7 +36,7 @@ impl DeletionWatch {
     }
 }
 
-/// The references to a database, except those of queued checkpoints. The caller has the registry's lock.
+/// Counts the references to a database, except those of queued checkpoints. The caller holds the registry's lock.
 fn references(database: &Arc<LiveDatabase>) -> usize {
     let checkpoints = database.usage.checkpoints.load(Ordering::Relaxed);
     Arc::strong_count(database).saturating_sub(checkpoints)
@@ -47,12 +47,12 @@ struct Open {
     serving: bool,
     /// Databases whose files are being replaced, or removed.
     blocked: BTreeSet<String>,
-    /// Those of them that are blocked only until their failed engine is replaced.
+    /// The blocked databases that only wait for their failed engine to be replaced.
     suspended: BTreeSet<String>,
     databases: BTreeMap<String, Arc<LiveDatabase>>,
-    /// Since when nobody else has had these.
+    /// Since when each of these databases has been referenced only by the registry.
     idle: BTreeMap<String, Instant>,
-    /// There may be a file of these though nothing was ever written in them.
+    /// Databases that may have a file although nothing was ever written to them.
     maybe_blank: BTreeSet<String>,
     deletions: BTreeMap<String, Weak<AtomicBool>>,
     /// The number of `deletions` at which those without a watcher are removed.
@@ -67,7 +67,7 @@ impl Open {
     }
 }
 
-/// The open databases of this node: none, unless it leads.
+/// The open databases of this node; empty unless it is the leader.
 #[derive(Debug, Default)]
 pub(crate) struct Registry {
     open: Mutex<Open>,
@@ -79,13 +79,13 @@ pub(crate) struct Registry {
 }
 
 impl Registry {
-    /// From now on databases may be opened.
+    /// Allows databases to be opened.
     pub(crate) fn serve(&self) {
         self.open.lock().serving = true;
     }
 
-    /// Closes all databases, and keeps them closed until the next [`serve`](Self::serve). Those who wait
-    /// for a commit go on waiting; returns the databases, so that the caller can tell them.
+    /// Closes all databases, and keeps them closed until the next [`serve`](Self::serve). Tasks that wait for a commit
+    /// keep waiting; the databases are returned so that the caller can notify them.
     pub(crate) fn close_all(&self) -> Vec<Arc<LiveDatabase>> {
         let databases = {
             let mut open = self.open.lock();
@@ -119,9 +119,9 @@ impl Registry {
         }
     }
 
-    /// Closes a database that is about to be deleted, and keeps it closed until it is [released](Self::release). Until it is
-    /// [blocked](Self::block) it counts as open: a checkpoint goes no further than to it, because what only its engine had is
-    /// still needed if the deletion is never committed.
+    /// Closes a database that is about to be deleted, and keeps it closed until it is [released](Self::release). It
+    /// counts as open until it is [blocked](Self::block). Checkpoints thus do not advance past it, because the pages
+    /// that only its engine had are still needed if the deletion never commits.
     pub(crate) fn condemn(&self, name: &str) {
         let database = {
             let mut open = self.open.lock();
@@ -155,8 +155,9 @@ impl Registry {
         DeletionWatch(is_deleted)
     }
 
-    /// Closes a database whose engine has failed, and keeps it closed until it is [released](Self::release). It counts as open until
-    /// it is [removed](Self::remove_suspended), as with [`condemn`](Self::condemn). Returns false if it is not in use any more.
+    /// Closes a database whose engine has failed, and keeps it closed until it is [released](Self::release). It counts
+    /// as open until it is [removed](Self::remove_suspended), as with [`condemn`](Self::condemn). Returns false if it
+    /// is no longer in use.
     pub(crate) fn suspend(&self, database: &Arc<LiveDatabase>) -> bool {
         let mut open = self.open.lock();
         let is_suspended = open.has(database) && open.blocked.insert(database.name.clone());
@@ -181,7 +182,7 @@ impl Registry {
             .wait_while_for(&mut self.open.lock(), is_suspended, patience);
     }
 
-    /// The file of the database is complete again, or gone.
+    /// Unblocks a database whose file is complete again, or removed.
     pub(crate) fn release(&self, name: &str) {
         let mut open = self.open.lock();
         open.blocked.remove(name);
@@ -194,7 +195,7 @@ impl Registry {
         self.open.lock().blocked.contains(name)
     }
 
-    /// The databases that are open.
+    /// Returns the open databases.
     pub(crate) fn all(&self) -> Vec<Arc<LiveDatabase>> {
         self.open
             .lock()
@@ -220,7 +221,7 @@ impl Registry {
         self.open.lock().databases.contains_key(name)
     }
 
-    /// Some of the databases that nobody has used for so long.
+    /// Returns up to `count` databases that have been unused for `limit`.
     pub(crate) fn idle(&self, limit: Duration, count: usize) -> Vec<Arc<LiveDatabase>> {
         let mut open = self.open.lock();
         let Open {
@@ -239,16 +240,15 @@ impl Registry {
             .collect()
     }
 
-    /// Closes a database that is [idle](Self::idle) and has all in its file, unless somebody uses it by now; says whether it
-    /// did.
-    /// `last` is done before anybody can open it again.
+    /// Closes an [idle](Self::idle) database whose file is complete, unless it is in use again. Returns whether it was
+    /// closed. `last` runs before the database can be reopened.
     pub(crate) fn close_idle(
         &self,
         database: &Arc<LiveDatabase>,
         last: impl FnOnce() -> Result<(), Error>,
     ) -> Result<bool, Error> {
         let mut open = self.open.lock();
-        // The registry's own, and the caller's.
+        // One reference is the registry's, and one the caller's.
         let is_unused =
             references(database) == 2 && database.needed_from().is_none() && database.is_settled();
         if !is_unused || !open.has(database) || open.blocked.contains(&database.name) {
@@ -261,19 +261,19 @@ impl Registry {
         Ok(true)
     }
 
-    /// The database `name`, which is open, is to be [gone](Self::if_unused) soon after its last user, unless something is written in
-    /// it.
+    /// Marks the open database `name` for [removal](Self::if_unused) soon after its last use, unless something is
+    /// written to it.
     pub(crate) fn mark_maybe_blank(&self, name: &str) {
         self.open.lock().maybe_blank.insert(name.to_owned());
     }
 
-    /// The databases that may be there without having anything.
+    /// The databases that may exist without any content.
     pub(crate) fn maybe_blank(&self) -> Vec<String> {
         self.open.lock().maybe_blank.iter().cloned().collect()
     }
 
-    /// Closes a [doubtful](Self::doubtful) database, and has `remove` look at its file before anybody can open it again. As long as
-    /// somebody uses it, it stays, and stays doubtful.
+    /// Closes a [possibly blank](Self::maybe_blank) database, and calls `remove` on its file before it can be reopened. A
+    /// database in use stays open and marked.
     pub(crate) fn if_unused(
         &self,
         name: &str,
@@ -286,7 +286,7 @@ impl Registry {
                 return Ok(());
             }
             Some(database) => Arc::strong_count(database) > 1,
-            // Somebody else sees to its file.
+            // Another operation is responsible for its file.
             None => open.blocked.contains(name),
         };
         if is_in_use {
@@ -300,7 +300,8 @@ impl Registry {
         remove()
     }
 
-    /// The database `name`, opened by `open` if it is not open yet. Blocks while another one is opened, and while too many are open.
+    /// Returns the database `name`, calling `open` if it is not open yet. Blocks while another database is being
+    /// opened, and while too many are open.
     pub(crate) fn get_or_open(
         &self,
         name: &str,

@@ -25,7 +25,8 @@ impl Usage {
         self.last.load(Ordering::Relaxed)
     }
 
-    /// Asks idle sessions to release the database, until it is used again. Returns false if that was requested before.
+    /// Requests that idle sessions release the database, until it is used again. Returns false if that was already
+    /// requested.
     pub(crate) fn request_release(&self) -> bool {
         !self.is_release_requested.swap(true, Ordering::Relaxed)
     }

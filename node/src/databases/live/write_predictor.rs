@@ -1,25 +1,26 @@
-//! Which transactions will write, going by how they begin.
+//! Write prediction: guesses from a transaction's first query whether it will write.
 //!
-//! Many programs send `BEGIN; SELECT …; INSERT …; COMMIT`, and two of these at once cannot both succeed: each has read what the
-//! other one changes. SQLite tells the second that its snapshot is too old, and few programs try again. But a program sends the
-//! same statements again and again. So a database remembers by which query such a transaction began, and gives the next one
-//! that begins so the write lock *before* it reads, as if it had said BEGIN IMMEDIATE. To SQLite that is an ordinary course of
-//! things: nothing is said about when a transaction takes its lock, as long as it has it when it writes.
+//! Many programs send `BEGIN; SELECT …; INSERT …; COMMIT`. Two such transactions cannot both succeed concurrently,
+//! because each has read what the other changes. SQLite fails the second with a stale snapshot, and few programs retry.
+//! But a program repeats the same statements. A database therefore remembers the first query of such a transaction, and
+//! gives the next transaction that starts with it the write lock *before* it reads, as if it had used BEGIN IMMEDIATE.
+//! This is valid SQLite behaviour: a transaction may take its lock at any time, as long as it holds it when it writes.
 //!
-//! A wrong guess costs time, and nothing else: a transaction that only reads after all has waited for a write lock that it did
-//! not need; one that writes against expectation may be refused, as it would have been anyway.
+//! A wrong guess costs only time. A transaction that turns out to be read-only has waited for a lock that it did not
+//! need; one that writes unexpectedly may fail, as it would have anyway.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use parking_lot::Mutex;
 
-/// Transactions that are taken for writers after one that wrote, though they begin alike and only read.
+/// After a transaction has written, this many read-only transactions with the same first query are still treated as
+/// writers.
 const CREDIT: u8 = 8;
-/// Beginnings that are remembered at least; at most there are twice as many.
+/// Minimum number of first queries that are remembered. The maximum is twice that.
 const REMEMBERED: usize = 512;
 
-/// The query that a transaction has begun with.
+/// The hash of a transaction's first query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Opening(u64);
 
@@ -44,7 +45,7 @@ struct Known {
 }
 
 impl WritePredictor {
-    /// Whether a transaction that begins so is expected to write; `None` where none has begun so lately.
+    /// Whether a transaction with this first query is expected to write; `None` if the query was not seen recently.
     pub(crate) fn expect(&self, opening: Opening) -> Option<bool> {
         let known = self.known.lock();
         let credit = known.recent.get(&opening);
@@ -52,7 +53,7 @@ impl WritePredictor {
         Some(*credit > 0)
     }
 
-    /// A transaction that began so has written, or wanted to, or has ended without.
+    /// Records whether a transaction with this first query wrote or tried to write.
     pub(crate) fn learn(&self, opening: Opening, wrote: bool) {
         let mut known = self.known.lock();
         let credit = known.recent.get(&opening);
@@ -73,8 +74,7 @@ impl WritePredictor {
 mod tests {
     use super::*;
 
-    /// Protects: transactions that read before they write, from each other, and those that only read from waiting for ever for
-    /// a write lock that they do not need.
+    /// Read-then-write transactions get the lock early, and read-only transactions eventually stop waiting for it.
     #[test]
     fn what_wrote_is_expected_to_write_again() {
         let write_predictor = WritePredictor::default();
@@ -93,7 +93,7 @@ mod tests {
         assert_eq!(write_predictor.expect(counts), Some(false));
     }
 
-    /// Protects: the memory of a node whose clients write every value into their texts.
+    /// Memory stays bounded when clients inline every value into their SQL.
     #[test]
     fn what_is_old_is_forgotten() {
         let write_predictor = WritePredictor::default();

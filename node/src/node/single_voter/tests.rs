@@ -12,7 +12,7 @@ use crate::environment::{Disk, Environment, Space};
 use crate::error::Error;
 use crate::node::{Listener, Node};
 
-/// Stops the thread that writes the log and the votes when it syncs something, until the gate is opened.
+/// Blocks the syncs of the thread that writes the log and the votes, until the gate is opened.
 #[derive(Debug, Default)]
 struct Gate {
     state: Mutex<State>,
@@ -46,7 +46,7 @@ impl Gate {
     }
 }
 
-/// Something of a disk on which nothing is durable before the gate is open.
+/// A disk, directory or file on which nothing becomes durable before the gate is open.
 #[derive(Debug)]
 struct Slow<T> {
     inner: T,
@@ -131,7 +131,7 @@ fn slow(directory: &Path, gate: Arc<Gate>) -> Result<Environment, Error> {
     })
 }
 
-/// Asks who leads, as clients of dqlite do. The answer may take its time.
+/// Sends a LEADER request, as dqlite's clients do, without waiting for the response.
 fn ask_for_leader(address: &str) -> std::net::TcpStream {
     let mut stream = std::net::TcpStream::connect(address).unwrap();
     let mut request = BytesMut::from(&Version::One.encode()[..]);
@@ -153,8 +153,8 @@ fn answer(mut stream: std::net::TcpStream) -> Response {
     }
 }
 
-/// Protects: clients of dqlite, LXD among them, that start a node on data which it has alone, and then ask it for the leader; and
-/// those that ask while it starts. The vote is not on the disk before both wait.
+/// dqlite's clients, including LXD, start a single node and immediately request the leader; others connect during the
+/// start. Both must wait until the vote is durable.
 #[test]
 fn a_node_without_others_leads_before_it_can_be_asked() {
     let directory = tempfile::tempdir().unwrap();

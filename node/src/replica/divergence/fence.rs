@@ -1,7 +1,7 @@
-//! Stops a node whose data must not be served or overwritten, and keeps it stopped across restarts.
+//! Fencing: stops a node whose data must not be served or overwritten, and keeps it stopped across restarts.
 //!
-//! The slot file `fenced` holds `u64 incarnation · u8 reason · u128 detail`. It applies only to that incarnation of the data directory,
-//! so [recovery](crate::recovery) lifts it.
+//! The slot file `fenced` holds `u64 incarnation · u8 reason · u128 detail`. It applies only to that incarnation of the
+//! data directory, so [recovery](crate::recovery) lifts it.
 
 use bytes::{Buf, BufMut};
 use ferrolite_consensus::{ClusterId, Index};

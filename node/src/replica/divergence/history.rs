@@ -1,11 +1,12 @@
-//! Checks once per leader that this node shares its history.
+//! History check: verifies once per leader that this node shares the leader's history.
 //!
-//! The consensus notices most contradictions of committed entries by itself. It cannot notice two:
+//! Raft detects most contradictions of committed entries by itself. It cannot detect two:
 //!
-//! - The leader's log has dropped the place where the histories part, so that it sends a snapshot. Each node therefore keeps the
-//!   [`Terms`] of its committed entries, and a follower accepts no snapshot before it has compared the leader's with its own log.
-//! - A voter with a restored disk has voted twice in one term, so that different entries have the same index and term. The follower
-//!   therefore sends checksums of entries, which the leader compares with its own.
+//! - The leader's log has dropped the point where the histories diverge, so that it sends a snapshot. Each node
+//!   therefore keeps the [`Terms`] of its committed entries, and a follower accepts no snapshot before it has compared
+//!   the leader's terms with its own log.
+//! - A voter with a restored disk has voted twice in one term, so that different entries have the same index and term.
+//!   The follower therefore sends checksums of entries, which the leader compares with its own.
 
 use ferrolite_consensus::{Body, EntryKind, Index, Message, NodeId, Position, Term};
 use ferrolite_wal::Record;
@@ -33,7 +34,7 @@ struct Check {
     leader: NodeId,
     term: Term,
     samples: Vec<Sample>,
-    /// When to ask again; `None` once a report has covered the leader's own term.
+    /// When to repeat the request; `None` once a report has covered the leader's own term.
     ask_at: Option<u64>,
     is_answered: bool,
 }
@@ -79,7 +80,8 @@ impl Replica {
             && !self.history.check.as_ref().is_some_and(is_checked)
     }
 
-    /// Asks the leader for its report if that is due. Called after each consensus message, before its entries are written.
+    /// Requests the leader's report if that is due. Called after each consensus message, before its entries are
+    /// written.
     pub(in crate::replica) fn check_history(&mut self, now: u64, from: NodeId) {
         if self.raft.leader() != Some(from) {
             return;

@@ -1,10 +1,10 @@
-//! Where the terms of committed entries begin and end, also in the part of the log that has been dropped.
+//! The term history: where the terms of committed entries begin and end, including the compacted part of the log.
 //!
 //! ```text
 //! "FRLTTERM" · u32 version = 1 · u128 cluster · (u64 index · u64 term) for each position · u32 CRC-32 of all before
 //! ```
 //!
-//! The file is written without a sync. An older version of it is still true, and a damaged one counts as empty.
+//! The file is written without a sync. An older version of it is still correct, and a corrupt one counts as empty.
 
 use bytes::BufMut;
 use ferrolite_consensus::{ClusterId, Position};
@@ -14,7 +14,7 @@ use crate::messages::history::{positions, put_positions};
 
 pub(in crate::replica) const FILE: &str = "terms";
 const HEAD: &[u8; 12] = b"FRLTTERM\x01\0\0\0";
-/// The most positions that are kept; a term takes two.
+/// Maximum number of positions kept; a term takes two.
 const MAX_POSITIONS: usize = 1024;
 
 /// See the [module](self).

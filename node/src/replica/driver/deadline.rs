@@ -1,20 +1,20 @@
-//! When the replica needs to be given the time again, if nothing else happens to it.
+//! The replica's next deadline: when it must be ticked if no event arrives.
 //!
-//! What waits for an event is not among that: the event comes with the time. Who gives the replica an event that makes something due
-//! earlier than its own thread wakes has to [wake](crate::replica::Driver) that.
+//! Work that waits for an event needs no deadline, because every event comes with a tick. A thread whose event creates
+//! a deadline before the replica's thread wakes must [wake](crate::replica::Driver) that thread.
 
 use crate::replica::Replica;
 
-/// What is due and cannot be done yet is tried again after so long.
+/// Retry interval for work that is due but cannot be done yet.
 const RETRY_MS: u64 = 50;
-/// Heartbeats that come less often than this are few enough, and keep the lease.
+/// Heartbeats at this interval or longer are not slowed down at rest: they are cheap enough, and keep the lease.
 const FREQUENT_MS: u64 = 150;
 
 impl Replica {
-    /// Nobody has wanted anything of this node for a while, or somebody does again.
+    /// Sets whether this node has been idle for a while.
     pub(in crate::replica) fn set_at_rest(&mut self, now: u64, rests: bool) {
         let is_frequent = self.raft.options().heartbeat_ms < FREQUENT_MS;
-        // With little room it matters soon who else has some, which stands in the answers to heartbeats.
+        // A node that is short of space soon needs to know which others have some, and heartbeat responses report that.
         let rests = rests && is_frequent && !self.health.is_short();
         self.raft.set_at_rest(now, rests);
     }
@@ -31,7 +31,7 @@ impl Replica {
             self.erasure.due_at(),
         ];
         let own = own.into_iter().flatten().min().map(|due| due.max(retry));
-        // With a failed disk nothing is done any more.
+        // A halted node has no timers of its own.
         let own = own.filter(|_| self.halted.is_none());
         self.raft.deadline().min(own.unwrap_or(u64::MAX))
     }

@@ -1,4 +1,4 @@
-//! Hands events to the consensus, or to the part of the replica that they are for.
+//! Event dispatch: routes each event to the Raft core or to the responsible part of the replica.
 
 use ferrolite_consensus::{Body, Event as Input, NodeId};
 
@@ -117,14 +117,14 @@ impl Replica {
                 self.files.checkpoint_ended();
                 self.tell_peers(&PageMessage::Progress(done));
                 self.purge(now, done, keep);
-                // The next one may have become due meanwhile.
+                // The next checkpoint may have become due in the meantime.
                 self.checkpoint_if_due();
             }
             Outcome::Retained { done, keep } => self.purge(now, done, keep),
             Outcome::RedoneOne { name, token } => {
                 self.node.registry.release(&name);
                 let leadership = self.leadership.as_mut();
-                // Without the leadership it is answered already.
+                // If leadership was lost, the request has already been answered.
                 if let Some(answer) = leadership.and_then(|own| own.imports.remove(&token)) {
                     reply(answer, Ok(()));
                 }
@@ -146,8 +146,8 @@ impl Replica {
                 None => self.step(now, Input::SnapshotUnavailable { token: chunk.token }),
             },
             Outcome::Unavailable { token } => {
-                // A page that has rotted here may have changed everywhere else, so that no peer can give it back. If the log has a
-                // newer one, a checkpoint writes that.
+                // A page that is corrupt here may have changed on all other nodes, so that no peer can supply it. If
+                // the log has a newer version, a checkpoint writes that.
                 if self.files.is_behind() {
                     self.checkpoint();
                 }
@@ -162,7 +162,7 @@ impl Replica {
             Outcome::Written(written) => match written {
                 ChunkWritten::Kept { token } => self.step(now, Input::SnapshotWritten { token }),
                 ChunkWritten::Refused { token } => {
-                    // It may have been the last one, for which all was closed.
+                    // It may have been the last chunk, for which all databases were closed.
                     self.admit_followers();
                     self.step(now, Input::SnapshotRefused { token });
                 }
@@ -172,7 +172,7 @@ impl Replica {
         }
     }
 
-    /// Sends something to all other members that keep data.
+    /// Sends a message to all other members that hold data.
     fn tell_peers(&mut self, message: &PageMessage) {
         let Some(configuration) = self.raft.configuration() else {
             return;
@@ -186,7 +186,7 @@ impl Replica {
             .extend(others.map(|id| (id, PeerMessage::Page(message.clone()))));
     }
 
-    /// The last thing: databases closed, everything committed in the files, both threads done.
+    /// Shuts down: closes the databases, writes everything committed into the files, and lets both worker threads exit.
     pub(in crate::replica) fn close(mut self) {
         self.lose_leadership();
         self.end_following();
@@ -195,7 +195,7 @@ impl Replica {
                 to: self.applied_in_log(),
             });
         }
-        // With their senders gone both threads finish what they have, and end.
+        // Once their senders are dropped, both threads finish their queues and exit.
         drop(self);
     }
 }

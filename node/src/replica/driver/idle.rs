@@ -1,25 +1,25 @@
-//! Whether anybody does anything with the node.
+//! Idle tracking: lets the replica's thread sleep while no statements run.
 //!
-//! As long as statements run, the replica's own thread looks around many times a second, so that [peers are
-//! heard](crate::scheduling::io_watchdog) beside them. When none has come for a moment it sleeps until something is
-//! [due](super::deadline), and the next statement wakes it. To find out whether it has to costs that statement a look at one value.
-//! After some seconds the cluster is [at rest](ferrolite_consensus::Raft::set_at_rest).
+//! While statements run, the replica's thread wakes many times per second to run the
+//! [I/O watchdog](crate::scheduling::io_watchdog). After a short time without statements it sleeps until the next
+//! [deadline](super::deadline), and the next statement wakes it. That check costs a statement one atomic load. After a
+//! few seconds the cluster is [at rest](ferrolite_consensus::Raft::set_at_rest).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(super) struct IdleTracker {
-    /// A statement has come since the thread last looked.
+    /// Whether a statement has run since the thread last checked.
     had_activity: AtomicBool,
-    /// The thread sleeps, or is about to, until it is woken.
+    /// Whether the thread is parked, or about to park.
     is_parked: AtomicBool,
-    /// When it last saw that there were statements. Only the thread itself looks at this.
+    /// When the thread last observed activity. Only that thread accesses this.
     last_activity_ms: AtomicU64,
 }
 
 impl IdleTracker {
-    /// A statement comes. Says whether the thread has to be woken for it.
+    /// Records a statement. Returns whether the thread must be woken.
     pub(super) fn note_activity(&self) -> bool {
         if self.had_activity.load(Ordering::SeqCst) {
             return false;
@@ -28,7 +28,7 @@ impl IdleTracker {
         self.is_parked.swap(false, Ordering::SeqCst)
     }
 
-    /// The thread is up. Returns for how long no statement has come, in milliseconds.
+    /// Marks the thread as awake, and returns the milliseconds since the last statement.
     pub(super) fn quiet_ms(&self, now: u64) -> u64 {
         self.is_parked.store(false, Ordering::SeqCst);
         if self.had_activity.swap(false, Ordering::SeqCst) {
@@ -37,15 +37,16 @@ impl IdleTracker {
         now.saturating_sub(self.last_activity_ms.load(Ordering::Relaxed))
     }
 
-    /// Whether no statement has come for a moment.
+    /// Whether no statement has run recently.
     pub(super) fn is_quiet(&self) -> bool {
         self.is_parked.load(Ordering::Relaxed)
     }
 
-    /// The thread wants to sleep until it is woken. Says whether it may: a statement that has come meanwhile wakes nobody.
+    /// Announces that the thread will park. Returns false if it must not, because a statement has just run without
+    /// waking it.
     pub(super) fn try_park(&self) -> bool {
         self.is_parked.store(true, Ordering::SeqCst);
-        // Each side writes first and then looks at what the other writes, so one of the two sees the other.
+        // Each side writes its own flag and then reads the other's, so at least one of the two sees the other.
         !self.had_activity.load(Ordering::SeqCst)
     }
 }
@@ -54,7 +55,7 @@ impl IdleTracker {
 mod tests {
     use super::*;
 
-    /// Whoever comes is seen, before the thread lies down or after, and wakes it once.
+    /// A statement is noticed whether it comes before or after the thread parks, and wakes the thread once.
     #[test]
     fn nobody_is_missed() {
         let rest = IdleTracker::default();

@@ -1,11 +1,12 @@
-//! Creates a cluster on a running node, and stops a new cluster that should not have been created.
+//! Bootstrap: creates a cluster on a running node, and stops a new cluster that should not have been created.
 //!
-//! A node that has lost its data directory, and starts with `--bootstrap` alone, creates a second cluster. The members of the first
-//! one keep calling it. It stops if both of these hold:
+//! A node that has lost its data directory, and starts with `--bootstrap` alone, creates a second cluster. The members
+//! of the first cluster keep connecting to it. It stops if both of these hold:
 //!
 //! - *Its cluster is new*: it has never had another member, and was bootstrapped by this process or holds no data.
-//! - *The caller's cluster is older*: it lists this node's id and address as a voter, which takes an earlier data directory that has
-//!   answered there. Another role counts only just after the bootstrap, because any node can be added to a cluster by mistake.
+//! - *The caller's cluster is older*: it lists this node's id and address as a voter, which implies an earlier data
+//!   directory that responded there. Another role counts only just after the bootstrap, because any node can be added
+//!   to a cluster by mistake.
 
 use ferrolite_consensus::{Raft, bootstrap};
 
@@ -14,15 +15,15 @@ use crate::replica::Replica;
 use crate::replica::divergence::fence::Fence;
 use crate::replica::event::Claim;
 
-/// A cluster that was calling this node before the bootstrap calls again within this time.
+/// A cluster that was connecting to this node before the bootstrap reconnects within this time.
 const FIRST_CALL_MS: u64 = 3000;
 
 /// How a node was started.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Bootstrap {
-    /// It may create a cluster.
+    /// Whether it may create a cluster.
     pub(crate) is_allowed: bool,
-    /// When this process did.
+    /// When this process created one.
     pub(crate) done_at: Option<u64>,
 }
 
@@ -40,7 +41,7 @@ impl Replica {
     }
 
     fn create_cluster(&mut self, now: u64) -> Result<(), Error> {
-        // A node without a cluster has given the log writer nothing to do.
+        // A node without a cluster has given the log writer no work.
         let store = &self.node.store;
         let past = store.found_cluster(self.node.id, &self.address, bootstrap)?;
         self.cluster.send_replace(past.cluster());
@@ -53,7 +54,7 @@ impl Replica {
         Ok(())
     }
 
-    /// A number that tells this process from others, while it waits to bootstrap a cluster.
+    /// A number that distinguishes this process from others while it waits to bootstrap a cluster.
     pub(in crate::replica) fn bootstrap_token(&self) -> Option<u32> {
         let is_waiting = self.bootstrap.is_allowed && self.raft.cluster() == 0;
         is_waiting.then(|| crc32fast::hash(&self.node.store.process_id().to_le_bytes()))
@@ -73,7 +74,7 @@ impl Replica {
         is_alone && (self.bootstrap.done_at.is_some() || self.bootstrap.is_allowed && is_empty())
     }
 
-    /// A member of another cluster has called this node.
+    /// Handles a connection from a member of another cluster.
     pub(in crate::replica) fn claimed(&mut self, now: u64, claim: &Claim) {
         let is_first_call =
             (self.bootstrap.done_at).is_some_and(|at| now <= at.saturating_add(FIRST_CALL_MS));

@@ -1,12 +1,12 @@
-//! Changes of the members, each in as many steps as it takes.
+//! Membership changes, each carried out in as many steps as it needs.
 //!
-//! What a client asks for in one request may be several changes to the consensus: a spare that is being promoted to voter
-//! gets the log as a standby first, and becomes a voter when it has caught up. A request is answered when
-//! the last of its steps is committed, when the consensus refuses one for good, or when time is up.
+//! One client request may need several Raft configuration changes: a spare that is promoted to voter first receives the
+//! log as a standby, and becomes a voter once it has caught up. A request is answered when its last step is committed,
+//! when Raft rejects a step permanently, or when it times out.
 //!
-//! The consensus makes one change at a time. A request whose next step cannot be made yet, because a node has not caught up,
-//! lets later ones go first, so that a node which never comes up delays no other. It is given up when that node has not
-//! answered for some seconds, when its client has left, and when the same node is removed or given another role.
+//! Raft makes one change at a time. A request whose next step must wait for a node to catch up lets later requests go
+//! first, so a node that never starts delays no other. The request is abandoned when that node has not responded for a
+//! few seconds, when its client has left, or when the same node is removed or given another role.
 //!
 //! When no request is pending, the leader checks whether a member should have another [role](super::roles).
 
@@ -17,20 +17,20 @@ use ferrolite_consensus::{
 use crate::error::Error;
 use crate::replica::{Answer, Replica, reply};
 
-/// How long a change may take; a node that is to catch up may need most of it.
+/// Timeout for a change. A node that has to catch up may need most of it.
 const CHANGE_TIMEOUT_MS: u64 = 600_000;
-/// Maximum changes in the queue.
+/// Maximum number of queued changes.
 const MAX_CHANGES: usize = 256;
 
 #[derive(Debug)]
 pub(in crate::replica) struct PendingChange {
     goal: Change,
-    /// `None` if the node itself wants the change.
+    /// `None` if the node initiated the change itself.
     answer: Option<Answer>,
     deadline_ms: u64,
-    /// The entry of the step under way.
+    /// The entry of the step in progress.
     waits_for: Option<Index>,
-    /// A step has been made: what the goal names may be gone already.
+    /// Whether a step has been made, so that the member named by the goal may already be gone.
     begun: bool,
     /// Set once a change that ends this leadership [drains](crate::replica::drain) the sessions.
     pub(in crate::replica) draining_since: Option<u64>,
@@ -47,7 +47,7 @@ impl PendingChange {
         }
     }
 
-    /// Whether it takes the vote of `leader`, which then hands over.
+    /// Whether the change removes the vote of `leader`, which then transfers leadership.
     fn deposes(&self, leader: NodeId) -> bool {
         match self.goal {
             Change::Remove { id } => id == leader,
@@ -61,7 +61,7 @@ impl PendingChange {
         self.answer.as_ref().is_some_and(Answer::is_closed)
     }
 
-    /// Whether `later`, which came after this, makes it pointless.
+    /// Whether the subsequent change `later` makes this one obsolete.
     fn is_overtaken_by(&self, later: &Change) -> bool {
         match (&self.goal, later) {
             (
@@ -114,9 +114,9 @@ impl Replica {
         self.requests.changes.push_back(change);
     }
 
-    /// A member says that its address is `address`: if the cluster knows another one, that is changed. Only the data directory
-    /// that the cluster knows under that number may say so; but a member without a vote has promised nothing, and may have
-    /// started over with an empty one.
+    /// Handles a member's announcement of `address`, updating the configuration if it differs. Only the data directory
+    /// that the cluster knows under that id may do so. A non-voter is exempt: it has promised nothing, and may have
+    /// restarted with an empty directory.
     pub(in crate::replica) fn readdress(
         &mut self,
         now: u64,
@@ -143,7 +143,7 @@ impl Replica {
         }
     }
 
-    /// Makes the next steps of all changes, as far as the consensus takes them now.
+    /// Makes the next steps of all changes, as far as Raft accepts them now.
     pub(in crate::replica) fn pursue_changes(&mut self, now: u64) {
         if !self.raft.is_leader() {
             self.fail_changes();
@@ -156,7 +156,7 @@ impl Replica {
                 return;
             };
             if change.is_abandoned() {
-                // Its client may have asked for something else since.
+                // Its client may have requested something else since.
                 drop(self.requests.changes.remove(at));
                 continue;
             }
@@ -208,7 +208,7 @@ impl Replica {
         self.drain(now, since)
     }
 
-    /// Whether the last change of the members is complete.
+    /// Whether the last membership change is complete.
     fn is_settled(&self) -> bool {
         let configuration = self.raft.configuration();
         self.raft.configuration_index() <= self.raft.commit()
@@ -220,13 +220,14 @@ impl Replica {
                 .all(|change| change.waits_for.is_none())
     }
 
-    /// For how long a member may say nothing before it is taken for gone: it is given no vote, and what it has is given to another.
+    /// How long a member may be silent before it is considered failed: it is not promoted, and its role is given to
+    /// another member.
     pub(in crate::replica) fn patience_ms(&self) -> u64 {
         let timeout_ms = self.raft.options().election_timeout_max_ms;
         timeout_ms.saturating_mul(2).max(self.roles.absence_ms)
     }
 
-    /// The error that ends a promotion if the node does not answer.
+    /// The error that ends a promotion if the node does not respond.
     fn silent(&self, now: u64, goal: &Change) -> Option<Error> {
         let Change::SetRole { id, .. } = goal else {
             return None;
@@ -239,14 +240,14 @@ impl Replica {
         })
     }
 
-    /// The configuration of entry `index` is committed.
+    /// Records that the configuration in entry `index` is committed.
     pub(in crate::replica) fn configuration_committed(&mut self, index: Index) {
         if self
             .raft
             .configuration()
             .is_some_and(Configuration::is_joint)
         {
-            // The second half of the change is still to come.
+            // The second phase of the joint change is still to come.
             return;
         }
         for change in &mut self.requests.changes {
@@ -254,8 +255,9 @@ impl Replica {
         }
     }
 
-    /// Leadership is gone: what was asked for but not begun goes to the new leader, what was begun is open. What has been reached is
-    /// done: a leader that is to lose its own vote, or to leave, leads until then.
+    /// Ends all changes when leadership is lost. A change that has not begun is redirected to the new leader, and one
+    /// in progress has an unknown outcome. A change that has reached its goal succeeds: a leader that is losing its own
+    /// vote, or leaving, leads until then.
     pub(in crate::replica) fn fail_changes(&mut self) {
         let is_settled = self.is_settled();
         for change in std::mem::take(&mut self.requests.changes) {
@@ -278,8 +280,8 @@ impl Replica {
     }
 }
 
-/// What has to be changed next on the way to `goal`, all at once; nothing if it is reached. `incarnation` tells the data
-/// directory that a node is known to have.
+/// The next step towards `goal`, as changes to apply atomically; empty if the goal is reached. `incarnation` returns
+/// the data directory that a node is known to have.
 fn next_step(
     now: Option<&Configuration>,
     goal: &Change,
@@ -290,7 +292,7 @@ fn next_step(
     let known = |id: NodeId| member(id).ok_or(Refusal::UnknownMember(id));
     let is_missing = match goal {
         Change::Add(new) => match member(new.id) {
-            // Asked again, after an answer that was lost.
+            // The request was repeated after a lost response.
             Some(known) if known.address == new.address => false,
             Some(_) => return Err(Refusal::InvalidChange("another node has this id")),
             None if now
@@ -323,8 +325,8 @@ fn next_step(
     })
 }
 
-/// The next step of a member on its way to a role that a person gives it. Without a vote it is named with its data directory,
-/// which tells that the role is not the cluster's choice.
+/// The next step of a member towards a manually assigned role. A non-voter's incarnation is recorded in the
+/// configuration, which marks its role as not assigned automatically.
 fn role_steps(member: &Member, wanted: Role, incarnation: Option<Incarnation>) -> Vec<Change> {
     let id = member.id;
     let set = |role| Change::SetRole { id, role };

@@ -1,6 +1,6 @@
-//! Transfers of leadership to another node.
+//! Leadership transfer.
 //!
-//! They outlive the leadership that they end: a transfer is answered when this node knows who leads next.
+//! A transfer outlives the leadership that it ends: it is answered when this node knows the next leader.
 
 use ferrolite_consensus::{Error as Refusal, NodeId};
 use tokio::sync::oneshot;
@@ -8,19 +8,20 @@ use tokio::sync::oneshot;
 use crate::error::Error;
 use crate::replica::{Answer, Replica, reply};
 
-/// A transfer of leadership that has not begun.
+/// A leadership transfer that has not begun.
 #[derive(Debug)]
 pub(in crate::replica) struct WantedTransfer {
     target: Option<NodeId>,
     answer: Answer,
     deadline_ms: u64,
-    /// An operator or a shutdown has asked for it, so open transactions may finish first.
+    /// Whether an operator or a shutdown requested it, so that open transactions may finish first.
     is_planned: bool,
     pub(in crate::replica) draining_since: Option<u64>,
 }
 
 impl Replica {
-    /// A node that has just come back may not have answered yet: a transfer to it waits a moment for that.
+    /// Queues a planned transfer. A node that has just come back may not have responded yet, so a transfer to it waits
+    /// briefly.
     pub(in crate::replica) fn queue_transfer(
         &mut self,
         now: u64,
@@ -44,7 +45,7 @@ impl Replica {
         }
     }
 
-    /// Has another node lead, if one can, because this one cannot do all that a leader does.
+    /// Transfers leadership to another node, if possible, because this node cannot do all of a leader's work.
     pub(in crate::replica) fn hand_over(&mut self, now: u64) {
         if self.requests.wanted_transfers.is_empty() && self.requests.transfers.is_empty() {
             // No client waits for it; the outcome is logged.
@@ -54,7 +55,7 @@ impl Replica {
         }
     }
 
-    /// Whether the consensus can find a successor. Clients are not held for a transfer that cannot begin.
+    /// Whether Raft can find a successor. Clients are not held for a transfer that cannot begin.
     fn has_successor(&self, now: u64, target: Option<NodeId>) -> bool {
         let timeout_ms = self.raft.options().election_timeout_max_ms;
         let members = self.raft.configuration();
@@ -77,8 +78,8 @@ impl Replica {
             match self.raft.transfer(now, wanted.target) {
                 Ok(target) => {
                     self.requests.transfers.push((target, wanted.answer));
-                    // The core takes no proposals from here on, so the engines must not commit any: what is
-                    // submitted is still answered, and nothing comes after it.
+                    // The core accepts no proposals from here on, so the engines must not commit any. Submitted
+                    // transactions are still answered, and none follow them.
                     self.stop_serving();
                 }
                 Err(refusal) => {
@@ -99,8 +100,8 @@ impl Replica {
         }
     }
 
-    /// The consensus has handed leadership over, or has given up. A transfer that succeeded is answered once
-    /// this node knows the target as the leader, so that clients which ask it next are sent there.
+    /// Handles the end of a transfer in Raft. A successful transfer is answered only once this node knows the target as
+    /// the leader, so that it redirects subsequent clients there.
     pub(in crate::replica) fn transfer_ended(&mut self, target: NodeId, done: bool) {
         if !done {
             for (_, answer) in self
@@ -113,7 +114,7 @@ impl Replica {
         }
     }
 
-    /// Answers the transfers whose outcome shows in who leads.
+    /// Answers the transfers whose outcome is evident from the current leader.
     pub(in crate::replica) fn answer_transfers(&mut self) {
         let Some(leader) = self.leader else { return };
         if self.raft.is_leader() {

@@ -1,18 +1,18 @@
-//! Which role a member gets that leaves it to the cluster, and how a leader comes to know such members.
+//! Automatic role assignment, and the leader's discovery of the members that allow it.
 //!
-//! A node that founds a cluster or joins one says whenever it connects that it leaves its role to the cluster. Only the leader
-//! decides, by [one rule](rule) and one change at a time, so that nodes which come at the same time do not all find a place free.
-//! A cluster of four is three voters and a standby; when a voter is removed, or has not answered for some seconds, the standby
-//! takes its place. Who comes back finds it taken, and is a standby.
+//! A node that bootstraps or joins a cluster announces on every connection that its role may be assigned automatically.
+//! Only the leader decides, by [one rule](rule) and one change at a time, so that nodes that join concurrently do not
+//! all fill the same vacancy. A cluster of four has three voters and a standby. When a voter is removed, or has not
+//! responded for a few seconds, the standby replaces it. If that voter returns, it is a standby.
 //!
-//! What a person has assigned to a member without a vote stays: the configuration names the data directory of such a
-//! member. Voters are named there in any case, a member that is given another role by hand is named with that change
-//! ([`Change::SetIncarnation`]), and the rule names a member only when it makes it a voter. Older nodes read such
-//! configurations as they read all others.
+//! A role that an operator has assigned to a non-voter is kept. The configuration marks such a member by recording its
+//! incarnation. Voters always have their incarnation recorded, a manual role change records it
+//! ([`Change::SetIncarnation`]), and the rule records it only when it promotes a member to voter. Older nodes read such
+//! configurations like any other.
 //!
-//! A node that no leader contacts, because it is a spare or has moved, introduces itself to all others that it knows, again and
-//! again until it hears from one. So the leader knows where it is, and that it lives. The others it asks for their
-//! failure domains; their weights come with their answers to heartbeats.
+//! A node that no leader contacts, because it is a spare or has moved, repeatedly introduces itself to all nodes that
+//! it knows until it hears from a leader. The leader thus learns its address and that it is alive. The leader queries
+//! the other members for their failure domains; their weights come with their heartbeat responses.
 
 mod rule;
 
@@ -25,18 +25,18 @@ use crate::messages::{FreshnessMessage, PageMessage, PeerMessage};
 use crate::options::Options;
 use crate::replica::Replica;
 
-/// A standby has to have answered for this long before a voter that is well gives way to it.
+/// A standby must have been responsive for this long before it replaces a healthy voter.
 const STEADY_MS: u64 = 30_000;
 /// Interval between checks whether a member should have another role.
 const LOOK_MS: u64 = 100;
-/// The most between two of them. Usually one comes with a heartbeat.
+/// The maximum interval between two checks. Usually a check comes with a heartbeat.
 const LONGEST_LOOK_MS: u64 = 250;
-/// How often a node introduces itself that hears from no leader, and a leader to spares of which it hears nothing.
+/// Interval between introductions: by a node that hears from no leader, and by a leader to silent spares.
 const INTRODUCTION_MS: u64 = 1000;
-/// How often a member is asked for its failure domain until it answers.
+/// Interval between queries for a member's failure domain, until it responds.
 const QUESTION_MS: u64 = 1000;
 
-/// How many members a leader gives a role by itself.
+/// The numbers of voters and standbys that a leader maintains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Targets {
     pub(crate) voters: usize,
@@ -44,7 +44,7 @@ pub(crate) struct Targets {
 }
 
 impl Targets {
-    /// None if roles are what clients assign.
+    /// `None` if clients assign roles.
     fn of(options: &Options) -> Option<Self> {
         options.manage_roles.then(|| Self {
             voters: options.voters.max(1),
@@ -53,15 +53,16 @@ impl Targets {
     }
 }
 
-/// What a member has said of itself.
+/// What a member has announced about itself.
 #[derive(Debug)]
 struct Introduced {
     incarnation: Incarnation,
     leaves_role: bool,
     address: String,
-    /// Where the configuration had it then: if that has changed since, it is newer than the node's own word.
+    /// Its configured address at that time. If that has changed since, the configuration is newer than the
+    /// announcement.
     known: Option<String>,
-    /// When it last said so.
+    /// When it was last heard from.
     heard_at: u64,
 }
 
@@ -69,7 +70,7 @@ struct Introduced {
 #[derive(Debug, Default)]
 struct Domain {
     said: Option<u64>,
-    /// It is not asked again before. With each new connection it may have another.
+    /// The earliest time for the next query. The domain may change with each new connection.
     ask_at: u64,
 }
 
@@ -77,23 +78,24 @@ struct Domain {
 #[derive(Debug, Default)]
 pub(in crate::replica) struct Roles {
     pub(in crate::replica) targets: Option<Targets>,
-    /// So long a member may say nothing, as far as the options have it.
+    /// The configured time after which a silent member is replaced.
     pub(in crate::replica) absence_ms: u64,
-    /// Of this node.
+    /// This node's failure domain.
     domain: u64,
     domains: BTreeMap<NodeId, Domain>,
     introduced: BTreeMap<NodeId, Introduced>,
-    /// Whom this node is to introduce itself to, beside the voters that it knows.
+    /// The nodes to which this node introduces itself, besides the known voters.
     to_meet: BTreeSet<NodeId>,
     introduce_at: u64,
     look_at: u64,
     looked_at: u64,
-    /// Since when this leader has looked without a long pause. While it stood still it can have heard nobody.
+    /// Since when this leader has run checks without a long pause. While it was stalled, it could not hear from any
+    /// member.
     awake_since: u64,
-    /// Since when members have answered without a long pause.
+    /// Since when each member has responded without a long pause.
     steady_since: BTreeMap<NodeId, u64>,
-    /// Voters that this leader has put into a standby's place. They are named by their data directories until it has taken
-    /// that back: nobody has assigned their role.
+    /// Voters that this leader has demoted automatically. Their incarnations stay in the configuration until the leader
+    /// clears them, although no operator assigned their role.
     replaced: BTreeSet<NodeId>,
 }
 
@@ -107,7 +109,7 @@ impl Roles {
         }
     }
 
-    /// The data directory that a node has now, if it has said so.
+    /// The current incarnation of a node's data directory, if the node has announced it.
     pub(in crate::replica) fn incarnation(&self, id: NodeId) -> Option<Incarnation> {
         Some(self.introduced.get(&id)?.incarnation)
     }
@@ -118,12 +120,12 @@ impl Roles {
             Some(said) => {
                 said.leaves_role && (member.role == Role::Voter || member.incarnation == 0)
             }
-            // It was gone before this node has started. Better that its place is taken than that it stays empty.
+            // It failed before this node started. Replacing it is better than leaving the vacancy.
             None => member.role == Role::Voter,
         }
     }
 
-    /// A member has said in which failure domain it is.
+    /// Records the failure domain that a member has reported.
     pub(in crate::replica) fn note_domain(&mut self, id: NodeId, domain: u64) {
         let domain = Domain {
             said: Some(domain),
@@ -132,24 +134,24 @@ impl Roles {
         self.domains.insert(id, domain);
     }
 
-    /// What this node answers to the same question.
+    /// This node's response to a failure domain query.
     pub(in crate::replica) fn own_domain(&self) -> FreshnessMessage {
         FreshnessMessage::Domain(self.domain)
     }
 
-    /// A member without data, to which nobody speaks, has said that it is there.
+    /// Records that a member without data, which receives no messages, has reported that it is alive.
     pub(in crate::replica) fn note_heard(&mut self, now: u64, id: NodeId) {
         if let Some(said) = self.introduced.get_mut(&id) {
             said.heard_at = now;
         }
     }
 
-    /// Somebody has given a member its role. That is to stay.
+    /// Records that a member's role was assigned manually and must be kept.
     pub(in crate::replica) fn note_assigned(&mut self, id: NodeId) {
         self.replaced.remove(&id);
     }
 
-    /// This leader looks at the members; `pause` is a long one between two looks.
+    /// Records a check of the members. A gap longer than `pause` means that this leader was stalled.
     fn note_look(&mut self, now: u64, pause: u64) {
         if now > self.looked_at.saturating_add(pause) {
             self.awake_since = now;
@@ -158,7 +160,7 @@ impl Roles {
         self.look_at = now.saturating_add(LOOK_MS);
     }
 
-    /// Takes account of who lives now.
+    /// Updates which members count as steadily alive.
     fn note_steady(&mut self, now: u64, members: &mut [Known]) {
         for member in members {
             if member.lives {
@@ -172,7 +174,7 @@ impl Roles {
 }
 
 impl Replica {
-    /// A node has connected and said who and where it is.
+    /// Handles a node's announcement of its identity and address.
     pub(in crate::replica) fn introduced(
         &mut self,
         now: u64,
@@ -196,7 +198,7 @@ impl Replica {
         self.readdress(now, id, incarnation, address);
     }
 
-    /// This node leads now, and tells the cluster the addresses that members have told it before.
+    /// On becoming the leader, proposes the addresses that members have announced earlier.
     pub(in crate::replica) fn readdress_all(&mut self, now: u64) {
         let (incarnation, address) = (self.node.store.incarnation(), self.address.clone());
         self.readdress(now, self.node.id, incarnation, address);
@@ -216,7 +218,7 @@ impl Replica {
         }
     }
 
-    /// Gives a member another role if the rule asks for it; no other change of the members is under way.
+    /// Changes a member's role if the rule requires it. No other membership change is in progress.
     pub(in crate::replica) fn pursue_roles(&mut self, now: u64) {
         let Some(targets) = self.roles.targets.filter(|_| now >= self.roles.look_at) else {
             return;
@@ -224,7 +226,7 @@ impl Replica {
         self.roles.note_look(now, self.patience_ms() / 2);
         let members = self.raft.configuration().map(Configuration::members);
         let members = members.unwrap_or_default();
-        // A number that is added again may be another node.
+        // An id that is added again may be another node.
         let is_member = |id: &NodeId| members.iter().any(|member| member.id == *id);
         self.roles.introduced.retain(|id, _| is_member(id));
         self.roles.domains.retain(|id, _| is_member(id));
@@ -241,19 +243,19 @@ impl Replica {
         if let Some(&id) = self.roles.replaced.first() {
             steps.insert(0, vec![Change::SetIncarnation { id, incarnation: 0 }]);
         }
-        // One that has not caught up, or does not answer, is no reason to pass over the next.
+        // If a candidate has not caught up or does not respond, try the next.
         let made = steps
             .into_iter()
             .find(|step| self.raft.change_membership(now, step).is_ok());
         if let Some(step) = made {
             log::info!(step:?; "nodes get the roles that the cluster needs");
             self.note_replaced(&members, &step);
-            // Who was replaced is still named, as one whose role was assigned.
+            // A replaced voter still has its incarnation recorded, as if its role were manual. Check again immediately.
             self.roles.look_at = now;
         }
     }
 
-    /// The members, as far as the rule has to know them.
+    /// The members, as input for the rule.
     fn known_members(&self, now: u64) -> Vec<Known> {
         let patience = self.patience_ms();
         let members = self.raft.configuration().map(Configuration::members);
@@ -264,7 +266,7 @@ impl Replica {
             let peer = self.raft.peers().find(|peer| peer.id == id);
             let heard_at = match &peer {
                 Some(peer) => Some(peer.contact_at.max(self.roles.awake_since)),
-                // Nobody speaks to a spare; it says by itself that it is there.
+                // A spare receives no messages, so it reports by itself that it is alive.
                 None => self.roles.introduced.get(&id).map(|said| said.heard_at),
             };
             let domain = self.roles.domains.get(&id).and_then(|domain| domain.said);
@@ -286,7 +288,7 @@ impl Replica {
         known.collect()
     }
 
-    /// Asks the members that keep data for their failure domains, as far as they have not said them.
+    /// Queries the members that hold data for their failure domains, unless they are known.
     fn ask_domains(&mut self, now: u64) {
         for peer in self.raft.peers() {
             let domain = self.roles.domains.entry(peer.id).or_default();
@@ -298,7 +300,7 @@ impl Replica {
         }
     }
 
-    /// Remembers whose role nobody has assigned, though the configuration names it.
+    /// Records the members whose role was not assigned manually, although the configuration has their incarnation.
     fn note_replaced(&mut self, members: &[Known], step: &[Change]) {
         for change in step {
             match change {
@@ -316,19 +318,19 @@ impl Replica {
         }
     }
 
-    /// What this node wanted of the members is another leader's matter now.
+    /// Forgets the role state, which is now another leader's responsibility.
     pub(in crate::replica) fn forget_roles(&mut self) {
         self.roles.replaced.clear();
         self.roles.steady_since.clear();
     }
 
-    /// This node is to introduce itself to another.
+    /// Schedules an introduction of this node to another.
     pub(in crate::replica) fn meet(&mut self, id: NodeId) {
         self.roles.to_meet.insert(id);
         self.roles.introduce_at = 0;
     }
 
-    /// When the members are to be looked at again, or this node is to introduce itself.
+    /// When the members must be checked again, or this node must introduce itself.
     pub(in crate::replica) fn roles_due_at(&self) -> Option<u64> {
         if self.raft.is_leader() {
             let looked_at = self.roles.targets.map(|_| self.roles.looked_at);
@@ -337,7 +339,7 @@ impl Replica {
         self.leader.is_none().then_some(self.roles.introduce_at)
     }
 
-    /// Introduces this node to all others that it knows, if it knows no leader. It may have lost its vote, and not know that.
+    /// Introduces this node to all known nodes if it knows no leader. It may have lost its vote without knowing.
     pub(in crate::replica) fn introduce(&mut self, now: u64) {
         if self.leader.is_some() || now < self.roles.introduce_at || self.halted.is_some() {
             return;
@@ -353,8 +355,8 @@ impl Replica {
         self.speak_to(now, others);
     }
 
-    /// Speaks to spares of which this leader hears nothing. They may know none of those that vote now, and introduce themselves to
-    /// whoever has spoken to them.
+    /// Contacts silent spares. They may know none of the current voters, and they introduce themselves to any node that
+    /// has contacted them.
     fn look_for_spares(&mut self, now: u64, members: &[Known]) {
         if now < self.roles.introduce_at {
             return;
@@ -365,7 +367,7 @@ impl Replica {
         self.speak_to(now, silent.map(|member| member.id).collect());
     }
 
-    /// Whoever is spoken to learns who and where this node is.
+    /// Sends a message to each node, from which it learns this node's identity and address.
     fn speak_to(&mut self, now: u64, others: BTreeSet<NodeId>) {
         self.roles.introduce_at = now.saturating_add(INTRODUCTION_MS);
         let word = PeerMessage::Page(PageMessage::Progress(self.node.store.mark.done()));
@@ -379,7 +381,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Protects: what a person has assigned, and nodes that were added by hand and never asked for a role.
+    /// Manually assigned roles are kept, as are those of manually added nodes that never requested a role.
     #[test]
     fn what_is_assigned_stays() {
         let said = |leaves_role| Introduced {
@@ -409,8 +411,8 @@ mod tests {
         assert!(!leaves(3, Role::Standby, 0) && !leaves(3, Role::Spare, 0));
     }
 
-    /// Protects: that a dead voter is found out. Only a leader that has stood still gives the others time to answer, not one to
-    /// whom members introduce themselves again and again.
+    /// A dead voter is detected. Only a leader that was stalled gives the others extra time to respond; repeated
+    /// introductions by members do not have that effect.
     #[test]
     fn standing_still() {
         let mut roles = Roles::default();
@@ -423,7 +425,7 @@ mod tests {
         assert_eq!(roles.awake_since, 62_000);
     }
 
-    /// Protects: programs that give roles by themselves.
+    /// Programs that assign roles themselves can turn automatic assignment off.
     #[test]
     fn roles_may_be_the_clients_matter() {
         let mut options = Options::default();

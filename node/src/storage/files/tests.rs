@@ -27,7 +27,7 @@ fn write_all(files: &Files) {
     }
 }
 
-/// However many databases there are, few files are open; all are found, in order; and one that is in use is not closed.
+/// With any number of databases, few files are open, all are found in order, and a file in use is not closed.
 #[test]
 fn few_are_open() {
     let files = files_on(&FaultBackend::new());
@@ -52,7 +52,7 @@ fn few_are_open() {
     assert!(files.known(&name(7)).unwrap().is_none());
 }
 
-/// A sync covers the names, pages and sums of files that were closed unsynced, also if it was interrupted before.
+/// A sync covers the names, pages and checksums of files that were closed unsynced, even after an interrupted sync.
 #[test]
 fn closed_files_survive_a_crash_after_the_sync() {
     let disk = FaultBackend::new();

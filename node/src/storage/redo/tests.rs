@@ -1,5 +1,5 @@
-//! Redo against a model: whatever is in the log, the files hold what committed, after any crash, on any node, and out of no
-//! more of the log than has to be kept.
+//! Model-based tests of redo: for any log, the files hold exactly what was committed, after any crash, on any node, and
+//! using only the retained part of the log.
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 use std::path::{Path, PathBuf};
@@ -22,10 +22,10 @@ const PAGE: u32 = 4096;
 const NAMES: [&str; 2] = ["a", "b"];
 const PAGES: u32 = 9;
 
-/// A change of a page: its number, and what is written over it where.
+/// A change of a page: its number, and the offset, length and fill byte of the write.
 type Edit = (u32, usize, usize, u8);
 
-/// What happens next.
+/// One step of a test case.
 #[derive(Debug, Clone)]
 enum Step {
     /// A small transaction, as a leader proposes it.
@@ -34,27 +34,27 @@ enum Step {
         edits: Vec<Edit>,
         db_size: u32,
     },
-    /// A part of the large transaction that is open for this database, or of a new one; perhaps its last.
+    /// A part of this database's open large transaction, or of a new one; possibly its last.
     Part {
         database: usize,
         edits: Vec<Edit>,
         db_size: Option<u32>,
     },
-    /// The open transaction is given up, with a word or (its leader being gone) without.
+    /// The open transaction is abandoned, with an entry that records it or, if its leader is gone, without.
     Abandon { database: usize, said: bool },
     /// The database is deleted.
     Delete { database: usize },
-    /// Another leader.
+    /// A new leader.
     NewLeader,
-    /// The files are written up to here.
+    /// Redo up to the last entry.
     Redo,
-    /// The files are written, some of the way, and the node crashes and starts again.
+    /// A partial redo, followed by a crash and a restart.
     Crash { percent: u64 },
-    /// The log lets go of what is done.
+    /// The log drops the checkpointed entries.
     Purge,
-    /// The files are copied, for a node whose log begins where it has to.
+    /// The files are copied for a node whose log begins as late as possible.
     Copy,
-    /// That node has caught up.
+    /// That node catches up.
     CaughtUp,
 }
 
@@ -78,7 +78,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// A database as it has to be.
+/// The expected content of a database.
 #[derive(Debug, Clone, Default)]
 struct Expected {
     db_size: u32,
@@ -98,7 +98,7 @@ impl Expected {
     }
 }
 
-/// A large transaction in the making: its writer, the number of parts so far, and its pages.
+/// An open large transaction: its writer, the number of parts so far, and its pages.
 type Making = (PartWriter, u32, Vec<(u32, Bytes)>);
 
 struct Model {
@@ -114,7 +114,7 @@ struct Model {
     open: Assembler,
     /// First entry of the open transaction of each database.
     firsts: [Option<Index>; 2],
-    /// Where the files were copied to, the index that the copy claims, and up to where its pages may be newer.
+    /// The copy's directory, the index that it claims, and the index up to which its pages may be newer.
     copy: Option<(tempfile::TempDir, Index, Index)>,
 }
 
@@ -128,7 +128,7 @@ impl Model {
             index: 0,
             term: 1,
             reach,
-            // Fewer than there are pages: some have to be recalled.
+            // Smaller than the database, so that some images must be reloaded.
             images: PageImageCache::within(3 * PAGE as usize),
             next_id: 0,
             making: [None, None],
@@ -166,7 +166,7 @@ impl Model {
         TransactionId(7, self.next_id)
     }
 
-    /// The pages that edits make out of what a database is now.
+    /// The pages that result from applying edits to a database.
     fn edited(&self, database: usize, edits: &[Edit]) -> BTreeMap<u32, Bytes> {
         let mut pages: BTreeMap<u32, Bytes> = BTreeMap::new();
         for (page_no, at, len, fill) in edits {
@@ -217,7 +217,7 @@ impl Model {
             self.images.put(name, page_no, logged);
         }
         self.append(EntryKind::Normal, payload);
-        // Whatever large one was open has not happened.
+        // Any open large transaction is abandoned.
         self.making[database] = None;
         self.firsts[database] = None;
         self.databases[database].commit(pages, db_size);
@@ -245,7 +245,7 @@ impl Model {
             None => {
                 let part = making.0.cut();
                 self.append(EntryKind::Normal, part);
-                // A new id takes the place of one that was given up without a word.
+                // A new id replaces one that was abandoned silently.
                 if making.1 == 1 {
                     self.firsts[database] = Some(self.index);
                 }
@@ -322,7 +322,7 @@ impl Model {
         );
     }
 
-    /// The files as they are, which may be at any state of a checkpoint.
+    /// Copies the files, which may be at any stage of a checkpoint.
     fn copy(&mut self) {
         let store = self.store();
         let anchor = store.anchors.last(store.mark.done()).unwrap().unwrap();
@@ -337,7 +337,7 @@ impl Model {
         self.copy = Some((to, anchor - 1, store.mark.target()));
     }
 
-    /// A node that has nothing but the copy, and the log from where the copy says.
+    /// Checks a node that has only the copy, and the log from the index that the copy claims.
     fn catch_up(&mut self) {
         let Some((copy, claimed, newest)) = self.copy.take() else {
             return;
@@ -358,14 +358,14 @@ impl Model {
         store.log.append(&entries.unwrap()).unwrap();
         store.redo(self.index).unwrap();
         self.check(&store, self.index);
-        // And the same once more, when all of it is there already.
+        // Repeat the redo on files that are already complete.
         store.mark.install(claimed, self.index).unwrap();
         store.files_replaced(self.index).unwrap();
         store.redo(self.index).unwrap();
         self.check(&store, self.index);
     }
 
-    /// The files are those of the transactions that have committed.
+    /// Checks that the files contain exactly the committed transactions.
     fn check(&self, store: &Store, to: Index) {
         let open = self.firsts.into_iter().flatten().min();
         assert_eq!(store.mark.done(), open.map_or(to, |open| open - 1));
@@ -387,8 +387,8 @@ impl Model {
         }
     }
 
-    /// No difference refers to an entry before an anchor, none is too deep, and each is found by itself as well. Returns how
-    /// many there are.
+    /// Checks that no delta refers to an entry before an anchor, that no chain is too long, and that each resolves
+    /// independently. Returns the number of deltas.
     fn check_log(&self) -> usize {
         let store = self.store();
         let (mut anchor, mut differences) = (0, 0);
@@ -429,9 +429,8 @@ fn open(directory: &Path) -> Store {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
-    /// However often and wherever the files are brought up to date, whatever crashes in between, and on a node that was
-    /// sent a copy of them as well, they hold exactly the transactions that committed; and the mark never passes the
-    /// beginning of one that is still open.
+    /// For any sequence of redos and crashes, the files hold exactly the committed transactions, also on a node that
+    /// received a copy. The mark never passes the start of an open transaction.
     #[test]
     fn redo_writes_what_committed(
         steps in proptest::collection::vec(step(), 1..70),
@@ -450,8 +449,8 @@ proptest! {
     }
 }
 
-/// A page that is changed a little by very many transactions: chains end, the log stays small, and any node can begin at
-/// an anchor.
+/// When very many transactions each change one page slightly, delta chains stay bounded, the log stays small, and any
+/// node can start at an anchor.
 #[test]
 fn one_page_again_and_again() {
     let mut model = Model::new(Reach::within(150, u64::MAX));
@@ -473,13 +472,13 @@ fn one_page_again_and_again() {
             model.run(&Step::Crash { percent: 50 });
         }
     }
-    // Four times, and the first, an anchor; and every 65th image of a page is whole.
+    // Full images occur at the first entry, at four more anchors, and at every 65th image of a page.
     assert!(model.check_log() > 2 * 500 - 4 * 2 - 2 - 2 * 500 / 65 - 10);
     let bytes = model.store().log.bytes_from(1);
     assert!(bytes < 500 * 250, "{bytes} bytes of log");
 }
 
-/// More pages than are held in memory: what was written out is no base in memory any more, and is found in the log.
+/// With more pages than fit into memory, the base of a page that was written out is found in the log.
 #[test]
 fn more_pages_than_fit_into_memory() {
     let mut model = Model::new(Reach::within(1 << 40, 1 << 40));
@@ -501,7 +500,7 @@ fn more_pages_than_fit_into_memory() {
     }
     assert_eq!(model.check_log(), 48);
     model.run(&Step::Redo);
-    // A crash in the middle, with everything still to be written.
+    // A crash in the middle, with everything still unwritten.
     model.store().mark.install(0, model.index).unwrap();
     model.store().files_replaced(model.index).unwrap();
     model.run(&Step::Crash { percent: 70 });
@@ -512,7 +511,7 @@ fn more_pages_than_fit_into_memory() {
     model.run(&Step::Redo);
 }
 
-/// A log that lacks what a difference stands on says so, and makes nothing of it.
+/// A delta whose base is missing from the log is an error, and nothing is written.
 #[test]
 fn without_its_base_a_difference_is_an_error() {
     let mut model = Model::new(Reach::within(100, 1 << 20));
@@ -534,7 +533,7 @@ fn without_its_base_a_difference_is_an_error() {
     assert_eq!(store.file("a").unwrap().len().unwrap(), 0);
 }
 
-/// A node whose log was damaged below what its checkpoint was at starts all the same: the entries will come again.
+/// A node starts even if its log is corrupt below its checkpoint, because the entries will be received again.
 #[test]
 fn a_damaged_base_does_not_keep_a_node_from_starting() {
     let mut model = Model::new(Reach::within(100, 1 << 20));
@@ -554,7 +553,7 @@ fn a_damaged_base_does_not_keep_a_node_from_starting() {
         .find(|path| path.extension().is_some_and(|extension| extension == "log"))
         .unwrap();
     let mut bytes = std::fs::read(&segment).unwrap();
-    // The second record, in which the first image of the page is: after the headers of the segment and of the no-op.
+    // The second record, which has the first image of the page, follows the headers of the segment and of the no-op.
     bytes[4096 + 48 + 48 + 20] ^= 1;
     std::fs::write(&segment, bytes).unwrap();
     let store = open(model.directory.path());

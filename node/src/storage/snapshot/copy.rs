@@ -1,4 +1,4 @@
-//! Snapshots for the [backup](crate::backup), which asks for them as it can put them away.
+//! Snapshots for the [backup](crate::backup), which requests chunks as fast as it can upload them.
 
 use ferrolite_consensus::{Index, Term};
 use tokio::sync::oneshot;
@@ -6,26 +6,26 @@ use tokio::sync::oneshot;
 use super::{ChunkRead, Snapshots, trailer};
 use crate::error::Error;
 
-/// A chunk that is wanted for the backup.
+/// A request to read a chunk for the backup.
 #[derive(Debug)]
 pub(crate) struct CopyChunk {
-    /// The snapshot that was begun before, if there is one.
+    /// The snapshot to continue, if any.
     pub(crate) id: Option<u64>,
-    /// A new one is of the pages that have changed since this entry, or of all if it is 0.
+    /// A new snapshot has the pages changed since this entry, or all pages if it is 0.
     pub(crate) base: Index,
     pub(crate) offset: u64,
     pub(crate) max_bytes: u64,
-    /// Nothing comes if the snapshot has no such chunk.
+    /// Dropped without a response if the snapshot has no such chunk.
     pub(crate) answer: oneshot::Sender<Result<CopiedChunk, Error>>,
 }
 
-/// The chunk, and what else is known of the snapshot.
+/// A chunk and the metadata of its snapshot.
 #[derive(Debug)]
 pub(crate) struct CopiedChunk {
     pub(crate) chunk: ChunkRead,
-    /// The term of the entry that the snapshot is of.
+    /// The term of the entry at the snapshot's index.
     pub(crate) term: Term,
-    /// The entry since which pages have changed that it has.
+    /// The snapshot has the pages changed since this entry.
     pub(crate) base: Index,
     /// With the last chunk: the entry up to which its pages may be newer.
     pub(crate) newest: Option<Index>,
@@ -35,7 +35,7 @@ impl CopyChunk {
     /// Reads the chunk.
     pub(crate) fn answer(self, snapshots: &mut Snapshots) {
         if let Some(copied) = snapshots.copy(&self).transpose() {
-            // Who asked may not lead any more.
+            // The requester may no longer be the leader.
             drop(self.answer.send(copied));
         }
     }

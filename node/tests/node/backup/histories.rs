@@ -1,4 +1,4 @@
-//! Clones, restored disks and drops: a backup stays one history without gaps.
+//! Clones, restored disks and dropped databases: each backup history stays consistent and without gaps.
 
 use std::path::PathBuf;
 
@@ -267,7 +267,7 @@ async fn a_backup_of_format_1_is_continued() {
     assert!(pages(&rebuilt, "app") == old);
 }
 
-/// The erasure of a dropped database waits for the backup, and the backup does not wait for its delay.
+/// The purge of a dropped database waits for the backup, which then uploads without its usual delay.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_drop_leaves_no_gap() {
     let machine = Machine::new().await;

@@ -1,4 +1,4 @@
-//! Backups that a node makes by itself, and any moment back out of them.
+//! Continuous backup and point-in-time recovery.
 
 mod histories;
 use std::path::Path;
@@ -18,27 +18,27 @@ fn config(bucket: &Path) -> Config {
 fn builder(directory: &Path, config: Config) -> NodeBuilder {
     let mut options = Options::default();
     options.backup = Some(config);
-    // So that much is in the files, and some of it is not.
+    // Small, so that most data is checkpointed and some is not.
     options.checkpoint_bytes = 64 << 10;
     let builder = Node::builder(1, "127.0.0.1:0", directory).options(options);
     builder.bootstrap()
 }
 
-/// Where two files differ first, if they do.
+/// Describes the first difference between two files, if any.
 fn difference(one: &[u8], other: &[u8]) -> Option<String> {
     let at = one.iter().zip(other).position(|(one, other)| one != other);
     let lengths = (one.len(), other.len());
     (one != other).then(|| format!("at {at:?}, with lengths {lengths:?}"))
 }
 
-/// The database's file, as a client gets it.
+/// Exports the database's file.
 async fn export(client: &Client, database: &str) -> Vec<u8> {
     let mut file = Vec::new();
     client.export_to(database, &mut file, |_| {}).await.unwrap();
     file
 }
 
-/// A moment that comes after all that was acknowledged, and before all that is yet to be done.
+/// A time after all acknowledged writes and before all later ones.
 async fn now() -> Time {
     let now = Time::from(SystemTime::now());
     while Time::from(SystemTime::now()) <= now {
@@ -69,8 +69,8 @@ fn pages(rebuilt: &Rebuilt, database: &str) -> Vec<u8> {
     std::fs::read(rebuilt.file(database).unwrap()).unwrap()
 }
 
-/// Protects: what a backup is for. After every kind of write the database of that moment comes back, byte for byte, also across a
-/// stop of the node and the snapshots that lie between.
+/// After every kind of write, the database at that time is restored byte for byte, also across a restart of the node
+/// and intervening snapshots.
 #[tokio::test(flavor = "multi_thread")]
 async fn any_moment_comes_back() {
     let root = tempfile::tempdir().unwrap();
@@ -111,7 +111,7 @@ async fn any_moment_comes_back() {
     let (_, last) = history.last().unwrap();
     assert_eq!(difference(&pages(&rebuilt, "app"), last), None);
     let mut own = std::fs::read(directory.join("databases/app.sqlite")).unwrap();
-    // The node's file is in WAL mode, and a copy opens anywhere.
+    // The node's file is in WAL mode, while a restored copy is in rollback journal mode.
     own[18..20].copy_from_slice(&[1, 1]);
     assert_eq!(difference(&own, last), None);
     let taken = aside.path().join("taken.sqlite");
@@ -121,13 +121,13 @@ async fn any_moment_comes_back() {
 
 const DATABASES: [&str; 2] = ["app", "other"];
 
-/// What the databases were at a moment.
+/// The content of the databases at a point in time.
 struct Moment {
     at: Time,
     files: [Vec<u8>; 2],
 }
 
-/// Settings with which snapshots of changes follow one another quickly.
+/// Settings under which incremental snapshots follow each other quickly.
 fn hasty(bucket: &Path) -> Config {
     let mut config = config(bucket);
     config.delay = Duration::from_millis(10);
@@ -135,14 +135,14 @@ fn hasty(bucket: &Path) -> Config {
     config
 }
 
-/// What the backup has; nothing as long as there is none.
+/// The backup's history; `None` while there is none.
 async fn archive(bucket: &Path) -> Option<Archive> {
     let backup = Backup::open(&config(bucket)).await.unwrap();
     backup.catalogue().archives().first().copied().cloned()
 }
 
-/// Writes to one database after the other, until the last state takes a whole snapshot and three of changes. Returns what there was after
-/// each write.
+/// Writes to the databases in turn, until restoring the last state needs a full snapshot and three incremental ones.
+/// Returns the state after each write.
 async fn live(directory: &Path, bucket: &Path) -> Vec<Moment> {
     let node = start(&builder(directory, hasty(bucket))).await;
     let client = Client::connect([node.address()]).await.unwrap();
@@ -177,8 +177,8 @@ async fn live(directory: &Path, bucket: &Path) -> Vec<Moment> {
     past
 }
 
-/// Protects: backups that are older than a day. Snapshots have only the pages that changed since the one before, and a whole one with
-/// those on top is the database, byte for byte; also if one database is wanted and others are in all of them.
+/// A full snapshot and the incremental ones on top of it restore the database byte for byte, also when only one of the
+/// databases in them is requested.
 #[tokio::test(flavor = "multi_thread")]
 async fn snapshots_stand_on_others() {
     let root = tempfile::tempdir().unwrap();
@@ -202,7 +202,7 @@ async fn snapshots_stand_on_others() {
     );
 }
 
-/// Protects: `--keep`. What is older goes, and every moment after it comes back as before; the last one stays however old it is.
+/// `--keep` deletes older objects, and every later point is still restorable. The last state is kept however old it is.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_too_old_goes() {
     let root = tempfile::tempdir().unwrap();
@@ -227,7 +227,7 @@ async fn what_is_too_old_goes() {
         }
     }
 
-    // A node for which everything is too old.
+    // A node for which all objects have expired.
     let late = now().await;
     assert!(!all.obsolete(late, None).is_empty());
     let mut config = hasty(&bucket);
@@ -248,8 +248,8 @@ async fn what_is_too_old_goes() {
     }
 }
 
-/// Protects: backups in a bucket with a rule that deletes what is old by its date, such as the only whole snapshot of a cluster at rest.
-/// And who pays for the backup of a cluster that is gone.
+/// Objects that a bucket's lifecycle rule deletes, such as the only full snapshot of an idle cluster, are uploaded
+/// again. The backup of a decommissioned cluster can be deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_others_have_removed_is_shipped_again() {
     let root = tempfile::tempdir().unwrap();

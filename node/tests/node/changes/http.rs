@@ -1,4 +1,4 @@
-//! The feed as server-sent events: at the node that leads, at one that follows, and at one that came late.
+//! The change feed as server-sent events: on the leader, on a follower, and on a node that joined late.
 
 use ferrolite_client::{Client, params};
 use ferrolite_node::{Node, Options};
@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use super::{ChangesFrom, all, builder, from, until_now};
 use crate::support::{client, eventually, start};
 
-/// What a node answers: its status, and events as they come.
+/// A node's response: its status, and the stream of events.
 pub(crate) struct Events {
     status: u16,
     /// The header `X-Ferrolite-Position`.
@@ -21,7 +21,7 @@ pub(crate) struct Events {
 }
 
 impl Events {
-    /// Asks for the changes of `app`.
+    /// Requests the changes of `app`.
     pub(crate) async fn ask(node: &Node, query: &str, header: &str) -> Self {
         Self::get(node, &format!("/app/db/changes{query}"), header).await
     }
@@ -29,7 +29,7 @@ impl Events {
     pub(crate) async fn get(node: &Node, path: &str, header: &str) -> Self {
         let address = node.address();
         let mut stream = TcpStream::connect(address).await.unwrap();
-        // By the older version answers are not cut into chunks.
+        // HTTP/1.0 responses are not chunked.
         let request = format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n{header}\r\n");
         stream.write_all(request.as_bytes()).await.unwrap();
         let mut lines = BufReader::new(stream).lines();
@@ -50,7 +50,7 @@ impl Events {
         }
     }
 
-    /// The id of the next event, and the first column of the row that it is about; none at the end.
+    /// The id of the next event and the first column of its row; `None` at the end.
     async fn next(&mut self) -> Option<(String, i64)> {
         let data = self.next_change().await?;
         let value = data["after"]["a"].as_i64();
@@ -58,7 +58,7 @@ impl Events {
         Some((id, value.unwrap_or_else(|| panic!("{data}"))))
     }
 
-    /// The data of the next event; none at the end.
+    /// The data of the next event; `None` at the end.
     pub(crate) async fn next_change(&mut self) -> Option<Value> {
         assert_eq!(self.status, 200);
         let mut id = String::new();
@@ -75,7 +75,7 @@ impl Events {
         None
     }
 
-    /// The rows that are still told.
+    /// The rows of the remaining events.
     async fn rest(mut self) -> Vec<i64> {
         let mut rows = Vec::new();
         while let Some((_, row)) = self.next().await {
@@ -84,7 +84,7 @@ impl Events {
         rows
     }
 
-    /// Why there are none.
+    /// The status and message of a rejected request.
     pub(crate) async fn refusal(mut self) -> (u16, String) {
         let said = self.lines.next_line().await.unwrap();
         (self.status, said.unwrap_or_default())
@@ -95,7 +95,7 @@ async fn run(client: &Client, sql: &str) {
     client.execute(sql, params![]).await.unwrap();
 }
 
-/// What a browser does, and what is asked of it by hand.
+/// A browser's reconnection, and the query parameters.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn as_asked() {
     let root = tempfile::tempdir().unwrap();
@@ -125,7 +125,7 @@ async fn as_asked() {
     for (query, header, expected) in [
         ("from=first".to_owned(), String::new(), &[1, 2, 3, 1, 4][..]),
         (format!("from={}", ids[1]), String::new(), &[3, 1, 4]),
-        // A browser sends what it has seen last, and the address as it was.
+        // A browser sends the last id that it has seen, with the original URL.
         ("from=first".to_owned(), after(2), &[1, 4]),
         (String::new(), after(3), &[4]),
         ("from=first&tables=U,no".to_owned(), String::new(), &[2, 3]),
@@ -151,7 +151,8 @@ async fn as_asked() {
     node.stop().await;
 }
 
-/// A node that got a copy of the databases has the changes since, and says from where on. Who asks it for others gets them from the leader.
+/// A node that received a snapshot has the changes since then, and reports where they begin. Requests for earlier
+/// changes are served by the leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn at_a_node_that_came_late() {
     let root = tempfile::tempdir().unwrap();
@@ -206,11 +207,11 @@ async fn at_a_node_that_came_late() {
     while told.last() != Some(&rows) {
         told.push(since.next().await.unwrap().1);
     }
-    // It has had the last entries one by one, and the rest as a snapshot.
+    // It received the last entries individually, and the rest as a snapshot.
     assert_eq!(told, (told[0]..=rows).collect::<Vec<_>>(), "{said}");
 }
 
-/// Who may read follows, who may write has changes kept or no longer kept, and others learn nothing.
+/// Readers may subscribe, writers may enable or disable capture, and other users learn nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn for_those_who_may() {
     let root = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! What changes in a database, told by a cluster in this process: nothing is missing, whichever node tells it.
+//! Change data capture on a cluster in this process: no change is missing, whichever node serves the feed.
 
 mod http;
 mod positions;
@@ -21,7 +21,7 @@ fn builder(id: u64, directory: &Path, options: Options) -> NodeBuilder {
     Node::builder(id, "127.0.0.1:0", directory).options(options)
 }
 
-/// Three nodes that vote, of which the first leads.
+/// Starts three voters, of which the first is the leader.
 async fn three(builder: impl Fn(u64) -> NodeBuilder) -> Vec<Node> {
     let mut nodes = vec![start(&builder(1).bootstrap()).await];
     for id in [2, 3] {
@@ -52,7 +52,7 @@ fn until_now(position: ChangesFrom) -> ChangesOptions {
     options
 }
 
-/// All that a stream has still to tell.
+/// Collects the remaining events of a stream.
 async fn all(changes: Result<ChangeStream, Error>) -> Vec<ChangeEvent> {
     let mut changes = changes.unwrap();
     let mut events = Vec::new();
@@ -62,7 +62,7 @@ async fn all(changes: Result<ChangeStream, Error>) -> Vec<ChangeEvent> {
     events
 }
 
-/// What a change does, with the new value of the first column.
+/// The operation of a change, and the new value of the first column.
 fn told(event: &ChangeEvent) -> (&str, i64) {
     match &event.change {
         Change::Row(row) => {
@@ -77,7 +77,7 @@ fn told(event: &ChangeEvent) -> (&str, i64) {
     }
 }
 
-/// Everything in a database, as text.
+/// The content of a database, as strings.
 async fn content(client: &Client) -> Vec<String> {
     let schema = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%' ORDER BY name";
     let mut found = Vec::new();
@@ -98,7 +98,8 @@ async fn content(client: &Client) -> Vec<String> {
     found
 }
 
-/// A feed goes on over the death of the leader that has told it, and who does to another database what it says gets the same content.
+/// A feed continues after the leader that served it dies, and applying its changes to another database yields the same
+/// content.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_gap_over_a_dead_leader() {
     let root = tempfile::tempdir().unwrap();
@@ -110,7 +111,7 @@ async fn without_a_gap_over_a_dead_leader() {
     let setup = "CREATE TABLE t(a INTEGER PRIMARY KEY, b TEXT); CREATE TABLE u(x)";
     writer.execute(setup, params![]).await.unwrap();
     let mut changes = writer.changes(from(ChangesFrom::Now)).await.unwrap();
-    // From here on the changes are kept.
+    // Changes are captured from here on.
     writer
         .execute("INSERT INTO t VALUES (0, 'first')", params![])
         .await
@@ -138,7 +139,7 @@ async fn without_a_gap_over_a_dead_leader() {
         .retry_writes(true);
     let writer = again.database("app").connect().await.unwrap();
     for round in 1..=40_i64 {
-        // Each may be done twice.
+        // Each statement may be executed twice.
         let text = "x".repeat(usize::try_from(round * 7).unwrap());
         let sql = "INSERT OR REPLACE INTO t(a, b) VALUES (?, ?)";
         writer.execute(sql, (round, text)).await.unwrap();
@@ -184,7 +185,7 @@ async fn without_a_gap_over_a_dead_leader() {
     copy.execute(setup, params![]).await.unwrap();
     let mut last = None;
     for event in &events {
-        // What was on its way when the leader died may come twice.
+        // Events in flight when the leader died may be repeated.
         if last < Some(event.position) {
             copy.execute(&statement(&event.change), params![])
                 .await
@@ -195,7 +196,8 @@ async fn without_a_gap_over_a_dead_leader() {
     assert_eq!(content(&copy).await, content(&writer).await);
 }
 
-/// After a restart a node tells what came after each position that it has ever told, also of what is not in its files yet.
+/// After a restart, a node resumes from every position that it has ever reported, including changes that are not
+/// checkpointed yet.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn positions_outlive_the_node() {
     let root = tempfile::tempdir().unwrap();
@@ -236,12 +238,12 @@ async fn positions_outlive_the_node() {
         let expected: Vec<i64> = (1..=7).skip(nth + 1).collect();
         assert_eq!(values, expected, "after {}", event.position);
     }
-    // A position of the future is of another cluster.
+    // A position in the future belongs to another cluster.
     let ahead = until_now(ChangesFrom::After(Position::after(1 << 40)));
     let error = writer.changes(ahead).await.unwrap_err();
     assert!(error.are_changes_gone(), "{error}");
 
-    // Whoever ends it frees what was kept, and nobody is told anything by mistake.
+    // Disabling capture frees the retained changes, and old positions are rejected.
     writer.end_changes().await.unwrap();
     let gone = until_now(ChangesFrom::After(before[0].position));
     let error = writer.changes(gone).await.unwrap_err();
@@ -249,7 +251,7 @@ async fn positions_outlive_the_node() {
     node.stop().await;
 }
 
-/// No more is kept than the node may keep, and who asks for what is gone is told so.
+/// Retention is bounded, and a request for discarded changes fails with that reason.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_oldest_go() {
     let root = tempfile::tempdir().unwrap();
@@ -296,7 +298,8 @@ async fn the_oldest_go() {
     node.stop().await;
 }
 
-/// A journal that cannot be written holds nobody up. Its readers are told, and it begins anew once it can be.
+/// A journal that cannot be written does not block writes. Its readers get an error, and it restarts once it is
+/// writable.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_go_on_without_a_journal() {
     let root = tempfile::tempdir().unwrap();
@@ -316,7 +319,7 @@ async fn writes_go_on_without_a_journal() {
     assert_eq!(told(&changes.next().await.unwrap().unwrap()), ("insert", 0));
     writer.end_changes().await.unwrap();
 
-    // Where its directory was there is a file.
+    // Replace its directory with a file.
     let directory = root.path().join("1/changes");
     eventually("the journal is empty", async || {
         std::fs::remove_dir(&directory).ok()
@@ -345,7 +348,7 @@ async fn writes_go_on_without_a_journal() {
     node.stop().await;
 }
 
-/// A database that is deleted, made anew and replaced by an import is told as what becomes of its tables, and a copy follows.
+/// Deleting, recreating and importing a database is reported as changes to its tables, and a copy can follow them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_database_that_is_another_one() {
     let root = tempfile::tempdir().unwrap();
@@ -361,12 +364,12 @@ async fn a_database_that_is_another_one() {
     assert!(begun.is_empty(), "{begun:?}");
     let copy = writer.with_database("copy");
     run(&copy, "CREATE TABLE t(a INTEGER PRIMARY KEY, b)").await;
-    // Enough to be in the file when it goes.
+    // Enough data to be checkpointed before the deletion.
     let fill = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 200) \
                 INSERT INTO t SELECT x, hex(randomblob(100)) FROM n";
     run(&writer, fill).await;
     writer.drop_database("app").await.unwrap();
-    // Connections that know the old one refuse to go on with another.
+    // Connections to the deleted database refuse to continue with the new one.
     let writer = client(node.address()).await;
     run(
         &writer,
@@ -405,8 +408,8 @@ async fn a_database_that_is_another_one() {
     node.stop().await;
 }
 
-/// Protects: who comes to a restored cluster with a position of the lost one, from missing all changes up to there. When the leader refuses, the
-/// client asks the others.
+/// No node accepts a position from the lost cluster after a restore, which would skip all changes up to it. When the
+/// leader rejects the position, the client tries the other nodes.
 #[tokio::test(flavor = "multi_thread")]
 async fn no_node_takes_a_position_of_the_future() {
     let root = tempfile::tempdir().unwrap();

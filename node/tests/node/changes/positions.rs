@@ -22,7 +22,7 @@ async fn alone(directory: &Path) -> (Node, Client) {
     (node, client)
 }
 
-/// Creates the table `t`, whose changes are kept.
+/// Creates the table `t`, and enables change capture.
 async fn prepare(client: &Client) {
     run(client, "CREATE TABLE t(a)").await;
     all(client.changes(until_now(ChangesFrom::Now)).await).await;
@@ -62,7 +62,7 @@ async fn assert_refused(node: &Node, client: &Client, position: FullPosition, re
     }
 }
 
-/// A new cluster that has passed the index of a position refuses the position.
+/// A new cluster that has passed the index of a position rejects the position.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_another_cluster() {
     let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
@@ -109,7 +109,7 @@ async fn of_a_clone() {
     clone.stop().await;
 }
 
-/// Fingerprints outlive the log, with more databases followed than the journal caches.
+/// Fingerprints outlive the log, even with more captured databases than the journal caches.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn after_the_log_is_compacted() {
     let root = tempfile::tempdir().unwrap();

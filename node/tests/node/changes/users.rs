@@ -1,4 +1,4 @@
-//! Who has changed what: each row is told with the user who wrote it, whoever writes at the same time and whichever node tells it.
+//! Attribution of changes: each row is reported with the user who wrote it, under concurrent writes and on every node.
 
 use bytes::{BufMut, BytesMut};
 use ferrolite_client::{ChangeEvent, Client, ImportOptions, params};
@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::{ChangesFrom, all, builder, three, until_now};
 use crate::support::{client, eventually, start};
 
-/// Users who may do everything, whose passwords are their names.
+/// Creates administrators whose passwords are their names.
 async fn make(founder: &Client, names: &[&str]) {
     let mut users = founder.with_database(DATABASE).transaction().await.unwrap();
     for table in TABLES {
@@ -36,7 +36,7 @@ async fn log_in(nodes: &[Node], name: &str) -> Client {
     client.connect().await.unwrap()
 }
 
-/// A request of a user to the HTTP side of a node, and what is answered.
+/// Sends an HTTP request as a user, and returns the response body.
 async fn http(node: &Node, name: &str, request: &str, body: &str) -> String {
     let mut stream = TcpStream::connect(node.address()).await.unwrap();
     let (basic, len) = (base64(format!("{name}:{name}").as_bytes()), body.len());
@@ -52,7 +52,7 @@ async fn http(node: &Node, name: &str, request: &str, body: &str) -> String {
     body.to_owned()
 }
 
-/// The user who is told, and the one whose name stands in the row.
+/// The reported user, and the user name stored in the row.
 fn both(event: &ChangeEvent) -> (Option<&str>, Option<&str>) {
     let Change::Row(row) = &event.change else {
         panic!("{event:?}");
@@ -64,7 +64,7 @@ fn both(event: &ChangeEvent) -> (Option<&str>, Option<&str>) {
     (event.user.as_deref(), written)
 }
 
-/// All that a node tells after a position, by itself: the users who are told, and those who stand in the rows.
+/// The changes that a node itself reports after a position, as pairs of reported and stored user names.
 async fn told_by(node: &Node, after: Position) -> Vec<(Option<String>, Option<String>)> {
     let request = format!("GET /app/db/changes?until_now&from={after}");
     let events = http(node, "ada", &request, "").await;
@@ -79,7 +79,7 @@ async fn told_by(node: &Node, after: Position) -> Vec<(Option<String>, Option<St
     told.collect()
 }
 
-/// Many writes at once, which share transactions where they are of one user, and some large ones.
+/// Runs many concurrent writes, which are grouped per user, and some large ones.
 async fn write(ada: &Client, bob: &Client) {
     let mut tasks = Vec::new();
     for (client, name) in [(ada, "ada"), (bob, "bob")] {
@@ -107,13 +107,14 @@ async fn write(ada: &Client, bob: &Client) {
     }
 }
 
-/// Two users write at the same time, by every protocol. Leader and followers tell the same, also after a change of leader.
+/// Two users write concurrently, over every protocol. The leader and the followers report the same users, also after a
+/// change of leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_by_their_name() {
     const ROWS: usize = 2 * (4 * 12 + 3);
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
-    // Small, so that some pages are in the files before anybody reads.
+    // Small, so that some pages are checkpointed before the feed is read.
     options.checkpoint_bytes = 256 << 10;
     let nodes = three(|id| builder(id, root.path(), options.clone())).await;
     let nobody = client(nodes[0].address()).await;
@@ -136,7 +137,7 @@ async fn each_by_their_name() {
     let next = &nodes[(leader + 1) % 3];
     ada.transfer(next.id()).await.unwrap();
     write(&ada, &bob).await;
-    // A node that follows passes these on to the leader.
+    // A follower forwards these to the leader.
     for node in &nodes {
         let insert = r#"["INSERT INTO t(who) VALUES ('bob')"]"#;
         http(node, "bob", "POST /app/db/execute", insert).await;
@@ -168,7 +169,7 @@ async fn each_by_their_name() {
     }
 }
 
-/// Whoever changes the schema, imports or deletes a database is told as well.
+/// Schema changes, imports and deletions are attributed too.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whole_databases() {
     let root = tempfile::tempdir().unwrap();
@@ -214,7 +215,7 @@ async fn whole_databases() {
     }
 }
 
-/// A frame between nodes.
+/// Builds a peer protocol frame.
 fn framed(body: &[u8]) -> BytesMut {
     let mut frame = BytesMut::new();
     frame.put_u32_le(u32::try_from(body.len()).unwrap());
@@ -223,7 +224,7 @@ fn framed(body: &[u8]) -> BytesMut {
     frame
 }
 
-/// The node 9 greets the node 1, with these abilities.
+/// Performs the handshake of node 9 with node 1, announcing these capabilities.
 async fn greet(node: &Node, address: &str, abilities: u16) -> TcpStream {
     let mut stream = TcpStream::connect(node.address()).await.unwrap();
     let mut out = BytesMut::new();
@@ -247,7 +248,7 @@ async fn greet(node: &Node, address: &str, abilities: u16) -> TcpStream {
     stream
 }
 
-/// Protects: members of an earlier release, which would refuse a log that names users. As long as there is one nobody is named.
+/// No user is recorded while a member runs an earlier release, which would reject a log that names users.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn not_beside_an_earlier_release() {
     const BEFORE: u16 = 5;
@@ -264,7 +265,7 @@ async fn not_beside_an_earlier_release() {
     let ada = log_in(&nodes, "ada").await;
     let mut position = ChangesFrom::Now;
     all(ada.changes(until_now(position)).await).await;
-    // Who is told to have written a row that ada writes.
+    // Returns the user reported for a row that ada writes.
     let mut teller = async || {
         let insert = "INSERT INTO t(who) VALUES ('ada')";
         ada.execute(insert, params![]).await.unwrap();

@@ -1,4 +1,4 @@
-//! Changes that are posted as rqlite does it.
+//! Webhook delivery in the format of rqlite's CDC.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::positions::run;
 use super::{builder, three};
 use crate::support::{client, eventually, start};
 
-/// The body of a post to `/cdc`; none if its sender has gone.
+/// Reads the body of a POST to `/cdc`; `None` if the sender has disconnected.
 async fn body(stream: &mut TcpStream) -> Option<String> {
     let mut request = String::new();
     loop {
@@ -40,7 +40,7 @@ async fn body(stream: &mut TcpStream) -> Option<String> {
     }
 }
 
-/// Takes posts, all but the first; its address, and what it was sent.
+/// Starts a receiver that accepts all requests but the first. Returns its URL and the received bodies.
 async fn receiver() -> (String, UnboundedReceiver<Value>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/cdc", listener.local_addr().unwrap());
@@ -54,7 +54,7 @@ async fn receiver() -> (String, UnboundedReceiver<Value>) {
             };
             let answer =
                 format!("HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
-            // One that has died sends it again as another.
+            // If the sender has died, the next leader repeats the request.
             drop(stream.write_all(answer.as_bytes()).await);
             status = "202 Yes";
             if took.send(serde_json::from_str(&body).unwrap()).is_err() {
@@ -66,14 +66,14 @@ async fn receiver() -> (String, UnboundedReceiver<Value>) {
 }
 
 async fn insert(writer: &Client, id: i64) {
-    // Each may be done twice.
+    // Each statement may be executed twice.
     let sql = "INSERT OR REPLACE INTO users VALUES (?, 'fiona')";
     writer.execute(sql, (id,)).await.unwrap();
 }
 
 const USERS: &str = "CREATE TABLE users(id INTEGER PRIMARY KEY, name)";
 
-/// What rqlite's receivers get: each transaction once it is committed, in order, and again until they have taken it.
+/// Each committed transaction is delivered in order, and repeated until the receiver accepts it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn until_they_are_taken() {
     let (url, mut taken) = receiver().await;
@@ -94,7 +94,7 @@ async fn until_they_are_taken() {
     node.stop().await;
 }
 
-/// The next leader goes on where the last one was: nothing is missing and nothing out of order for a receiver that drops what it has.
+/// The next leader resumes delivery. A receiver that drops duplicates sees no gap and no reordering.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn over_a_dead_leader() {
     const LAST: i64 = 40;
@@ -173,7 +173,7 @@ async fn over_a_dead_leader() {
     assert!(senders.len() >= 2, "another leader posts: {senders:?}");
 }
 
-/// A receiver that refuses requests until it is opened.
+/// A receiver that rejects requests until it is opened.
 struct Gated {
     is_open: Arc<AtomicBool>,
     accepted: UnboundedReceiver<Value>,
@@ -270,7 +270,8 @@ fn small_log() -> Options {
     options
 }
 
-/// A node that began with a snapshot comes to lead while the receiver is away. It fetches the missing changes from the other node.
+/// A node that began with a snapshot becomes the leader while the receiver is down. It fetches the missing changes from
+/// the other node.
 async fn new_leader_fetches(has_certificates: bool) {
     let root = tempfile::tempdir().unwrap();
     let mut receiver = Gated::new(root.path(), None).await;
@@ -381,7 +382,7 @@ async fn gap_after_changes_were_discarded() {
     node.stop().await;
 }
 
-/// A request that is given up is a gap.
+/// An abandoned request is a gap.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn gap_after_the_last_retry() {
     let root = tempfile::tempdir().unwrap();

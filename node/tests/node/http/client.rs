@@ -20,14 +20,14 @@ impl Answer {
         read.unwrap_or_else(|error| panic!("{error}: {}", self.text()))
     }
 
-    /// A header, by its name in lower case.
+    /// The value of a header, by its lowercase name.
     pub fn header(&self, name: &str) -> Option<&str> {
         let mut lines = self.head.lines();
         lines.find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
     }
 }
 
-/// Takes the chunks of a body apart; none if it ends before its end.
+/// Decodes a chunked body; `None` if it is truncated.
 fn join(mut chunks: &[u8]) -> Option<Vec<u8>> {
     let mut body = Vec::new();
     loop {
@@ -42,7 +42,7 @@ fn join(mut chunks: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Sends `METHOD PATH`, and returns what is left of the connection.
+/// Sends `METHOD PATH`, and returns the connection for reading the response.
 pub async fn send(address: &str, request: &str, body: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let length = body.len();
@@ -54,7 +54,7 @@ pub async fn send(address: &str, request: &str, body: &[u8]) -> TcpStream {
     stream
 }
 
-/// Reads an answer to its end; none if it has none.
+/// Reads a complete response; `None` if it is truncated.
 pub async fn receive(mut stream: TcpStream) -> Option<Answer> {
     let mut answer = Vec::new();
     stream.read_to_end(&mut answer).await.ok()?;
@@ -80,7 +80,7 @@ pub async fn ask(address: &str, request: &str, body: impl AsRef<[u8]>) -> Answer
     receive(stream).await.expect("an answer")
 }
 
-/// Posts JSON, and returns the JSON that is answered.
+/// Posts JSON, and returns the JSON response.
 pub async fn post(address: &str, path: &str, body: &Value) -> Value {
     let answer = ask(address, &format!("POST {path}"), body.to_string()).await;
     assert_eq!(answer.status, 200, "{}", answer.text());

@@ -1,4 +1,4 @@
-//! What a cluster tells of itself over HTTP, and what it does when its leader goes.
+//! Cluster status over HTTP, and behaviour during a change of leader.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use super::client::{ask, post};
 use super::{alone, three};
 use crate::support::eventually;
 
-/// Monitoring finds the paths that it knows, on a node that serves.
+/// A serving node responds on the standard monitoring paths.
 #[tokio::test(flavor = "multi_thread")]
 async fn health() {
     let (_root, node) = alone().await;
@@ -31,7 +31,7 @@ async fn health() {
     }
 }
 
-/// A node that knows no leader lives, but is not ready, and tells a client so in time.
+/// A node without a leader is live but not ready, and fails requests within their timeout.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_leader() {
     let root = tempfile::tempdir().unwrap();
@@ -50,7 +50,8 @@ async fn without_a_leader() {
     assert_eq!((said.status, said.text()), (503, "leader not found\n"));
 }
 
-/// Every node takes writes and tells of all others; when the leader hands over, clients of the others notice nothing.
+/// Every node accepts writes and lists all members. A leadership transfer is invisible to the clients of the other
+/// nodes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_leader_that_goes() {
     let (_root, mut nodes) = three().await;
@@ -74,7 +75,7 @@ async fn a_leader_that_goes() {
 
     let stopping = tokio::spawn(nodes.remove(0).shutdown());
     let mut written = 3;
-    // Some come before it has gone, some meanwhile, and some after.
+    // Write before, during and after the leader's shutdown.
     for nth in 0.. {
         let is_over = stopping.is_finished();
         let said = post(&at[1 + nth % 2], "/shop/db/execute", &insert).await;
@@ -88,7 +89,7 @@ async fn a_leader_that_goes() {
     let count = json!(["SELECT count(*) FROM t"]);
     let said = post(&at[2], "/shop/db/query", &count).await;
     assert_eq!(said["results"][0]["values"], json!([[written]]));
-    // A follower has it as well, sooner or later.
+    // A follower eventually has the rows too.
     eventually("old reads see it", async || {
         let path = "/shop/db/query?level=none";
         let follower = nodes.iter().find(|node| !node.is_serving())?;
@@ -98,7 +99,8 @@ async fn a_leader_that_goes() {
     .await;
 }
 
-/// Protects: operators, to whom a follower without databases looks like failed replication.
+/// A follower lists its databases before their first checkpoint. Otherwise it would look to an operator as if
+/// replication had failed.
 #[tokio::test(flavor = "multi_thread")]
 async fn followers_report_databases_before_a_checkpoint() {
     let (_root, mut nodes) = three().await;
@@ -132,7 +134,8 @@ async fn followers_report_databases_before_a_checkpoint() {
     assert_eq!(overview["databases"][0]["name"], "shop", "{overview}");
 }
 
-/// Protects: rolling updates, which proceed to the next node as soon as one is ready.
+/// A joining node is ready only with its data, because a rolling update proceeds to the next node as soon as one is
+/// ready.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_joining_node_is_ready_only_with_its_data() {
     let (root, leader) = alone().await;

@@ -1,11 +1,11 @@
-//! Whole databases, out and in.
+//! Export and import of whole databases over HTTP.
 
 use serde_json::json;
 
 use super::client::{ask, post};
 use super::{alone, three};
 
-/// A backup is a file that can be loaded, at any node; the old database stays if the new one is none.
+/// A backup can be loaded at any node, and loading an invalid file keeps the old database.
 #[tokio::test(flavor = "multi_thread")]
 async fn out_and_in() {
     let (_root, nodes) = three().await;
@@ -37,7 +37,7 @@ async fn out_and_in() {
     assert_eq!(said["results"][0]["values"], expected);
 }
 
-/// A dump is what `sqlite3` writes, and can be loaded.
+/// A dump matches the output of `sqlite3`, and can be loaded.
 #[tokio::test(flavor = "multi_thread")]
 async fn dumps() {
     let (_root, node) = alone().await;

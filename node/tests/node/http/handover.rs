@@ -1,4 +1,4 @@
-//! Planned handovers of leadership, as clients of all three protocols see them.
+//! Planned leadership transfers, as clients of all three protocols see them.
 
 use std::time::Duration;
 

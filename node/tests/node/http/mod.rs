@@ -1,4 +1,4 @@
-//! Nodes that are asked over HTTP.
+//! The HTTP APIs of running nodes.
 
 mod client;
 mod cluster;
@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use crate::support::{eventually, start};
 
-/// A cluster of one node.
+/// Starts a single-node cluster.
 async fn alone() -> (TempDir, Node) {
     let root = tempfile::tempdir().unwrap();
     let node = ready(Node::builder(1, "127.0.0.1:0", root.path()).bootstrap()).await;
@@ -40,7 +40,7 @@ fn builder(root: &Path, id: u64, address: &str) -> NodeBuilder {
     Node::builder(id, address, root.join(id.to_string())).options(Options::default())
 }
 
-/// A cluster of three voters, of which the first leads.
+/// Starts a cluster of three voters, of which the first is the leader.
 async fn three() -> (TempDir, Vec<Node>) {
     let root = tempfile::tempdir().unwrap();
     let first = builder(root.path(), 1, "127.0.0.1:0").bootstrap();

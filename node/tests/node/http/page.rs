@@ -1,4 +1,4 @@
-//! What a node tells for the status page, and for Prometheus.
+//! The status page's data and the Prometheus metrics.
 
 use ferrolite_client::{Client, params};
 use serde_json::{Value, json};
@@ -7,7 +7,7 @@ use super::client::{ask, post};
 use super::{alone, three};
 use crate::support::eventually;
 
-/// Any node tells how all of them are; what was done is counted where it was done.
+/// Any node reports the state of all nodes, and work is counted on the node that did it.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_nodes_are_told_of() {
     let (_root, nodes) = three().await;
@@ -61,7 +61,8 @@ async fn all_nodes_are_told_of() {
     assert!(value("process_resident_memory_bytes") > 0.0);
 }
 
-/// A client that leaves a transaction open is seen, and whoever may can end it: nothing of it is kept, and others write.
+/// A transaction that a client leaves open is listed, and an authorized user can abort it. It is rolled back, and
+/// others can write.
 #[tokio::test(flavor = "multi_thread")]
 async fn long_transactions_are_ended() {
     let (_root, node) = alone().await;
@@ -102,7 +103,8 @@ async fn long_transactions_are_ended() {
     assert_eq!(ask(at, "POST /overview/end", end).await.status, 404);
 }
 
-/// A single statement that holds the write lock is shown as writing, with all clients that wait, also if it was quick the last time.
+/// A single statement that holds the write lock is shown as writing, with all waiting clients, even if its previous run
+/// was quick.
 #[tokio::test(flavor = "multi_thread")]
 async fn statements_that_block_writers_are_shown() {
     const COUNT: &str = "INSERT INTO t WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c WHERE x < ?) SELECT count(*) FROM c";
@@ -123,7 +125,7 @@ async fn statements_that_block_writers_are_shown() {
         for _ in 0..earlier_runs {
             blocker.execute(COUNT, params![1]).await.unwrap();
         }
-        // Clients whose statement is known hand it to the shared session, and wait there.
+        // Clients whose statement is known submit it to group commit, and wait there.
         let writers = [connect().await, connect().await, connect().await];
         for writer in &writers[1..] {
             writer.execute(INSERT, params![]).await.unwrap();

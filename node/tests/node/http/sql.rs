@@ -1,11 +1,11 @@
-//! Statements, as rqlite's clients send them.
+//! SQL statements, as rqlite's clients send them.
 
 use serde_json::json;
 
 use super::alone;
 use super::client::{ask, post, send};
 
-/// What rqlite's documentation shows, to the letter.
+/// Responses match the examples in rqlite's documentation exactly.
 #[tokio::test(flavor = "multi_thread")]
 async fn answers_are_those_of_rqlite() {
     let (_root, node) = alone().await;
@@ -67,8 +67,7 @@ async fn answers_are_those_of_rqlite() {
     }
 }
 
-/// Values come back as they went in, large results and large values among them, and parameters have the numbers that the engine gives
-/// them.
+/// Values round-trip, including large values and large results, and parameters are numbered as in the engine.
 #[tokio::test(flavor = "multi_thread")]
 async fn values() {
     let (_root, node) = alone().await;
@@ -96,7 +95,7 @@ async fn values() {
     );
 }
 
-/// What one client set or did in its session is not there for the next.
+/// One client's session state is not visible to the next client.
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_are_clean() {
     let (_root, node) = alone().await;
@@ -123,7 +122,8 @@ async fn sessions_are_clean() {
     assert_eq!(said["results"][1]["values"], json!([[1]]));
 }
 
-/// A statement that takes too long for its client ends, also where it is one that writes and waits; the node goes on.
+/// A statement ends when it exceeds its client's timeout or its client disconnects, even if it writes. The node keeps
+/// serving.
 #[tokio::test(flavor = "multi_thread")]
 async fn endless_statements() {
     let (_root, node) = alone().await;
@@ -138,7 +138,7 @@ async fn endless_statements() {
     .await;
     assert_eq!(said["results"][0]["error"], "query timeout");
     assert_eq!(said["results"][1]["values"], json!([[1]]));
-    // Its client goes.
+    // The client disconnects.
     let create = json!([format!("CREATE TABLE t AS {endless}")]).to_string();
     drop(send(at, "POST /db/execute", create.as_bytes()).await);
     post(at, "/db/execute", &json!(["CREATE TABLE u(a)"])).await;

@@ -1,4 +1,4 @@
-//! Streams of libSQL's clients.
+//! Hrana streams, as libSQL's clients use them.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ async fn pipeline(at: &str, baton: &Value, requests: &[Value]) -> Value {
     post(at, "/v2/pipeline", &body).await
 }
 
-/// A transaction over several requests, begun at a node that follows; nobody sees it before it is committed.
+/// A transaction that starts at a follower spans several requests, and is invisible until it commits.
 #[tokio::test(flavor = "multi_thread")]
 async fn transactions_over_requests() {
     let (_root, nodes) = three().await;
@@ -48,7 +48,7 @@ async fn transactions_over_requests() {
     );
 }
 
-/// A client that leaves in the middle of its transaction keeps nobody from writing for long, and its baton says why it is gone.
+/// A client that abandons its transaction blocks writers only briefly, and its baton reports why the stream expired.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_that_is_left() {
     let root = tempfile::tempdir().unwrap();
@@ -64,7 +64,7 @@ async fn a_stream_that_is_left() {
     ];
     let left = pipeline(at, &Value::Null, &begin).await;
     let insert = json!([["INSERT INTO t VALUES (?)", 2]]);
-    // Those who come meanwhile are told that it is locked, and try again.
+    // In the meantime other writers get a locking error, and retry.
     let mut tries = 0;
     while post(at, "/db/execute", &insert).await["results"][0]["rows_affected"] != 1 {
         tries += 1;
@@ -80,11 +80,11 @@ async fn a_stream_that_is_left() {
     assert_eq!(said["results"][0]["values"], json!([[2]]));
 }
 
-/// An answer that is under way comes to its end when the node stops.
+/// A response in progress completes when the node stops.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_graceful_end() {
     let (_root, node) = alone().await;
-    // More than sockets take ahead of their reader.
+    // More than the socket buffers hold.
     let query = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 20000) SELECT x, hex(zeroblob(500)) FROM n";
     let body = json!([query]).to_string();
     let stream = send(node.address(), "POST /db/query", body.as_bytes()).await;
@@ -96,7 +96,7 @@ async fn a_graceful_end() {
     assert_eq!(rows, 20_000);
 }
 
-/// A node that stops ends streams that wait, and is not held up by them.
+/// A stopping node ends idle streams without waiting for them.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_end_of_a_node() {
     let (_root, node) = alone().await;

@@ -1,4 +1,4 @@
-//! What users learn about databases that they may not read, and about the cluster's own.
+//! Information disclosure: what users can learn about unreadable and internal databases.
 
 use ferrolite_client::{Client, params};
 use ferrolite_tls::Purpose;

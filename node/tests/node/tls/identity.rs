@@ -1,4 +1,4 @@
-//! Which certificates identify nodes, and how one is revoked.
+//! Node identity by certificate, and certificate revocation.
 
 use std::fs;
 
@@ -64,7 +64,7 @@ pub async fn http(files: &Certificates, node: &Node, path: &str, headers: &str) 
     (head[9..12].parse().unwrap(), body.to_owned())
 }
 
-/// Connects as the peer `id`. Returns the connection, or why it was refused.
+/// Connects as the peer `id`. Returns the connection, or the reason for its rejection.
 async fn greet(files: &Certificates, node: &Node, id: u64) -> Result<Socket, String> {
     let socket = open(files, node).await;
     let mut message = BytesMut::from(&Version::One.encode()[..]);
@@ -132,7 +132,7 @@ async fn a_users_server_certificate_is_no_node() {
     first.stop().await;
 }
 
-/// Users that are named like the members' certificates disconnect no node, not after a restart either.
+/// Users with the same names as the members' certificates disconnect no node, even after a restart.
 #[tokio::test(flavor = "multi_thread")]
 async fn users_named_like_nodes_break_no_cluster() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
@@ -231,7 +231,8 @@ async fn nodes_are_tied_to_names() {
     );
 }
 
-/// A changed file is noticed without a signal. It ends the connections of a client and those from and to a member.
+/// A changed revocation file is detected without a signal. It ends a client's connections, and those from and to a
+/// member.
 #[tokio::test(flavor = "multi_thread")]
 async fn revocation_ends_connections() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());

@@ -1,4 +1,4 @@
-//! Nodes and clients that speak TLS, that do not trust each other, and that change over to it.
+//! TLS between nodes and clients: trust, rejection, and migration from clear text.
 
 mod disclosure;
 mod identity;
@@ -21,11 +21,11 @@ use ferrolite_users::schema::{DATABASE, TABLES};
 use ferrolite_users::{Token, TokenHash};
 use ferrolite_wire::{Request, Version};
 
-/// So long may a node take to answer.
+/// The timeout for a node's response.
 const PATIENCE: Duration = Duration::from_secs(60);
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-/// An authority, and the files of those whom it has signed a certificate.
+/// A certificate authority, and the files that it has issued.
 struct Issuer {
     directory: tempfile::TempDir,
     authority: Authority,
@@ -74,7 +74,7 @@ fn node(id: u64, root: &Path) -> NodeBuilder {
     Node::builder(id, "127.0.0.1:0", root.join(id.to_string()))
 }
 
-/// A client that tells at once if it is not let in.
+/// Connects a client, and fails immediately if it is rejected.
 async fn connect(builder: Builder, address: &str) -> Result<Client, Error> {
     let client = builder.servers([address]).connect().await?;
     let client = client.with_database("app");
@@ -91,7 +91,7 @@ async fn refused(builder: Builder, address: &str) -> String {
     }
 }
 
-/// Protects: a cluster in which everybody speaks TLS, and shows who they are. Each is told why not who does not.
+/// A cluster with mutual TLS works, and each rejected client learns the reason.
 #[tokio::test]
 async fn a_cluster_with_certificates() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
@@ -106,7 +106,7 @@ async fn a_cluster_with_certificates() {
         .execute("INSERT INTO t VALUES (1), (2)", params![])
         .await
         .unwrap();
-    // More than any socket takes at once, from client to node, between nodes, and back.
+    // More than a socket buffer holds, sent from client to node, between nodes, and back.
     let large: Vec<u8> = (0..1_000_000_u32).map(|n| n.to_le_bytes()[1]).collect();
     let insert = "CREATE TABLE large(a); INSERT INTO large VALUES (?)";
     client
@@ -144,7 +144,7 @@ async fn a_cluster_with_certificates() {
     second.stop().await;
 }
 
-/// Protects: a client's certificate does not make its holder a member, who would be sent all data.
+/// A client certificate does not let its holder become a member, which would receive all data.
 #[tokio::test]
 async fn clients_are_no_nodes() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
@@ -162,7 +162,7 @@ async fn clients_are_no_nodes() {
             address: "127.0.0.1:1".to_owned(),
         };
         connect.encode(&mut said).unwrap();
-        // An empty frame, which is no greeting either.
+        // An empty frame, which is not a valid handshake either.
         said.extend_from_slice(&[0; 8]);
         socket.write_all(&said).await.unwrap();
         let mut answer = BytesMut::new();
@@ -174,8 +174,7 @@ async fn clients_are_no_nodes() {
     node.stop().await;
 }
 
-/// Protects: a port that anybody can reach. What begins like TLS and is none gets an alert and the end; who says nothing more costs a
-/// socket, and not for long.
+/// A malformed TLS handshake gets an alert and is closed. A stalled one costs only a socket, and only briefly.
 #[tokio::test]
 async fn handshakes_that_are_none() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
@@ -199,7 +198,7 @@ async fn handshakes_that_are_none() {
     for said in strange {
         let mut stream = TcpStream::connect(node.address()).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        // It may have been shown out before all was said.
+        // The node may close the connection before everything is written.
         drop(stream.write_all(&said));
         let mut answer = Vec::new();
         if stream.read_to_end(&mut answer).is_ok() {
@@ -221,7 +220,7 @@ async fn handshakes_that_are_none() {
     node.stop().await;
 }
 
-/// Protects: clusters of dqlite, in which one certificate is good for everybody and for every address.
+/// One certificate can serve for every node and address, as in dqlite's clusters.
 #[tokio::test]
 async fn one_certificate_for_all() {
     let root = tempfile::tempdir().unwrap();
@@ -239,7 +238,7 @@ async fn one_certificate_for_all() {
     first.stop().await;
 }
 
-/// Protects: Kubernetes' probes, which speak plain HTTP. They learn a status, and nothing else is served in clear text.
+/// Kubernetes probes use plain HTTP. They receive a status code, and nothing else is served in clear text.
 #[tokio::test(flavor = "multi_thread")]
 async fn probes_need_no_tls() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
@@ -277,7 +276,8 @@ async fn probes_need_no_tls() {
     }
 }
 
-/// Protects: who would be trusted by nobody learns why at the start, and who speaks TLS to a node without certificates at once.
+/// A node with an unusable certificate fails at startup, and a TLS client of a node without certificates fails
+/// immediately. Both get the reason.
 #[tokio::test]
 async fn nothing_to_speak_tls_with() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
@@ -297,7 +297,8 @@ async fn nothing_to_speak_tls_with() {
     clear.stop().await;
 }
 
-/// Protects: clusters with users. Who logs in needs no certificate, with TLS or without; and where nodes have none, one joins as a user.
+/// A user who logs in needs no certificate, with or without TLS. In a cluster without certificates, a node joins as a
+/// user.
 #[tokio::test]
 async fn users_log_in() {
     let issuer = Issuer::new();
@@ -345,7 +346,7 @@ async fn users_log_in() {
     }
 }
 
-/// Protects: whoever is trusted no more is shown out, though connected since long. The others stay.
+/// An established connection is closed when its certificate is no longer trusted. Other connections stay open.
 #[tokio::test]
 async fn trust_is_taken_back() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
@@ -376,7 +377,7 @@ async fn trust_is_taken_back() {
     node.stop().await;
 }
 
-/// Protects: a running cluster that changes over to TLS, node by node, while somebody writes all the time.
+/// A running cluster switches to TLS node by node, under continuous writes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_running_cluster_changes_over() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());

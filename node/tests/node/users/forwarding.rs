@@ -1,4 +1,4 @@
-//! Users who are identified by a certificate, which only the node that they connect to can see.
+//! Forwarding for users identified by a certificate, which only the node that they connect to can see.
 
 use std::fs;
 use std::time::Duration;
@@ -25,7 +25,7 @@ async fn connect(node: &Node, files: &Certificates) -> Socket {
     socket
 }
 
-/// Runs a Hrana pipeline. It always claims to be forwarded for ann, which only a node may say.
+/// Runs a Hrana pipeline. It always claims to be forwarded for ann, which only a node may do.
 async fn hrana(node: &Node, files: &Certificates, baton: &Value, sql: &[&str]) -> (u16, Value) {
     let body = pipeline(baton, sql);
     let request = format!(

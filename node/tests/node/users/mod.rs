@@ -1,4 +1,4 @@
-//! Who may do what on a cluster of three, by dqlite's protocol.
+//! Authentication and authorization on a three-node cluster, over dqlite's protocol.
 
 mod forwarding;
 mod reserved;
@@ -28,7 +28,7 @@ use tokio::net::{TcpStream, UnixStream};
 trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
-/// A connection that sends what a test wants, and nothing else.
+/// A raw connection that sends only what a test specifies.
 struct Wire {
     stream: Box<dyn Stream>,
     received: BytesMut,
@@ -49,7 +49,7 @@ impl Wire {
         }
     }
 
-    /// One that has logged in and opened the database `name`.
+    /// Connects, logs in and opens the database `name`.
     async fn open(node: &Node, user: &str, name: &str) -> Self {
         let mut wire = Self::connect(node).await;
         assert_eq!(wire.log_in(user, user).await, None);
@@ -57,11 +57,11 @@ impl Wire {
         wire
     }
 
-    /// The answer; none if the node has hung up.
+    /// Sends a request and returns its response; `None` if the node has closed the connection.
     async fn ask(&mut self, request: Request) -> Option<Response> {
         let mut message = BytesMut::new();
         request.encode(&mut message).unwrap();
-        // The node may have hung up.
+        // The node may have closed the connection.
         drop(self.stream.write_all(&message).await);
         loop {
             match take_message(&mut self.received, 1 << 20).unwrap() {
@@ -74,7 +74,7 @@ impl Wire {
         }
     }
 
-    /// The code with which a request fails, if it does.
+    /// The error code of a request, if it fails.
     async fn fails(&mut self, request: Request) -> Option<ErrorCode> {
         match self.ask(request).await.unwrap() {
             Response::Failure { code, .. } => Some(code),
@@ -114,7 +114,7 @@ impl Wire {
     }
 }
 
-/// Makes users whose passwords are their names: `root` administers, `ann` writes, `bob` reads.
+/// Creates users whose passwords are their names: the administrator `root`, the writer `ann` and the reader `bob`.
 async fn found(mut founder: Wire) {
     assert_eq!(founder.opens(DATABASE).await, None);
     assert_eq!(founder.runs("BEGIN IMMEDIATE", vec![]).await, None);
@@ -139,7 +139,7 @@ async fn found(mut founder: Wire) {
     assert_eq!(founder.runs("COMMIT", vec![]).await, None);
 }
 
-/// Three nodes with these users, and a row in `app`.
+/// Starts three nodes with these users, and a row in `app`.
 async fn cluster(root: &Path) -> Vec<Node> {
     let builder = |id: u64| Node::builder(id, "127.0.0.1:0", root.join(id.to_string()));
     let mut nodes = vec![builder(1).bootstrap().start().await.unwrap()];
@@ -153,7 +153,7 @@ async fn cluster(root: &Path) -> Vec<Node> {
     let made = anybody.runs("CREATE TABLE t(a); INSERT INTO t VALUES (1)", vec![]);
     assert_eq!(made.await, None);
     found(Wire::connect(&nodes[0]).await).await;
-    // Whoever was in before there were users is not in any more.
+    // A connection from before there were users loses its access.
     assert_eq!(
         anybody.runs("DELETE FROM t", vec![]).await,
         Some(ErrorCode::AUTH)
@@ -179,7 +179,7 @@ async fn stop(nodes: Vec<Node>) {
     }
 }
 
-/// Protects: a stranger finds the cluster, and learns and changes nothing else; each user does what they may, and no more.
+/// An unauthenticated client can discover the cluster and do nothing else. Each user has exactly the granted rights.
 #[tokio::test(flavor = "multi_thread")]
 async fn each_what_they_may() {
     let root = tempfile::tempdir().unwrap();
@@ -235,7 +235,7 @@ async fn each_what_they_may() {
     let exported = bob.fails(Request::Export { name: users }).await;
     assert_eq!(exported, Some(ErrorCode::AUTH));
     assert_eq!(bob.opens("other").await, Some(ErrorCode::AUTH));
-    // Who may read makes nothing.
+    // A reader cannot create a database.
     let mut users = Wire::open(leader, "root", DATABASE).await;
     let allow = "INSERT INTO allowed VALUES ('bob', 'new', 'read')";
     assert_eq!(users.runs(allow, vec![]).await, None);
@@ -264,7 +264,7 @@ async fn each_what_they_may() {
     stop(nodes).await;
 }
 
-/// Protects: what is given and taken holds for connections that stand, on all nodes.
+/// Grants and revocations apply to established connections, on all nodes.
 #[tokio::test(flavor = "multi_thread")]
 async fn changes_take_effect() {
     let root = tempfile::tempdir().unwrap();
@@ -276,7 +276,7 @@ async fn changes_take_effect() {
     assert_eq!(users.runs(allow, vec![]).await, None);
     let begun = bob.runs("BEGIN; INSERT INTO t VALUES (2)", vec![]).await;
     assert_eq!(begun, None);
-    // What a transaction has written goes with the right to write.
+    // Revoking the write permission rolls back an open transaction.
     let allow = "UPDATE allowed SET level = 'read' WHERE user = 'bob'";
     assert_eq!(users.runs(allow, vec![]).await, None);
     assert_eq!(bob.runs("COMMIT", vec![]).await, Some(ErrorCode::AUTH));
@@ -301,7 +301,7 @@ async fn changes_take_effect() {
     })
     .await;
 
-    // A new password ends what the old one has opened. Everybody gives themselves one, and nobody another.
+    // A new password ends the sessions of the old one. Every user may change their own password, but not another's.
     let hash = || Value::from(password::hash("new").unwrap());
     let change = || Wire::open(&nodes[0], "bob", DATABASE);
     for (sql, row) in [
@@ -325,7 +325,7 @@ async fn changes_take_effect() {
     stop(nodes).await;
 }
 
-/// Protects: a node that finds no leader lets in whom it knows, also after a start, and nobody else.
+/// A node without a leader admits the users that it knows, also after a restart, and no others.
 #[tokio::test(flavor = "multi_thread")]
 async fn without_a_leader() {
     let root = tempfile::tempdir().unwrap();
@@ -352,7 +352,8 @@ async fn without_a_leader() {
     last.stop().await;
 }
 
-/// Protects: a certificate stands for the user of its name, a node's for everything, and a password does without one.
+/// A client certificate identifies the user of that name, a node certificate grants all rights, and a password works
+/// without a certificate.
 #[tokio::test(flavor = "multi_thread")]
 async fn certificates_are_users() {
     const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -393,7 +394,7 @@ async fn certificates_are_users() {
     runs(as_of(&eve), "CREATE TABLE t(a)").await.unwrap();
     let refused = runs(without(), "SELECT 1").await.unwrap_err();
     assert_eq!(refused.server_code(), Some(ErrorCode::AUTH), "{refused}");
-    // A program on this machine makes the users.
+    // A local program creates the users.
     let local = async || Wire::over(UnixStream::connect(&socket).await.unwrap()).await;
     found(local().await).await;
     let write = "INSERT INTO t VALUES (1)";
@@ -417,7 +418,7 @@ async fn certificates_are_users() {
     node.stop().await;
 }
 
-/// Protects: where there are users and no certificates, no node gets the cluster's data that no administrator has added.
+/// In a cluster with users and without certificates, a node receives data only if an administrator has added it.
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_are_added_by_administrators() {
     let root = tempfile::tempdir().unwrap();
@@ -442,7 +443,7 @@ async fn nodes_are_added_by_administrators() {
     first.stop().await;
 }
 
-/// Protects: over HTTP the same users may do the same, by name and password or by token.
+/// Users have the same rights over HTTP, with a password or a token.
 #[tokio::test(flavor = "multi_thread")]
 async fn over_http() {
     let root = tempfile::tempdir().unwrap();

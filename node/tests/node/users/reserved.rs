@@ -1,4 +1,4 @@
-//! The cluster's own databases can be restored, but neither dropped nor ruined.
+//! The cluster's internal databases can be restored, but neither dropped nor replaced by unsuitable files.
 
 use ferrolite_client::{Client, ImportOptions};
 use ferrolite_node::Node;

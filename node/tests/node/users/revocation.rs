@@ -31,7 +31,7 @@ pub fn patient(root: &Path, id: u64) -> NodeBuilder {
     Node::builder(id, "127.0.0.1:0", root.join(id.to_string())).options(options)
 }
 
-/// A patient leader and follower with the usual users and the table `app.t`.
+/// Starts a leader and a follower without timeouts, with the usual users and the table `app.t`.
 pub async fn patient_cluster(root: &Path) -> Vec<Node> {
     let builder = |id| patient(root, id);
     let leader = builder(1).bootstrap().start().await.unwrap();
@@ -89,7 +89,7 @@ async fn running(node: &Node) -> Vec<String> {
 }
 
 impl Wire {
-    /// Sends a request without waiting for its answer.
+    /// Sends a request without waiting for its response.
     pub async fn send(&mut self, request: Request) {
         let mut message = BytesMut::new();
         request.encode(&mut message).unwrap();
@@ -101,7 +101,7 @@ impl Wire {
         self.send(Request::QuerySql { db: 0, sql, params }).await;
     }
 
-    /// Everything that still arrives, as text.
+    /// Reads all remaining data as a string.
     pub async fn rest(self) -> String {
         let rest = [&self.received[..], &rest(self.stream).await].concat();
         String::from_utf8_lossy(&rest).into_owned()

@@ -9,7 +9,7 @@ use super::revocation::{administer, patient_cluster};
 use super::web::{ask, hrana, post};
 use super::{Wire, stop};
 
-/// Whether a file below `directory` has `name` in its own.
+/// Whether the name of any file below `directory` contains `name`.
 fn has_file(directory: &Path, name: &str) -> bool {
     let mut entries = std::fs::read_dir(directory).unwrap();
     entries.any(|entry| {

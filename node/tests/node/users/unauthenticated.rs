@@ -1,4 +1,4 @@
-//! What a connection gets before login.
+//! Limits on a connection before login.
 
 use bytes::BytesMut;
 use ferrolite_node::Node;
@@ -15,7 +15,7 @@ fn large_statement() -> String {
     format!("INSERT INTO t VALUES ('{}')", "x".repeat(200_000))
 }
 
-/// A large message is refused by its header. Long tokens fit, and so does anything that follows a login.
+/// A large message is rejected by its header. Long tokens fit, and so does anything that follows a login.
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_small() {
     let root = tempfile::tempdir().unwrap();

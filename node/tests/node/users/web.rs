@@ -14,7 +14,7 @@ pub async fn soon<T>(work: impl Future<Output = T>) -> T {
     limited.await.unwrap()
 }
 
-/// The Authorization header's value. A name with a blank is taken as a token.
+/// The Authorization header's value. A name with a space is taken as a token.
 pub fn authorization(user: &str) -> String {
     match user.contains(' ') {
         true => format!("Bearer {user}"),

@@ -1,7 +1,8 @@
-//! The bound on open databases: which are closed first, and how an opening waits for that.
+//! LRU eviction of open databases, and admission of new ones.
 //!
-//! The checkpointer [closes](crate::databases::idle) the least recently used databases in batches. An opening that finds the bound
-//! exceeded by a whole batch waits for it. Databases that sessions cannot release stay open, and do not keep others from opening.
+//! The checkpointer [closes](crate::databases::idle) the least recently used databases in batches. An open call that
+//! finds the limit exceeded by a whole batch waits for it. Databases that sessions cannot release stay open, and do not
+//! keep others from opening.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +13,7 @@ use tokio::sync::watch;
 
 use super::{LiveDatabase, Open, Registry, references};
 
-/// The longest wait for room, in case the checkpointer is busy with something long.
+/// Maximum wait for an eviction, in case the checkpointer is busy with a long job.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// After this many passes in a row that closed nothing, the open databases count as being in use.
 const FRUITLESS_PASSES: u32 = 3;
@@ -45,7 +46,7 @@ pub(crate) struct Admission<'a> {
     pub(crate) may_wait: bool,
     /// Whether no descriptor is left for another database.
     pub(crate) is_exhausted: &'a dyn Fn() -> bool,
-    /// Has the checkpointer run a pass. It is called without the registry's lock.
+    /// Requests an eviction pass from the checkpointer. Called without the registry's lock.
     pub(crate) request_pass: &'a dyn Fn(),
 }
 
@@ -70,7 +71,7 @@ impl Registry {
         self.release_requests.send_replace(());
     }
 
-    /// Locks the registry once there is room for the database `name`, or waiting is useless.
+    /// Locks the registry once there is capacity for the database `name`, or waiting is useless.
     pub(super) fn admit(&self, name: &str, admission: &Admission<'_>) -> MutexGuard<'_, Open> {
         let deadline = Instant::now() + PATIENCE;
         let mut open = self.open.lock();

@@ -1,14 +1,17 @@
-//! The rule by which members get roles: from what a leader knows of them, the changes that the cluster needs, the most wanted first.
+//! The role assignment rule: maps the leader's view of the members to the changes that the cluster needs, in order of
+//! priority.
 //!
-//! 1. With fewer voters than [wanted](Targets), a standby becomes one.
-//! 2. A voter that is gone and a standby change places, in one change, so that there are never fewer voters.
-//! 3. With fewer standbys than wanted, or none where a voter is needed, a spare becomes one. If a standby is gone, the two change places.
-//! 4. A voter whose failure domain has others and a standby from one with fewer change places, if that evens them out.
-//! 5. With more standbys than wanted that live, one becomes a spare.
+//! 1. With fewer voters than the [target](Targets), a standby is promoted.
+//! 2. A failed voter and a standby swap roles in one change, so that the number of voters never drops.
+//! 3. With fewer standbys than the target, or none when a voter is needed, a spare is promoted. A failed standby swaps
+//!    roles with it.
+//! 4. A voter that shares its failure domain swaps roles with a standby from a domain with fewer voters, if that
+//!    balances the domains.
+//! 5. With more live standbys than the target, one is demoted to spare.
 //!
-//! Among several, those come first whose failure domain has the fewest voters, then those that were not away lately, then those of
-//! the lowest weight. Each step brings the cluster nearer to what is wanted, and none is taken back by a later one, so that roles
-//! come to rest. Voters beyond those that are wanted are somebody's wish, and stay.
+//! Candidates are ordered by the number of voters in their failure domain, then by whether they were recently offline,
+//! then by weight. Each step brings the cluster closer to the targets, and no later step undoes it, so the roles
+//! converge. Voters beyond the target were assigned deliberately, and are kept.
 
 use ferrolite_consensus::{Change, NodeId, Role};
 
@@ -19,19 +22,19 @@ use super::Targets;
 pub(super) struct Known {
     pub(super) id: NodeId,
     pub(super) role: Role,
-    /// It leaves its role to the cluster.
+    /// Whether its role may be assigned automatically.
     pub(super) is_free: bool,
-    /// It has answered lately.
+    /// Whether it has responded recently.
     pub(super) lives: bool,
-    /// It has for a while, so that it is expected to stay.
+    /// Whether it has been responsive for a while, and is therefore expected to stay.
     pub(super) is_steady: bool,
     pub(super) leads: bool,
-    /// Its failure domain, if it has said so.
+    /// Its failure domain, if it has reported one.
     pub(super) domain: Option<u64>,
     pub(super) weight: u32,
 }
 
-/// The changes that the cluster needs, the most wanted first. What is in one list is to happen at once.
+/// The changes that the cluster needs, in order of priority. Each inner list is applied atomically.
 pub(super) fn wanted(targets: Targets, members: &[Known]) -> Vec<Vec<Change>> {
     let of = |role| members.iter().filter(move |member| member.role == role);
     let free = |role| of(role).filter(|member| member.is_free);
@@ -39,7 +42,7 @@ pub(super) fn wanted(targets: Targets, members: &[Known]) -> Vec<Vec<Change>> {
     let gone = free(Role::Voter).find(|member| !member.lives);
     let needs_voter = voters < targets.voters || gone.is_some();
 
-    // Beside how many voters a member would stand or fall.
+    // The number of other live voters in a member's failure domain.
     let company = |member: &Known| {
         let living = of(Role::Voter).filter(|other| other.lives && other.id != member.id);
         living.filter(|other| other.domain == member.domain).count()
@@ -54,7 +57,7 @@ pub(super) fn wanted(targets: Targets, members: &[Known]) -> Vec<Vec<Change>> {
         id: member.id,
         role,
     };
-    // One that has no vote any more.
+    // The role of a demoted voter.
     let retired = if targets.standbys == 0 {
         Role::Spare
     } else {
@@ -94,7 +97,7 @@ pub(super) fn wanted(targets: Targets, members: &[Known]) -> Vec<Vec<Change>> {
     wanted
 }
 
-/// The voter and the standby that are to change places so that fewer voters fail together.
+/// The voter and the standby that should swap roles so that fewer voters share a failure domain.
 fn spread<'a>(
     members: &'a [Known],
     successors: &[&'a Known],
@@ -109,7 +112,7 @@ fn spread<'a>(
         .find(|next| next.is_steady && next.domain.is_some())?;
     let may_leave = voters().filter(|voter| voter.is_free && !voter.leads);
     let leaves = may_leave.max_by_key(|voter| (company(voter), voter.weight, voter.id))?;
-    // With less of a difference the two domains would only change places.
+    // With a smaller difference, the swap would only reverse the imbalance.
     (company(leaves) > company(comes)).then_some((leaves, comes))
 }
 
@@ -125,7 +128,7 @@ mod tests {
         standbys: 3,
     };
 
-    /// Members from 1 on, of which the first leads: all well, in one failure domain.
+    /// Members with ids from 1, of which the first is the leader. All are healthy and in one failure domain.
     fn members(roles: &[Role]) -> Vec<Known> {
         let member = |(id, role): (u64, &Role)| Known {
             id,
@@ -140,7 +143,7 @@ mod tests {
         (1..).zip(roles).map(member).collect()
     }
 
-    /// The same members, but for some.
+    /// The same members, with `change` applied to those in `ids`.
     fn but(roles: &[Role], ids: &[NodeId], change: impl Fn(&mut Known)) -> Vec<Known> {
         let mut members = members(roles);
         let chosen = members.iter_mut().filter(|member| ids.contains(&member.id));
@@ -177,7 +180,7 @@ mod tests {
 
     const NOTHING: [[(NodeId, Role); 0]; 0] = [];
 
-    /// Protects: as many voters as are wanted, as long as there are nodes for them, and standbys beside them.
+    /// The target numbers of voters and standbys are reached if there are enough nodes.
     #[test]
     fn voters_and_standbys() {
         assert_eq!(rule(&members(&[Voter, Spare])), [[(2, Standby)]]);
@@ -193,7 +196,7 @@ mod tests {
         assert_eq!(rule(&spare), [[(4, Standby)]]);
         let full = members(&[Voter, Voter, Voter, Standby, Standby, Standby, Spare]);
         assert_eq!(rule(&full), NOTHING);
-        // More voters than that are somebody's wish.
+        // Additional voters were assigned deliberately.
         assert_eq!(rule(&members(&[Voter; 5])), NOTHING);
         let by_hand = [Voter, Standby, Standby, Standby, Spare];
         let by_hand = but(&by_hand, &[2, 3, 4], |member| member.is_free = false);
@@ -207,8 +210,7 @@ mod tests {
         assert_eq!(rule_for(targets, &four), [[(4, Voter)]]);
     }
 
-    /// Protects: a cluster that nobody watches. A dead voter and a standby change places at once, so that there are never
-    /// fewer voters.
+    /// A dead voter and a standby swap roles atomically, without an operator, so that the number of voters never drops.
     #[test]
     fn a_dead_voter_is_replaced() {
         let four = [Voter, Voter, Voter, Standby];
@@ -219,12 +221,13 @@ mod tests {
         let mut by_hand = without(&four, &[2]);
         by_hand[1].is_free = false;
         assert_eq!(rule(&by_hand), NOTHING);
-        // With five, the place is taken all the same.
+        // The voter is also replaced when there are five.
         let six = [Voter, Voter, Voter, Voter, Voter, Standby];
         assert_eq!(rule(&without(&six, &[3])), [[(3, Standby), (6, Voter)]]);
     }
 
-    /// Protects: a cluster without standbys. A spare gets the data once a voter is gone, and nobody keeps them in vain.
+    /// Without standbys, a spare receives the data once a voter fails, and does not keep it if that turns out to be
+    /// unnecessary.
     #[test]
     fn a_spare_takes_the_place_of_a_dead_voter() {
         let none = Targets {
@@ -242,7 +245,7 @@ mod tests {
         assert_eq!(rule_for(none, &members(&four)), [[(4, Spare)]]);
     }
 
-    /// Protects: data beside the voters. A standby that is gone makes room for a spare that lives.
+    /// A live spare replaces a dead standby, so that a copy of the data exists besides the voters.
     #[test]
     fn a_dead_standby_is_replaced() {
         let one = Targets {
@@ -259,12 +262,12 @@ mod tests {
             [[(5, Standby)]],
             "room for both"
         );
-        // The dead voter's place has the standby that lives, and the spare can wait for its own.
+        // The live standby replaces the dead voter first; the spare's promotion can wait.
         let change = [vec![(2, Standby), (4, Voter)]];
         assert_eq!(rule_for(one, &without(&five, &[2])), change);
     }
 
-    /// Protects: a cluster from losing a quorum with one rack. Who is chosen, and that voters move where they are needed more.
+    /// Voters are chosen and moved across failure domains, so that losing one rack does not lose the quorum.
     #[test]
     fn voters_are_spread() {
         let five = [Voter, Voter, Standby, Standby, Standby];
@@ -296,7 +299,7 @@ mod tests {
         );
     }
 
-    /// Protects: nodes that are not to lead. Among equals the lower weight wins, and nobody changes places for it.
+    /// Among equal candidates the lower weight wins, but weight alone causes no swap.
     #[test]
     fn the_lower_weight_wins() {
         let four = [Voter, Voter, Standby, Standby];
@@ -307,7 +310,7 @@ mod tests {
         assert_eq!(rule(&heavy), NOTHING);
     }
 
-    /// Protects: a vote from a node that comes and goes.
+    /// A flapping node is the last choice for a voter.
     #[test]
     fn who_was_away_comes_last() {
         let five = [Voter, Voter, Standby, Standby, Standby];
@@ -315,8 +318,8 @@ mod tests {
         assert_eq!(rule(&restless), [[(5, Voter)], [(3, Voter)], [(4, Voter)]]);
     }
 
-    /// Protects: the peace. Whatever the members are, and whichever of the changes cannot be made, their roles come to rest after few
-    /// of them. Then as many vote and have the data as are wanted, as far as there are members for it.
+    /// For any members, and whichever changes fail, the roles converge after a few steps. The targets are then met as
+    /// far as there are enough members.
     #[test]
     fn roles_come_to_rest() {
         let mut dice = 1_u64;
