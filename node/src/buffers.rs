@@ -11,9 +11,9 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 /// Maximum number of pooled buffers.
-const MOST_KEPT: usize = 8;
+const MAX_POOLED: usize = 8;
 /// Smaller buffers are not worth pooling, and larger ones take too much memory.
-const KEPT_BYTES: std::ops::RangeInclusive<usize> = 64 << 10..=2 << 20;
+const POOLED_SIZES: std::ops::RangeInclusive<usize> = 64 << 10..=2 << 20;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -39,12 +39,12 @@ impl Buffers {
 
     /// Converts a filled buffer to `Bytes`. The buffer returns to the pool when its last slice is dropped.
     pub(crate) fn lend(self: &Arc<Self>, bytes: Vec<u8>) -> Bytes {
-        if !KEPT_BYTES.contains(&bytes.capacity()) {
+        if !POOLED_SIZES.contains(&bytes.capacity()) {
             return Bytes::from(bytes);
         }
-        Bytes::from_owner(Loan {
+        Bytes::from_owner(PooledBuffer {
             bytes,
-            home: Arc::clone(self),
+            pool: Arc::clone(self),
         })
     }
 
@@ -56,23 +56,23 @@ impl Buffers {
 
 /// A buffer in use, which returns to the pool on drop.
 #[derive(Debug)]
-struct Loan {
+struct PooledBuffer {
     bytes: Vec<u8>,
-    home: Arc<Buffers>,
+    pool: Arc<Buffers>,
 }
 
-impl AsRef<[u8]> for Loan {
+impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
 }
 
-impl Drop for Loan {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
         let mut buffer = std::mem::take(&mut self.bytes);
         buffer.clear();
-        let mut free = self.home.free.lock();
-        if free.len() >= MOST_KEPT {
+        let mut free = self.pool.free.lock();
+        if free.len() >= MAX_POOLED {
             free.remove(0);
         }
         free.push(buffer);
@@ -86,7 +86,7 @@ mod tests {
 
     /// A buffer is reused only after its last slice is dropped, and the pool stays within its bound.
     #[test]
-    fn come_back() {
+    fn buffers_are_reused() {
         let buffers = Buffers::new();
         let mut buffer = buffers.take(1 << 20);
         buffer.extend_from_slice(&[7; 1 << 20]);
@@ -102,18 +102,18 @@ mod tests {
         assert_ne!(small.as_ptr(), place);
         let again = buffers.take(1 << 19);
         assert!(again.is_empty() && again.as_ptr() == place);
-        let many: Vec<_> = (0..2 * MOST_KEPT)
+        let many: Vec<_> = (0..2 * MAX_POOLED)
             .map(|_| buffers.lend(buffers.take(1 << 20)))
             .collect();
         drop(many);
-        assert_eq!(buffers.free.lock().len(), MOST_KEPT);
+        assert_eq!(buffers.free.lock().len(), MAX_POOLED);
         buffers.shrink();
         assert!(buffers.free.lock().is_empty());
     }
 
     /// Small and very large buffers are not pooled.
     #[test]
-    fn of_one_size_only() {
+    fn only_medium_buffers_are_pooled() {
         let buffers = Buffers::new();
         for len in [0, 100, 3 << 20] {
             let mut buffer = buffers.take(len);

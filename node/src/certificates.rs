@@ -26,13 +26,13 @@ use crate::error::Error;
 use crate::options::Options;
 
 /// Interval at which the files are checked for changes.
-const LOOK: Duration = Duration::from_secs(60);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
 /// The interval if a revocation list is configured.
-const LOOK_FOR_REVOCATIONS: Duration = Duration::from_secs(2);
+const REVOCATION_RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// With fewer days left before expiry, a warning is logged daily.
-const SOON_DAYS: i64 = 30;
+const EXPIRY_WARNING_DAYS: i64 = 30;
 /// How long TLS is tried, before falling back to clear text, with a cluster that may have switched to TLS.
-const TRY: Duration = Duration::from_secs(2);
+const TLS_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -73,7 +73,7 @@ impl fmt::Debug for Connection {
 
 /// Keeps a connection registered for certificate checks until dropped.
 #[derive(Debug)]
-pub(crate) struct Standing {
+pub(crate) struct WatchGuard {
     certificates: Arc<Certificates>,
     number: u64,
 }
@@ -158,7 +158,7 @@ impl Certificates {
         shown: Vec<CertificateDer<'static>>,
         address: Option<String>,
         end: impl Fn() + Send + Sync + 'static,
-    ) -> Option<Standing> {
+    ) -> Option<WatchGuard> {
         let connection = Connection {
             until: Details::of(shown.first()?).ok()?.until,
             shown,
@@ -167,7 +167,7 @@ impl Certificates {
         };
         let number = self.connections.fetch_add(1, Ordering::Relaxed);
         self.standing.lock().insert(number, connection);
-        Some(Standing {
+        Some(WatchGuard {
             certificates: Arc::clone(self),
             number,
         })
@@ -221,14 +221,14 @@ impl Certificates {
     pub(crate) async fn keep(self: Arc<Self>) {
         let mut said = None;
         let interval = match self.revoked {
-            Some(_) => LOOK_FOR_REVOCATIONS,
-            None => LOOK,
+            Some(_) => REVOCATION_RELOAD_INTERVAL,
+            None => RELOAD_INTERVAL,
         };
         loop {
             tokio::time::sleep(interval).await;
             self.look();
             let days = self.days_left();
-            if days < SOON_DAYS && said != Some(days) {
+            if days < EXPIRY_WARNING_DAYS && said != Some(days) {
                 log::warn!(days; "the node's certificate expires in so many days");
                 said = Some(days);
             }
@@ -254,7 +254,7 @@ impl Certificates {
     }
 }
 
-impl Drop for Standing {
+impl Drop for WatchGuard {
     fn drop(&mut self) {
         self.certificates.standing.lock().remove(&self.number);
     }
@@ -281,6 +281,6 @@ pub(crate) fn client_builders(
     if certificates.are_required() {
         vec![secure]
     } else {
-        vec![secure.retry_deadline(TRY), clear]
+        vec![secure.retry_deadline(TLS_ATTEMPT_TIMEOUT), clear]
     }
 }

@@ -282,7 +282,7 @@ mod tests {
 
     /// Messages with a wrong sender or an unknown kind are rejected.
     #[test]
-    fn a_peer_speaks_for_itself() {
+    fn invalid_messages_are_rejected() {
         let other = PeerMessage::decode(2, Bytes::from_static(&[0; 40]));
         assert!(other.is_err());
         assert!(PeerMessage::decode(2, Bytes::new()).is_err());
@@ -295,7 +295,7 @@ mod tests {
     proptest! {
         /// Encoding round-trips.
         #[test]
-        fn page_messages_come_back(message in message()) {
+        fn page_messages_round_trip(message in message()) {
             prop_assert_eq!(PageMessage::decode(message.encode()), Some(message));
         }
 
@@ -311,7 +311,7 @@ mod tests {
 
         /// Encoding round-trips.
         #[test]
-        fn freshness_messages_come_back(number in ..u64::MAX, commit in any::<u64>()) {
+        fn freshness_messages_round_trip(number in ..u64::MAX, commit in any::<u64>()) {
             for message in [
                 FreshnessMessage::Question { number },
                 FreshnessMessage::Answer { number, commit },

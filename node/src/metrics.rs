@@ -34,8 +34,8 @@ pub(crate) struct Counters {
     /// The Unix time of the last complete export to a client, or 0 if there has been none since the node started.
     copied: AtomicU64,
     /// Connected clients, by protocol.
-    pub(crate) dqlite: Present,
-    pub(crate) http: Present,
+    pub(crate) dqlite: Gauge,
+    pub(crate) http: Gauge,
 }
 
 impl Counters {
@@ -55,13 +55,13 @@ impl Counters {
 
 /// A gauge of concurrent users of a resource.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Present(Arc<AtomicU64>);
+pub(crate) struct Gauge(Arc<AtomicU64>);
 
-impl Present {
+impl Gauge {
     /// Increments the gauge until the returned guard is dropped.
-    pub(crate) fn enter(&self) -> Entered {
+    pub(crate) fn enter(&self) -> GaugeGuard {
         self.0.fetch_add(1, Ordering::Relaxed);
-        Entered(self.clone())
+        GaugeGuard(self.clone())
     }
 
     pub(crate) fn count(&self) -> u64 {
@@ -69,11 +69,11 @@ impl Present {
     }
 }
 
-/// See [`Present::enter`].
+/// See [`Gauge::enter`].
 #[derive(Debug)]
-pub(crate) struct Entered(Present);
+pub(crate) struct GaugeGuard(Gauge);
 
-impl Drop for Entered {
+impl Drop for GaugeGuard {
     fn drop(&mut self) {
         self.0.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -90,9 +90,9 @@ pub(crate) struct Statements {
 }
 
 /// Buckets per power of two. A reported duration is thus at most 25% too high.
-const STEPS: usize = 4;
+const BUCKETS_PER_DOUBLING: usize = 4;
 /// The last bucket holds durations of 2²⁷ µs (over two minutes) and more.
-const BUCKETS: usize = 27 * STEPS + 1;
+const BUCKETS: usize = 27 * BUCKETS_PER_DOUBLING + 1;
 
 /// A latency histogram.
 #[derive(Debug)]
@@ -115,14 +115,18 @@ fn bucket(micros: u64) -> usize {
     let micros = micros.max(1);
     let doublings = micros.ilog2();
     let after = (micros << 2 >> doublings) & 3;
-    let bucket = doublings as usize * STEPS + usize::try_from(after).unwrap_or_default();
+    let bucket =
+        doublings as usize * BUCKETS_PER_DOUBLING + usize::try_from(after).unwrap_or_default();
     bucket.min(BUCKETS - 1)
 }
 
 /// The exclusive upper bound of a bucket, in microseconds.
 fn end(bucket: usize) -> u64 {
-    let (doublings, after) = (bucket / STEPS, bucket % STEPS + 1);
-    (((STEPS + after) as u64) << doublings).div_ceil(STEPS as u64)
+    let (doublings, after) = (
+        bucket / BUCKETS_PER_DOUBLING,
+        bucket % BUCKETS_PER_DOUBLING + 1,
+    );
+    (((BUCKETS_PER_DOUBLING + after) as u64) << doublings).div_ceil(BUCKETS_PER_DOUBLING as u64)
 }
 
 impl Histogram {
@@ -182,8 +186,12 @@ impl HistogramSnapshot {
 
     /// The number of durations from 2ⁿ⁻¹ µs up to, but excluding, 2ⁿ µs.
     pub(crate) fn doubling(&self, n: usize) -> u64 {
-        let from = n.saturating_sub(1) * STEPS;
-        self.buckets.iter().skip(from).take(STEPS).sum()
+        let from = n.saturating_sub(1) * BUCKETS_PER_DOUBLING;
+        self.buckets
+            .iter()
+            .skip(from)
+            .take(BUCKETS_PER_DOUBLING)
+            .sum()
     }
 }
 
@@ -194,11 +202,14 @@ mod tests {
 
     /// `bucket` and `end` agree, from the shortest duration to the longest.
     #[test]
-    fn buckets_meet() {
+    fn buckets_are_contiguous() {
         for micros in (0..5000).chain([1 << 20, (1 << 27) - 1]) {
             let bucket = bucket(micros);
             assert!(micros < end(bucket).max(1), "{micros}");
-            assert!(bucket < STEPS || end(bucket - 1) <= micros, "{micros}");
+            assert!(
+                bucket < BUCKETS_PER_DOUBLING || end(bucket - 1) <= micros,
+                "{micros}"
+            );
         }
         assert_eq!(bucket(u64::MAX), BUCKETS - 1);
     }

@@ -9,7 +9,7 @@ use ferrolite_consensus::Index;
 use tokio::sync::oneshot;
 
 use super::batch::PIECE_BYTES;
-use super::shipper::{Leading, Shipper};
+use super::shipper::{LeaderState, Shipper};
 use crate::error::Error;
 use crate::replica::event::Event;
 use crate::replica::handle::Handle;
@@ -18,22 +18,22 @@ use crate::storage::snapshot::{CopiedChunk, CopyChunk};
 /// A snapshot is due when the log since the previous one reaches both the configured size and a quarter of the
 /// databases' size at that time. A restore thus reads little more log than pages, and snapshots cost little more than
 /// uploading the log.
-const PART_OF_SNAPSHOT: u64 = 4;
+const LOG_SIZE_DIVISOR: u64 = 4;
 /// A snapshot is also due after this many log objects. Each costs a request during a restore, even if it holds few
 /// changes.
-const MOST_LOG_PIECES: u64 = 1000;
+const MAX_LOG_OBJECTS: u64 = 1000;
 /// Maximum number of incremental snapshots between two full snapshots.
-const MOST_CHANGES: u32 = 8;
+const MAX_INCREMENTALS: u32 = 8;
 /// Retry delay when the databases cannot be read.
-const PAUSE: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A snapshot that this node reads locally. Dropping it closes the snapshot in the checkpointer.
-struct Reading<'a> {
+struct SnapshotReader<'a> {
     handle: &'a Handle,
     id: Option<u64>,
 }
 
-impl Drop for Reading<'_> {
+impl Drop for SnapshotReader<'_> {
     fn drop(&mut self) {
         if let Some(id) = self.id {
             self.handle.send(Event::CloseSnapshot(id));
@@ -41,7 +41,7 @@ impl Drop for Reading<'_> {
     }
 }
 
-impl Reading<'_> {
+impl SnapshotReader<'_> {
     /// Reads the chunk at `offset`. Returns `None` if it cannot be read now or the snapshot was restarted.
     async fn read(&mut self, base: Index, offset: u64) -> Result<Option<CopiedChunk>, Error> {
         let (answer, copied) = oneshot::channel();
@@ -63,33 +63,33 @@ impl Reading<'_> {
 
 impl Shipper {
     /// Uploads snapshots when they are due, as long as this node is the leader.
-    pub(super) async fn ship_databases(&self, leading: &Leading) -> Infallible {
+    pub(super) async fn ship_databases(&self, leading: &LeaderState) -> Infallible {
         loop {
             let Some(base) = self.due_since(leading) else {
-                leading.bell.notified().await;
+                leading.wake.notified().await;
                 continue;
             };
             let shipped = self.ship_snapshot(leading, base).await;
-            leading.chain().under_way = None;
+            leading.chain().uploading = None;
             if shipped.is_none() {
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             }
         }
     }
 
     /// If a snapshot is due, returns its base: the index after which changed pages are included, or 0 for a full
     /// snapshot.
-    fn due_since(&self, leading: &Leading) -> Option<Index> {
+    fn due_since(&self, leading: &LeaderState) -> Option<Index> {
         let chain = leading.chain();
         let Some(newest) = chain.newest.filter(|_| !chain.needs_full_snapshot) else {
             return Some(0);
         };
-        let part = chain.snapshot_bytes / PART_OF_SNAPSHOT;
+        let part = chain.snapshot_bytes / LOG_SIZE_DIVISOR;
         let most = self.config.snapshot_log_bytes.max(part);
-        if !chain.has_gap && chain.log_bytes < most && chain.log_pieces < MOST_LOG_PIECES {
+        if !chain.has_gap && chain.log_bytes < most && chain.log_pieces < MAX_LOG_OBJECTS {
             return None;
         }
-        Some(if chain.changes < MOST_CHANGES {
+        Some(if chain.changes < MAX_INCREMENTALS {
             newest.index
         } else {
             0
@@ -97,7 +97,7 @@ impl Shipper {
     }
 
     /// Uploads one snapshot. If the databases cannot be read to the end, it is abandoned and another one starts later.
-    async fn ship_snapshot(&self, leading: &Leading, base: Index) -> Option<()> {
+    async fn ship_snapshot(&self, leading: &LeaderState, base: Index) -> Option<()> {
         // Log objects uploaded after this point count towards the next snapshot.
         let (log_bytes, log_pieces) = {
             let mut chain = leading.chain();
@@ -125,11 +125,11 @@ impl Shipper {
         Some(())
     }
 
-    async fn ship_parts(&self, leading: &Leading, base: Index) -> Option<(Snapshot, u64)> {
+    async fn ship_parts(&self, leading: &LeaderState, base: Index) -> Option<(Snapshot, u64)> {
         let store = &self.handle.store;
         let attempt = store.random().next().ok()?;
         let databases = store.list().ok()?;
-        let mut reading = Reading {
+        let mut reading = SnapshotReader {
             handle: &self.handle,
             id: None,
         };
@@ -137,7 +137,7 @@ impl Shipper {
         let (snapshot, last) = loop {
             let copied = match reading.read(base, offset).await {
                 Ok(copied) => copied?,
-                Err(error) => return self.give_up(&error),
+                Err(error) => return self.abandon(&error),
             };
             let snapshot = Snapshot {
                 cluster: leading.cluster,
@@ -145,7 +145,7 @@ impl Shipper {
                 base: copied.base,
                 attempt,
             };
-            leading.chain().under_way = Some(snapshot);
+            leading.chain().uploading = Some(snapshot);
             if copied.chunk.done {
                 break (snapshot, copied);
             }
@@ -154,7 +154,7 @@ impl Shipper {
             let encode = move || codec.part(&snapshot, number, &data);
             match self.compute(encode).await {
                 Ok(piece) => self.put(leading, piece).await,
-                Err(reason) => return self.give_up(&reason),
+                Err(reason) => return self.abandon(&reason),
             }
             number += 1;
         };
@@ -176,22 +176,22 @@ impl Shipper {
         };
         match leading.codec.end(&end, &summary) {
             Ok(piece) => self.put(leading, piece).await,
-            Err(error) => return self.give_up(&error),
+            Err(error) => return self.abandon(&error),
         }
         log::info!(index = snapshot.index, base = snapshot.base, bytes = offset; "the backup has a snapshot");
         Some((snapshot, offset))
     }
 
     /// Waits until the log is uploaded and [confirmed](super::tail) up to the entry `index`, and returns a link at or after it.
-    async fn confirmed_link(&self, leading: &Leading, index: Index) -> Option<Link> {
+    async fn confirmed_link(&self, leading: &LeaderState, index: Index) -> Option<Link> {
         leading.chain().awaited = Some(index);
-        self.progress.bell.notify_one();
+        self.progress.wake.notify_one();
         let mut confirmed = leading.confirmed.subscribe();
         let reaches = |link: &Option<Link>| link.is_some_and(|link| link.index >= index);
         *confirmed.wait_for(reaches).await.ok()?
     }
 
-    fn give_up<T>(&self, error: &dyn Display) -> Option<T> {
+    fn abandon<T>(&self, error: &dyn Display) -> Option<T> {
         self.progress.failed(error);
         None
     }

@@ -9,13 +9,14 @@ use ferrolite_consensus::Index;
 use tokio::time::Instant;
 
 use super::batch::{PIECE_BYTES, Request, Times, Timestamp};
-use super::shipper::{Interruption, Leading, Shipper};
+use super::shipper::{Interruption, LeaderState, Shipper};
 use super::tail::Upload;
 use super::upload_record::Uploaded;
 
 /// How many times pending entries are checked within the configured upload delay.
-const LOOKS: u32 = 10;
-const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_secs(1));
+const POLLS_PER_DELAY: u32 = 10;
+const POLL_INTERVAL_BOUNDS: (Duration, Duration) =
+    (Duration::from_millis(10), Duration::from_secs(1));
 /// After a clock step, an idle leader watches for the clock to be corrected: at this interval, and for this long.
 const CLOCK_WATCH: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(24 * 3600));
 
@@ -28,13 +29,16 @@ pub(super) struct LastEntry {
 
 impl Shipper {
     /// Uploads entries as they are committed, until the history cannot be continued.
-    pub(super) async fn ship_entries(&self, leading: &Leading) -> Result<Infallible, Interruption> {
-        let (least, most) = PAUSES;
-        let pause = (self.config.delay / LOOKS).clamp(least, most);
+    pub(super) async fn ship_entries(
+        &self,
+        leading: &LeaderState,
+    ) -> Result<Infallible, Interruption> {
+        let (least, most) = POLL_INTERVAL_BOUNDS;
+        let pause = (self.config.delay / POLLS_PER_DELAY).clamp(least, most);
         let (watch_interval, watch_time) = CLOCK_WATCH;
         let mut last_step: Option<Instant> = None;
         loop {
-            self.look_for_gap(leading);
+            self.detect_gap(leading);
             if let Some((last, time)) = self.clock_step(leading) {
                 last_step = Some(Instant::now());
                 self.upload_corrected(leading, last, time).await?;
@@ -51,7 +55,7 @@ impl Shipper {
             tokio::select! {
                 biased;
                 () = self.pause_after(through, pause) => {}
-                () = self.progress.bell.notified() => {}
+                () = self.progress.wake.notified() => {}
                 () = tokio::time::sleep(watch_interval), if watches_clock => {}
             }
         }
@@ -59,7 +63,7 @@ impl Shipper {
 
     /// Detects entries that were compacted before they were uploaded. Only a snapshot can replace them. The entries
     /// after them are uploaded immediately.
-    fn look_for_gap(&self, leading: &Leading) {
+    fn detect_gap(&self, leading: &LeaderState) {
         let store = &self.handle.store;
         let before = store.log.first_index().saturating_sub(1);
         let mut chain = leading.chain();
@@ -79,19 +83,19 @@ impl Shipper {
                 doing.through = before;
                 doing.is_whole = false;
             });
-            leading.bell.notify_one();
+            leading.wake.notify_one();
         }
         store.backup_hold.set_through(chain.through);
     }
 
     /// Whether entries have waited long enough, fill an object, or are needed now.
-    fn is_due(&self, leading: &Leading) -> bool {
+    fn is_due(&self, leading: &LeaderState) -> bool {
         let store = &self.handle.store;
         let next = leading.chain().through.saturating_add(1);
         if self.handle.status.borrow().committed < next {
             return false;
         }
-        let is_urgent = self.progress.hurries() || store.backup_hold.awaited().is_some();
+        let is_urgent = self.progress.is_urgent() || store.backup_hold.awaited().is_some();
         if is_urgent || leading.snapshot_waits() || store.log.bytes_from(next) >= PIECE_BYTES {
             return true;
         }
@@ -101,7 +105,7 @@ impl Shipper {
     }
 
     /// The last uploaded entry and its time on the current wall clock, if the clock was stepped between it and the next entry.
-    fn clock_step(&self, leading: &Leading) -> Option<(LastEntry, Time)> {
+    fn clock_step(&self, leading: &LeaderState) -> Option<(LastEntry, Time)> {
         // Read first: an entry that is committed meanwhile must not be overtaken.
         let now = Timestamp {
             time: self.now(),
@@ -116,7 +120,7 @@ impl Shipper {
     /// Uploads the last entry again, so that `--at` finds it by the new clock too.
     async fn upload_corrected(
         &self,
-        leading: &Leading,
+        leading: &LeaderState,
         last: LastEntry,
         time: Time,
     ) -> Result<(), Interruption> {
@@ -140,7 +144,7 @@ impl Shipper {
     }
 
     /// Returns whether entries could be read.
-    async fn upload_next(&self, leading: &Leading) -> Result<bool, Interruption> {
+    async fn upload_next(&self, leading: &LeaderState) -> Result<bool, Interruption> {
         let (committed, term) = {
             let status = self.handle.status.borrow();
             (status.committed, status.term)
@@ -154,7 +158,7 @@ impl Shipper {
         self.upload(leading, request).await
     }
 
-    fn request(&self, leading: &Leading, last: Index, times: Times) -> Request {
+    fn request(&self, leading: &LeaderState, last: Index, times: Times) -> Request {
         let chain = leading.chain();
         Request {
             store: Arc::clone(&self.handle.store),
@@ -172,7 +176,7 @@ impl Shipper {
     }
 
     /// Uploads one object between two [checks](super::tail) for another writer. Returns whether entries could be read.
-    async fn upload(&self, leading: &Leading, request: Request) -> Result<bool, Interruption> {
+    async fn upload(&self, leading: &LeaderState, request: Request) -> Result<bool, Interruption> {
         if leading.tail().is_check_due() {
             self.check_tail(leading).await?;
         }
@@ -203,7 +207,7 @@ impl Shipper {
         if !self.is_due(leading) || leading.snapshot_waits() {
             self.check_tail(leading).await?;
         }
-        leading.bell.notify_one();
+        leading.wake.notify_one();
         self.progress.change(|doing| doing.through = name.last);
         Ok(true)
     }

@@ -9,23 +9,23 @@ use ferrolite_backup::{Archive, Catalogue, Cluster};
 use ferrolite_consensus::ClusterId;
 use tokio::sync::watch;
 
-use super::shipper::{LISTING_PATIENCE, Shipper};
+use super::shipper::{LISTING_TIMEOUT, Shipper};
 
 /// The initial and the maximum delay between two listings.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
+const BACKOFF_BOUNDS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 
 impl Shipper {
     /// Lists the backup whenever a purge waits for it. Never returns.
     pub(super) async fn follow(&self, cluster: &watch::Receiver<ClusterId>) {
         let hold = &self.handle.store.backup_hold;
-        let (shortest, longest) = PAUSES;
+        let (shortest, longest) = BACKOFF_BOUNDS;
         let mut pause = shortest;
         loop {
             hold.until_awaited().await;
             tokio::time::sleep(pause).await;
             let cluster = Cluster(*cluster.borrow());
             let listing = Catalogue::newest(&*self.bucket, cluster);
-            match tokio::time::timeout(LISTING_PATIENCE, listing).await {
+            match tokio::time::timeout(LISTING_TIMEOUT, listing).await {
                 Ok(Ok(catalogue)) => {
                     let committed = self.handle.committed();
                     let ends = catalogue.archives().into_iter();

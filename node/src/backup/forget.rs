@@ -10,7 +10,7 @@ use super::restore::Backup;
 use crate::error::Error;
 
 /// Maximum number of concurrent delete requests.
-const ABREAST: usize = 16;
+const MAX_CONCURRENT_DELETES: usize = 16;
 
 impl Backup {
     /// Deletes all objects of a cluster and returns their number. After a failure, call it again to delete the rest.
@@ -33,18 +33,18 @@ impl Backup {
     /// Returns an error if the bucket is unreachable or rejects a request.
     pub async fn forget_history(&self, archive: &Archive) -> Result<u64, Error> {
         let names = archive.everything();
-        let mut coming = VecDeque::new();
+        let mut in_flight = VecDeque::new();
         let mut deleted = 0;
         for name in names {
-            if coming.len() == ABREAST {
-                done(coming.pop_front()).await?;
+            if in_flight.len() == MAX_CONCURRENT_DELETES {
+                done(in_flight.pop_front()).await?;
             }
             let (bucket, key) = (Arc::clone(&self.bucket), archive.key(&name));
-            coming.push_back(tokio::spawn(async move { bucket.delete(&key).await }));
+            in_flight.push_back(tokio::spawn(async move { bucket.delete(&key).await }));
             deleted += 1;
         }
-        while !coming.is_empty() {
-            done(coming.pop_front()).await?;
+        while !in_flight.is_empty() {
+            done(in_flight.pop_front()).await?;
         }
         Ok(deleted)
     }

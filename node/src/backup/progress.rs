@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::replica::handle::Handle;
 
 /// Maximum number of distinct failure reasons that are remembered so that each is logged only once.
-const MOST_REASONS: usize = 32;
+const MAX_REASONS: usize = 32;
 
 /// Backup state and statistics since this node started.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -43,7 +43,7 @@ pub(crate) struct BackupStatus {
     /// Since when this leader's latest state cannot be restored for lack of a snapshot.
     incomplete_since: Option<Instant>,
     /// The failure reasons logged since the last success.
-    told: BTreeSet<String>,
+    logged: BTreeSet<String>,
 }
 
 /// See the [module](self).
@@ -53,9 +53,9 @@ pub(crate) struct Progress {
     pub(crate) place: String,
     doing: watch::Sender<BackupStatus>,
     /// Whether entries are uploaded immediately instead of being batched.
-    hurries: AtomicBool,
+    is_urgent: AtomicBool,
     /// Notified when immediate uploads begin.
-    pub(super) bell: Notify,
+    pub(super) wake: Notify,
 }
 
 impl Progress {
@@ -63,8 +63,8 @@ impl Progress {
         Self {
             place,
             doing: watch::Sender::default(),
-            hurries: AtomicBool::new(false),
-            bell: Notify::new(),
+            is_urgent: AtomicBool::new(false),
+            wake: Notify::new(),
         }
     }
 
@@ -81,14 +81,14 @@ impl Progress {
         });
     }
 
-    pub(super) fn hurries(&self) -> bool {
-        self.hurries.load(Ordering::Relaxed)
+    pub(super) fn is_urgent(&self) -> bool {
+        self.is_urgent.load(Ordering::Relaxed)
     }
 
     /// If this node uploads, waits until everything committed so far is uploaded. Disables batching from then on.
     pub(crate) async fn settle(&self, handle: &Handle) {
-        self.hurries.store(true, Ordering::Relaxed);
-        self.bell.notify_one();
+        self.is_urgent.store(true, Ordering::Relaxed);
+        self.wake.notify_one();
         let committed = handle.committed();
         let is_settled =
             |doing: &BackupStatus| !doing.ships || (doing.is_whole && doing.through >= committed);
@@ -97,11 +97,11 @@ impl Progress {
     }
 
     /// Records a successful request to the bucket.
-    pub(super) fn worked(&self, now: Time) {
+    pub(super) fn succeeded(&self, now: Time) {
         self.change(|doing| {
             doing.last_success = Some(now);
             if doing.trouble.take().is_some() {
-                doing.told.clear();
+                doing.logged.clear();
                 log::info!(to:% = self.place; "the backup goes on");
             }
         });
@@ -112,7 +112,7 @@ impl Progress {
         let reason = reason.to_string();
         self.change(|doing| {
             doing.failures += 1;
-            if doing.told.len() < MOST_REASONS && doing.told.insert(reason.clone()) {
+            if doing.logged.len() < MAX_REASONS && doing.logged.insert(reason.clone()) {
                 log::warn!(to:% = self.place, reason:%; "the backup waits, and tries again");
             }
             doing.trouble = Some(reason);
@@ -138,7 +138,7 @@ impl Progress {
         self.change(|doing| {
             doing.ships = false;
             doing.trouble = None;
-            doing.told.clear();
+            doing.logged.clear();
         });
     }
 

@@ -22,7 +22,7 @@ use crate::sys::fs::FileExt;
 /// The node id of the temporary data directory.
 const NODE: u64 = 1;
 /// Offset of the write and read format versions in an SQLite header, and their values for a rollback journal.
-const VERSIONS_AT: u64 = 18;
+const VERSIONS_OFFSET: u64 = 18;
 const ROLLBACK_JOURNAL: [u8; 2] = [1, 1];
 /// The amount of log that is redone, and then dropped, at a time.
 const REDO_BYTES: u64 = 64 << 20;
@@ -232,7 +232,7 @@ impl Rebuilt {
         let path = self.store.databases.path().join(name);
         let file = std::fs::OpenOptions::new().write(true).open(&path);
         file.and_then(|file| {
-            file.write_all_at(&ROLLBACK_JOURNAL, VERSIONS_AT)?;
+            file.write_all_at(&ROLLBACK_JOURNAL, VERSIONS_OFFSET)?;
             file.sync_all()
         })
         .map_err(|source| Error::Io {

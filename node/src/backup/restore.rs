@@ -16,10 +16,10 @@ use crate::environment::Environment;
 use crate::error::Error;
 
 /// Maximum number of objects fetched concurrently. A busy day produces thousands, and each costs a round trip.
-const AHEAD: usize = 8;
+const PREFETCH_OBJECTS: usize = 8;
 /// Maximum total size of the objects in flight, unless there is only one. Memory use thus does not grow with the
 /// database.
-const AHEAD_BYTES: u64 = 4 << 20;
+const PREFETCH_BYTES: u64 = 4 << 20;
 
 /// A backup that can be inspected and restored.
 #[derive(Debug)]
@@ -279,23 +279,23 @@ impl Backup {
         mut take: impl FnMut(Name, Result<Bytes, ferrolite_backup::Error>) -> Result<(), Error>,
     ) -> Result<(), Error> {
         let mut names = names.into_iter().peekable();
-        let mut coming = VecDeque::new();
-        let mut coming_bytes = 0;
+        let mut in_flight = VecDeque::new();
+        let mut in_flight_bytes = 0;
         let bytes_of = |name: &Name| archive.bytes(name).unwrap_or_default();
         loop {
             while let Some(name) = names.next_if(|name| {
-                let has_room = coming_bytes + bytes_of(name) <= AHEAD_BYTES;
-                coming.is_empty() || (coming.len() < AHEAD && has_room)
+                let has_room = in_flight_bytes + bytes_of(name) <= PREFETCH_BYTES;
+                in_flight.is_empty() || (in_flight.len() < PREFETCH_OBJECTS && has_room)
             }) {
                 let (bucket, key) = (Arc::clone(&self.bucket), archive.key(&name));
                 let object = tokio::spawn(async move { bucket.get(&key).await });
-                coming_bytes += bytes_of(&name);
-                coming.push_back((name, object));
+                in_flight_bytes += bytes_of(&name);
+                in_flight.push_back((name, object));
             }
-            let Some((name, object)) = coming.pop_front() else {
+            let Some((name, object)) = in_flight.pop_front() else {
                 return Ok(());
             };
-            coming_bytes -= bytes_of(&name);
+            in_flight_bytes -= bytes_of(&name);
             take(name, object.await.map_err(|_| Error::Stopped)?)?;
         }
     }

@@ -10,7 +10,7 @@ use super::shipper::{Chain, Shipper};
 use super::tail::Tail;
 
 /// Maximum number of log objects of a history that are read to find a transaction to compare.
-const MOST_COMPARED: usize = 100;
+const MAX_COMPARED: usize = 100;
 
 /// Where a leader uploads.
 #[derive(Debug, Default)]
@@ -89,7 +89,7 @@ impl Shipper {
         let (mut by_log, mut by_writer) = (Verdict::Unknown, None);
         // Objects that end before this entry add no evidence.
         let (mut oldest, _) = self.handle.store.log.base();
-        for name in log.into_iter().take(MOST_COMPARED) {
+        for name in log.into_iter().take(MAX_COMPARED) {
             if name.last < oldest && by_writer.is_some() {
                 break;
             }

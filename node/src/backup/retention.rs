@@ -5,26 +5,30 @@ use std::time::Duration;
 
 use ferrolite_backup::{Archive, Catalogue, History, Name};
 
-use super::shipper::{Chain, Interruption, LISTING_PATIENCE, Leading, PATIENCE, Shipper};
+use super::shipper::{Chain, Interruption, LISTING_TIMEOUT, LeaderState, REQUEST_TIMEOUT, Shipper};
 
-/// Bounds on the interval between two scans of the bucket. Within them, the bucket is scanned `ROUNDS` times per
+/// Bounds on the interval between two scans of the bucket. Within them, the bucket is scanned `SCANS_PER_RETENTION` times per
 /// retention period.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3600));
-const ROUNDS: u32 = 10;
+const SCAN_INTERVAL_BOUNDS: (Duration, Duration) =
+    (Duration::from_secs(1), Duration::from_secs(3600));
+const SCANS_PER_RETENTION: u32 = 10;
 
 impl Shipper {
     /// Deletes expired objects and the incomplete uploads of earlier leaders. Returns when an uploaded object is
     /// missing: a lifecycle rule of the bucket may delete old objects that are still needed.
-    pub(super) async fn tidy(&self, leading: &Leading) -> Result<Infallible, Interruption> {
-        let (least, most) = PAUSES;
+    pub(super) async fn enforce_retention(
+        &self,
+        leading: &LeaderState,
+    ) -> Result<Infallible, Interruption> {
+        let (least, most) = SCAN_INTERVAL_BOUNDS;
         let keep = self.config.keep;
-        let pause = keep.map_or(most, |keep| (keep / ROUNDS).clamp(least, most));
+        let pause = keep.map_or(most, |keep| (keep / SCANS_PER_RETENTION).clamp(least, most));
         let mut before = None;
         loop {
             let prefix = leading.cluster.prefix();
             let read = || Catalogue::read(&*self.bucket, &prefix);
-            let catalogue = self.persist(LISTING_PATIENCE, read).await;
-            let under_way = leading.chain().under_way;
+            let catalogue = self.retry(LISTING_TIMEOUT, read).await;
+            let uploading = leading.chain().uploading;
             let archive = catalogue.history(leading.cluster, leading.history);
             let histories =
                 catalogue.histories(leading.cluster).len() + usize::from(archive.is_none());
@@ -36,7 +40,7 @@ impl Shipper {
             }
             if let Some(archive) = archive {
                 let obsolete =
-                    archive.obsolete_through(self.expired_through(archive), under_way.as_ref());
+                    archive.obsolete_through(self.expired_through(archive), uploading.as_ref());
                 self.remove(leading.history, obsolete).await;
             }
             tokio::time::sleep(pause).await;
@@ -61,7 +65,7 @@ impl Shipper {
     async fn remove(&self, history: History, names: Vec<Name>) {
         for name in names {
             let name = history.key(&name);
-            let deleted = tokio::time::timeout(PATIENCE, self.bucket.delete(&name)).await;
+            let deleted = tokio::time::timeout(REQUEST_TIMEOUT, self.bucket.delete(&name)).await;
             let reason = match deleted {
                 Ok(Ok(())) => continue,
                 Ok(Err(error)) => error.to_string(),

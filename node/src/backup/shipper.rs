@@ -24,15 +24,15 @@ use super::upload_record::UploadRecord;
 use crate::replica::handle::Handle;
 
 /// The initial and the maximum delay after a failure. The delay doubles each time.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
+const BACKOFF_BOUNDS: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(30));
 /// Timeout for one request to the bucket.
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for listing the bucket.
-pub(super) const LISTING_PATIENCE: Duration = Duration::from_secs(600);
+pub(super) const LISTING_TIMEOUT: Duration = Duration::from_secs(600);
 /// The pause before missing objects are replaced, so that a bucket that loses every object is not flooded.
-const RESUME_PAUSE: Duration = Duration::from_secs(1);
+const RESUME_DELAY: Duration = Duration::from_secs(1);
 /// Interval at which commit times are persisted.
-const TIMES_PAUSE: Duration = Duration::from_secs(1);
+const COMMIT_TIMES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -55,7 +55,7 @@ pub(super) enum Interruption {
 
 /// The backup state of one period of leadership.
 #[derive(Debug)]
-pub(super) struct Leading {
+pub(super) struct LeaderState {
     pub(super) cluster: Cluster,
     pub(super) history: History,
     pub(super) codec: Arc<Codec>,
@@ -64,7 +64,7 @@ pub(super) struct Leading {
     /// The link after the last [confirmed](super::tail) entry.
     pub(super) confirmed: watch::Sender<Option<Link>>,
     /// Notified when a snapshot may be due.
-    pub(super) bell: Notify,
+    pub(super) wake: Notify,
 }
 
 /// What has been uploaded so far.
@@ -88,12 +88,12 @@ pub(super) struct Chain {
     /// The newest snapshot is not known to belong to this log, so no incremental one may build on it.
     pub(super) needs_full_snapshot: bool,
     /// The snapshot being uploaded.
-    pub(super) under_way: Option<Snapshot>,
+    pub(super) uploading: Option<Snapshot>,
     /// That snapshot can be completed once this entry is confirmed.
     pub(super) awaited: Option<Index>,
 }
 
-impl Leading {
+impl LeaderState {
     pub(super) fn chain(&self) -> MutexGuard<'_, Chain> {
         self.chain.lock()
     }
@@ -146,15 +146,15 @@ impl Shipper {
         tokio::select! {
             biased;
             () = self.ship(cluster) => {}
-            () = self.keep_times() => {}
+            () = self.persist_commit_times() => {}
         }
     }
 
     /// Persists commit times periodically. Otherwise the backup would date these entries to the node's next start.
-    async fn keep_times(&self) {
+    async fn persist_commit_times(&self) {
         let mut kept = 0;
         loop {
-            self.pause_after(kept, TIMES_PAUSE).await;
+            self.pause_after(kept, COMMIT_TIMES_INTERVAL).await;
             let committed = self.handle.status.borrow().committed;
             if committed <= kept {
                 continue;
@@ -209,8 +209,8 @@ impl Shipper {
 
     /// Continues this cluster's history, or starts a separate one after a fork. Never returns.
     async fn lead(&self, cluster: Cluster) {
-        let codec = Arc::new(self.persist(PATIENCE, || self.codec(cluster)).await);
-        let resume = || self.persist(LISTING_PATIENCE, || self.resume(cluster, &codec));
+        let codec = Arc::new(self.retry(REQUEST_TIMEOUT, || self.codec(cluster)).await);
+        let resume = || self.retry(LISTING_TIMEOUT, || self.resume(cluster, &codec));
         let mut position = resume().await;
         loop {
             let start = match position {
@@ -221,7 +221,7 @@ impl Shipper {
                 Interruption::Fork(fork) => Err(fork),
                 Interruption::ObjectsMissing => {
                     log::warn!(from:% = self.progress.place; "objects of the backup were deleted or damaged; uploading their data again");
-                    tokio::time::sleep(RESUME_PAUSE).await;
+                    tokio::time::sleep(RESUME_DELAY).await;
                     resume().await
                 }
             };
@@ -230,7 +230,7 @@ impl Shipper {
 
     async fn start_history(&self, fork: Fork) -> Start {
         let draw = || async { self.handle.store.random().next() };
-        let history = History(self.persist(PATIENCE, draw).await.max(1));
+        let history = History(self.retry(REQUEST_TIMEOUT, draw).await.max(1));
         self.progress.forked(history, &fork);
         Start {
             history,
@@ -254,20 +254,20 @@ impl Shipper {
             doing.through = chain.through;
             doing.is_whole = chain.newest.is_some();
         });
-        let leading = Leading {
+        let leading = LeaderState {
             cluster,
             history,
             codec: Arc::clone(codec),
             confirmed: watch::Sender::new(chain.link),
             chain: Mutex::new(chain),
             tail: Mutex::new(tail),
-            bell: Notify::new(),
+            wake: Notify::new(),
         };
         let Err(interruption) = tokio::select! {
             biased;
             ended = self.ship_entries(&leading) => ended,
             never = self.ship_databases(&leading) => Ok(never),
-            ended = self.tidy(&leading) => ended,
+            ended = self.enforce_retention(&leading) => ended,
         };
         interruption
     }
@@ -290,16 +290,16 @@ impl Shipper {
     }
 
     /// Retries `attempt` with exponential backoff until it succeeds.
-    pub(super) async fn persist<T, E: Display, F: Future<Output = Result<T, E>>>(
+    pub(super) async fn retry<T, E: Display, F: Future<Output = Result<T, E>>>(
         &self,
-        patience: Duration,
+        timeout: Duration,
         mut attempt: impl FnMut() -> F,
     ) -> T {
-        let (mut pause, longest) = PAUSES;
+        let (mut pause, longest) = BACKOFF_BOUNDS;
         loop {
-            match tokio::time::timeout(patience, attempt()).await {
+            match tokio::time::timeout(timeout, attempt()).await {
                 Ok(Ok(done)) => {
-                    self.progress.worked(self.now());
+                    self.progress.succeeded(self.now());
                     return done;
                 }
                 Ok(Err(error)) => self.progress.failed(&error),
@@ -311,13 +311,13 @@ impl Shipper {
     }
 
     /// Uploads an object, retrying indefinitely.
-    pub(super) async fn put(&self, leading: &Leading, piece: Piece) {
+    pub(super) async fn put(&self, leading: &LeaderState, piece: Piece) {
         let (name, bytes) = (leading.history.key(&piece.name), piece.bytes);
         let put = || self.bucket.put(&name, bytes.clone());
         let len = bytes.len() as u64;
         // The HTTP client detects a stalled connection itself, so this limit must allow for a slow link: 8 KiB/s.
         let transfer = Duration::from_secs(len / (8 << 10));
-        self.persist(PATIENCE + transfer, put).await;
+        self.retry(REQUEST_TIMEOUT + transfer, put).await;
         self.progress.change(|doing| doing.bytes += len);
     }
 

@@ -13,7 +13,7 @@ use ferrolite_consensus::Index;
 use tokio::time::Instant;
 
 use super::compare::{Fork, Verdict};
-use super::shipper::{Interruption, LISTING_PATIENCE, Leading, PATIENCE, Shipper};
+use super::shipper::{Interruption, LISTING_TIMEOUT, LeaderState, REQUEST_TIMEOUT, Shipper};
 
 /// Another writer's object can replace one of the same name. Up to this length, equal lengths are likely, so the object is read back.
 const READ_BACK_BYTES: u64 = 16 << 10;
@@ -77,12 +77,13 @@ impl Tail {
 
 impl Shipper {
     /// Checks that no other copy of the cluster has written to this history, and confirms the uploads so far.
-    pub(super) async fn check_tail(&self, leading: &Leading) -> Result<(), Interruption> {
+    pub(super) async fn check_tail(&self, leading: &LeaderState) -> Result<(), Interruption> {
         let checked = self
-            .persist(LISTING_PATIENCE, || self.try_check_tail(leading))
+            .retry(LISTING_TIMEOUT, || self.try_check_tail(leading))
             .await;
         if let Err(Interruption::Fork(fork)) = checked {
-            let withdrawn = tokio::time::timeout(PATIENCE, self.withdraw(leading, fork)).await;
+            let withdrawn =
+                tokio::time::timeout(REQUEST_TIMEOUT, self.withdraw(leading, fork)).await;
             if let Err(error) = withdrawn.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
                 log::warn!(error:%; "cannot remove this cluster's last upload from the other history; `ferrolite verify` will report it");
             }
@@ -90,7 +91,10 @@ impl Shipper {
         checked
     }
 
-    async fn try_check_tail(&self, leading: &Leading) -> Result<Result<(), Interruption>, String> {
+    async fn try_check_tail(
+        &self,
+        leading: &LeaderState,
+    ) -> Result<Result<(), Interruption>, String> {
         let (started, before) = (Instant::now(), leading.tail().clone());
         let (cluster, history) = (leading.cluster, leading.history);
         let catalogue = Catalogue::log_from(&*self.bucket, cluster, history, before.from).await;
@@ -131,7 +135,11 @@ impl Shipper {
     }
 
     /// Compares an object that this leader did not write. A deposed leader's late upload matches the log.
-    async fn compare_foreign(&self, leading: &Leading, name: Stretch) -> Result<Verdict, String> {
+    async fn compare_foreign(
+        &self,
+        leading: &LeaderState,
+        name: Stretch,
+    ) -> Result<Verdict, String> {
         let committed = self.committed_for(name.last).await?;
         let object = self
             .read_object(&leading.codec, leading.history, name)
@@ -151,7 +159,7 @@ impl Shipper {
     }
 
     /// Deletes this leader's unconfirmed uploads that reach beyond the fork, unless the other writer has replaced them.
-    async fn withdraw(&self, leading: &Leading, fork: Fork) -> Result<(), String> {
+    async fn withdraw(&self, leading: &LeaderState, fork: Fork) -> Result<(), String> {
         let uploads = leading.tail().unconfirmed.clone();
         for own in uploads
             .iter()

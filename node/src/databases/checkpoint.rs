@@ -32,7 +32,7 @@ use crate::storage::repair;
 use crate::storage::scrub::Scrub;
 use crate::storage::snapshot::{self, ChunkRead, ChunkWritten};
 use crate::storage::store::Store;
-use crate::storage::{Completions, FULL_PAUSE, Next};
+use crate::storage::{Completions, DISK_FULL_RETRY_DELAY, Next};
 
 /// A job for the checkpointer.
 #[derive(Debug)]
@@ -147,7 +147,7 @@ impl Checkpointer {
                     return;
                 }
             }
-            if !Next::work_off(|| self.step(replica)) {
+            if !Next::run_until_idle(|| self.step(replica)) {
                 return;
             }
         }
@@ -170,7 +170,7 @@ impl Checkpointer {
                 return next;
             }
         }
-        self.tidy(replica);
+        self.run_maintenance(replica);
         Next::Wait
     }
 
@@ -223,7 +223,7 @@ impl Checkpointer {
                     );
                     return Next::End;
                 }
-                Next::Retry(FULL_PAUSE)
+                Next::Retry(DISK_FULL_RETRY_DELAY)
             }
             Err(error) => {
                 log::error!(
@@ -248,7 +248,7 @@ impl Checkpointer {
     }
 
     /// Scrubs some pages and closes idle databases, if due.
-    fn tidy(&mut self, replica: &impl Completions<Outcome>) {
+    fn run_maintenance(&mut self, replica: &impl Completions<Outcome>) {
         let is_idle_due = self.idle.due_in().is_zero();
         if is_idle_due {
             self.idle.step(&self.store);

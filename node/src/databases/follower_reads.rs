@@ -54,7 +54,7 @@ pub(crate) use self::feed::run;
 pub(crate) use self::redo::redo;
 
 /// Interval between checks for idle databases.
-const IDLE_PAUSE: Duration = Duration::from_millis(500);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A database that is open for stale reads; see the [module](self).
 #[derive(Debug)]
@@ -336,7 +336,7 @@ impl FollowerReads {
     /// to, or `None` once the feed must stop.
     fn next(&self) -> Option<(Vec<Arc<FollowedDatabase>>, Index)> {
         let mut state = self.state.lock();
-        let deadline = Instant::now() + IDLE_PAUSE;
+        let deadline = Instant::now() + IDLE_CHECK_INTERVAL;
         loop {
             if state.ends {
                 return None;

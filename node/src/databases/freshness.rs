@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use crate::messages::SUPPORTS_FRESHNESS;
 
 /// Maximum number of outstanding queries, and of remembered responses. The oldest are dropped first.
-const REMEMBERED: usize = 64;
+const MAX_QUERIES: usize = 64;
 /// Minimum interval between two queries.
 pub(crate) const MIN_QUERY_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -40,7 +40,7 @@ struct State {
 
 impl State {
     fn note(&mut self, at: Instant, commit: Index) {
-        if self.known.len() >= REMEMBERED {
+        if self.known.len() >= MAX_QUERIES {
             self.known.pop_front();
         }
         let place = self.known.partition_point(|(known, _)| *known <= at);
@@ -107,13 +107,13 @@ impl Freshness {
     }
 
     /// Decides the action for a reader that needs information more recent than `since`. A query without a response
-    /// within `patience` is considered lost.
-    pub(crate) fn question(&self, since: Instant, patience: Duration) -> Question {
+    /// within `timeout` is considered lost.
+    pub(crate) fn question(&self, since: Instant, timeout: Duration) -> Question {
         let mut state = self.state.lock();
         let now = Instant::now();
         if let Some((_, last)) = state.asked.back() {
             let age = now.saturating_duration_since(*last);
-            if *last >= since && age < patience {
+            if *last >= since && age < timeout {
                 return Question::IsAsked;
             }
             if age < MIN_QUERY_INTERVAL {
@@ -122,7 +122,7 @@ impl Freshness {
         }
         let number = state.next_number;
         state.next_number = number.wrapping_add(1);
-        if state.asked.len() >= REMEMBERED {
+        if state.asked.len() >= MAX_QUERIES {
             state.asked.pop_front();
         }
         state.asked.push_back((number, now));
@@ -177,11 +177,11 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(3600);
+    const TIMEOUT: Duration = Duration::from_secs(3600);
 
     fn ask(freshness: &Freshness, since: Instant) -> u64 {
         loop {
-            match freshness.question(since, PATIENCE) {
+            match freshness.question(since, TIMEOUT) {
                 Question::Ask(number) => return number,
                 Question::TooSoon => std::thread::yield_now(),
                 Question::IsAsked => panic!("it is asked already"),
@@ -191,7 +191,7 @@ mod tests {
 
     /// A response counts from the time of its query, and only once its index is applied.
     #[test]
-    fn as_new_as_the_question() {
+    fn a_response_counts_from_its_query() {
         let freshness = Freshness::new(u64::MAX);
         assert_eq!(freshness.as_of(u64::MAX), None);
         let before = Instant::now();
@@ -218,14 +218,14 @@ mod tests {
 
     /// A sufficiently recent query is not repeated until it is considered lost.
     #[test]
-    fn questions_are_shared() {
+    fn queries_are_shared() {
         let freshness = Freshness::new(0);
         let before = Instant::now();
         assert_eq!(ask(&freshness, before), 0);
-        assert_eq!(freshness.question(before, PATIENCE), Question::IsAsked);
+        assert_eq!(freshness.question(before, TIMEOUT), Question::IsAsked);
         let after = Instant::now();
         assert_eq!(ask(&freshness, after), 1, "the first was asked earlier");
-        assert_eq!(freshness.question(after, PATIENCE), Question::IsAsked);
+        assert_eq!(freshness.question(after, TIMEOUT), Question::IsAsked);
         std::thread::sleep(MIN_QUERY_INTERVAL);
         assert_eq!(
             freshness.question(after, MIN_QUERY_INTERVAL),
@@ -238,15 +238,15 @@ mod tests {
     #[test]
     fn memory_is_bounded() {
         let freshness = Freshness::new(0);
-        for _ in 0..2 * REMEMBERED {
+        for _ in 0..2 * MAX_QUERIES {
             ask(&freshness, Instant::now());
         }
-        assert_eq!(freshness.state.lock().asked.len(), REMEMBERED);
-        for number in 0..4 * REMEMBERED as u64 {
+        assert_eq!(freshness.state.lock().asked.len(), MAX_QUERIES);
+        for number in 0..4 * MAX_QUERIES as u64 {
             freshness.answered(number, number);
         }
         assert!(freshness.state.lock().asked.is_empty());
-        assert_eq!(freshness.state.lock().known.len(), REMEMBERED);
+        assert_eq!(freshness.state.lock().known.len(), MAX_QUERIES);
     }
 
     /// Only peers that announced support are queried.

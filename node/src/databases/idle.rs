@@ -18,9 +18,9 @@ use crate::error::Error;
 use crate::storage::store::Store;
 
 /// Interval between two checks.
-const PAUSE: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum number of idle databases closed in one step, because the thread has other work.
-const AT_ONCE: usize = 64;
+const MAX_CLOSED_PER_STEP: usize = 64;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl Idle {
         Self {
             registry,
             limit,
-            due: Instant::now() + PAUSE,
+            due: Instant::now() + CHECK_INTERVAL,
         }
     }
 
@@ -47,9 +47,9 @@ impl Idle {
 
     /// Closes some databases. The caller is the thread that writes to the files.
     pub(crate) fn step(&mut self, store: &Store) {
-        self.due = Instant::now() + PAUSE;
+        self.due = Instant::now() + CHECK_INTERVAL;
         self.remove_blank(store);
-        self.close(store, self.registry.idle(self.limit, AT_ONCE));
+        self.close(store, self.registry.idle(self.limit, MAX_CLOSED_PER_STEP));
         self.evict(store);
     }
 

@@ -84,7 +84,7 @@ pub(crate) struct LiveDatabase {
     /// Notified when the database is closed.
     closing: Notify,
     /// Notified when a writer queues for the write lock.
-    joining: Notify,
+    writer_queued: Notify,
     /// Whether the database was closed because it is being deleted.
     is_deleted: AtomicBool,
     /// See [`extension`](Self::extension).
@@ -106,7 +106,7 @@ impl LiveDatabase {
             snapshots: AtomicU64::new(0),
             snapshots_revoked: Notify::new(),
             closing: Notify::new(),
-            joining: Notify::new(),
+            writer_queued: Notify::new(),
             is_deleted: AtomicBool::new(false),
             extension: Extension::default(),
             write_predictor: WritePredictor::default(),
@@ -264,19 +264,19 @@ impl LiveDatabase {
         } else {
             line.join(grant)
         };
-        self.joining.notify_waiters();
+        self.writer_queued.notify_waiters();
         waiter
     }
 
     /// Waits until a writer is queued for the write lock.
     pub(crate) async fn wanted(&self) {
         loop {
-            let mut joining = pin!(self.joining.notified());
-            joining.as_mut().enable();
+            let mut writer_queued = pin!(self.writer_queued.notified());
+            writer_queued.as_mut().enable();
             if self.sql.write_queue().waiting() > 0 {
                 return;
             }
-            joining.await;
+            writer_queued.await;
         }
     }
 

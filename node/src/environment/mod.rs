@@ -24,7 +24,7 @@ use crate::sys;
 pub(crate) const IDENTITY_FILE: &str = "identity";
 
 /// More batches of rows than any result in a simulation has.
-const MANY: usize = 1 << 16;
+const UNBOUNDED_CAPACITY: usize = 1 << 16;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -133,7 +133,11 @@ impl Workers {
     /// The capacity for a queue that work fills and its caller drains: `few` if the producer can block, and otherwise
     /// enough for everything.
     pub(crate) fn queue_capacity(self, few: usize) -> usize {
-        if self.may_wait() { few } else { MANY }
+        if self.may_wait() {
+            few
+        } else {
+            UNBOUNDED_CAPACITY
+        }
     }
 
     /// Sends an item to such a queue. The work is interrupted if the receiver is gone.

@@ -19,7 +19,7 @@ use super::segment::{Kind, put};
 use super::segment_set::SegmentSet;
 use super::{Journal, SWITCH, history, unwritten};
 use crate::error::Error;
-use crate::storage::disk_space::Look;
+use crate::storage::disk_space::DiskState;
 use crate::storage::store::Store;
 
 /// Changes of a large transaction are cut into records of about this many bytes.
@@ -117,7 +117,7 @@ impl Decoder {
             tracked.see_mark(done);
             name == SWITCH || !tracked.is_in_file() || self.cached.contains(name)
         });
-        self.is_short = store.space.look() == Some(Look::Short);
+        self.is_short = store.space.look() == Some(DiskState::Short);
         let mut attempts = 0;
         loop {
             // At the beginning, the parts of transactions that have not ended are looked at once more. None is from before the mark.

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A peer that has not responded within this time has no round-trip time.
-const SILENT: Duration = Duration::from_secs(5);
+const EXPIRY: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ impl RoundTrips {
         if peer.round.replace(round) == Some(round) {
             return;
         }
-        if peer.timed.is_none_or(|(_, sent)| sent.elapsed() > SILENT) {
+        if peer.timed.is_none_or(|(_, sent)| sent.elapsed() > EXPIRY) {
             peer.timed = Some((round, Instant::now()));
         }
     }
@@ -60,7 +60,7 @@ impl RoundTrips {
         let known = peers
             .iter()
             .filter_map(|(id, peer)| Some((*id, peer.average?)))
-            .filter(|(_, (_, updated))| updated.elapsed() <= SILENT);
+            .filter(|(_, (_, updated))| updated.elapsed() <= EXPIRY);
         known.map(|(id, (average, _))| (id, average)).collect()
     }
 

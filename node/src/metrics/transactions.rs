@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Maximum length of the recorded statement text, in bytes.
-const LONGEST: usize = 300;
+const MAX_SQL_BYTES: usize = 300;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
@@ -157,7 +157,7 @@ impl Client {
 }
 
 fn beginning(sql: &str) -> String {
-    let end = sql.floor_char_boundary(LONGEST);
+    let end = sql.floor_char_boundary(MAX_SQL_BYTES);
     sql.get(..end).unwrap_or(sql).to_owned()
 }
 
@@ -169,7 +169,7 @@ mod tests {
     /// An open transaction is listed with its start time and last statement. Finished transactions and those of
     /// departed clients are neither listed nor aborted.
     #[test]
-    fn what_is_open() {
+    fn open_transactions_are_listed() {
         let (transactions, ended) = (Transactions::default(), Arc::new(AtomicU64::new(0)));
         let register = |name: &str| {
             let ended = Arc::clone(&ended);
@@ -185,7 +185,7 @@ mod tests {
         }
         drop(gone);
         let since = transactions.open().first().unwrap().1.since;
-        first.begins(&"é".repeat(LONGEST));
+        first.begins(&"é".repeat(MAX_SQL_BYTES));
         first.ends(true, true);
         second.begins("COMMIT");
         second.ends(false, false);
@@ -197,7 +197,7 @@ mod tests {
             (client.id, open.since, open.writes),
             (first.id, since, true)
         );
-        assert_eq!(open.sql.len(), LONGEST);
+        assert_eq!(open.sql.len(), MAX_SQL_BYTES);
         assert!(!transactions.end(second.id) && transactions.end(first.id));
         assert_eq!(ended.load(Ordering::Relaxed), 1);
     }

@@ -9,15 +9,15 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// Maximum number of warnings kept.
-const KEPT: usize = 20;
+const MAX_WARNINGS: usize = 20;
 /// Maximum length of a warning in bytes, because part of it may come from untrusted clients.
-const LONGEST: usize = 500;
+const MAX_TEXT_BYTES: usize = 500;
 
 /// The warnings of all nodes in this process. Warnings are rare, so the lock is uncontended.
-static LAST: Mutex<VecDeque<Warning>> = Mutex::new(VecDeque::new());
+static RECENT: Mutex<VecDeque<Warning>> = Mutex::new(VecDeque::new());
 
 fn last() -> MutexGuard<'static, VecDeque<Warning>> {
-    LAST.lock()
+    RECENT.lock()
 }
 
 /// A logged warning.
@@ -48,17 +48,17 @@ pub(crate) fn all() -> Vec<Warning> {
 #[derive(Debug)]
 pub struct WarningRecorder<L>(pub L);
 
-fn concerns(metadata: &Metadata<'_>) -> bool {
+fn is_recorded(metadata: &Metadata<'_>) -> bool {
     metadata.level() <= Level::Warn && metadata.target().starts_with("ferrolite")
 }
 
 impl<L: Log> Log for WarningRecorder<L> {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        concerns(metadata) || self.0.enabled(metadata)
+        is_recorded(metadata) || self.0.enabled(metadata)
     }
 
     fn log(&self, record: &Record<'_>) {
-        if concerns(record.metadata()) {
+        if is_recorded(record.metadata()) {
             remember(record);
         }
         if self.0.enabled(record.metadata()) {
@@ -75,14 +75,14 @@ fn remember(record: &Record<'_>) {
     let mut text = record.args().to_string();
     // A value that cannot be formatted is omitted. Unprintable characters are left to the code that displays the text.
     let _ = record.key_values().visit(&mut Fields(&mut text));
-    if text.len() > LONGEST {
-        text.truncate(text.floor_char_boundary(LONGEST));
+    if text.len() > MAX_TEXT_BYTES {
+        text.truncate(text.floor_char_boundary(MAX_TEXT_BYTES));
         text.push('…');
     }
     let mut last = last();
     // A repeated warning must not push out the others.
     last.retain(|known| known.text != text);
-    if last.len() >= KEPT {
+    if last.len() >= MAX_WARNINGS {
         last.pop_front();
     }
     last.push_back(Warning {
@@ -136,7 +136,7 @@ mod tests {
             );
         };
         say(Level::Warn, "ferrolite_node::peers", "first");
-        for nth in 0..KEPT - 1 {
+        for nth in 0..MAX_WARNINGS - 1 {
             say(Level::Error, "ferrolite_wal", &format!("other {nth}"));
             say(Level::Info, "ferrolite_wal", "no warning");
             say(Level::Warn, "tokio", "another's");
@@ -146,13 +146,13 @@ mod tests {
         let texts: Vec<_> = told.iter().map(|warning| &*warning.text).collect();
         assert_eq!(
             (texts.len(), texts.first()),
-            (KEPT, Some(&"first: peer 2\n"))
+            (MAX_WARNINGS, Some(&"first: peer 2\n"))
         );
-        say(Level::Warn, "ferrolite_node", &"é".repeat(LONGEST));
+        say(Level::Warn, "ferrolite_node", &"é".repeat(MAX_TEXT_BYTES));
         assert!(
             all()
                 .first()
-                .is_some_and(|newest| newest.text.len() < LONGEST + 4)
+                .is_some_and(|newest| newest.text.len() < MAX_TEXT_BYTES + 4)
         );
     }
 }

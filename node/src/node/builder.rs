@@ -190,7 +190,7 @@ impl NodeBuilder {
     /// writable; if the port cannot be bound; or if the cluster to join does not respond or rejects the node.
     pub async fn start(self) -> Result<Node, Error> {
         let node = self.begin(Environment::system)?;
-        match node.settle_in(&self).await {
+        match node.wait_until_ready(&self).await {
             Ok(()) => Ok(node),
             Err(error) => {
                 // Only the error that prevented the start is of interest.
@@ -219,14 +219,14 @@ impl NodeBuilder {
         let (told, decided) = std::sync::mpsc::channel();
         let (handle, posting) = (node.handle.clone(), node.posting.clone());
         node.in_background(async move {
-            single_voter::until_it_leads(&handle, single_voter::AT_THE_START).await;
+            single_voter::wait_for_self_election(&handle, single_voter::START_TIMEOUT).await;
             webhook::until_begun(&handle, posting).await;
             let _ = told.send(());
         });
         // A closed channel means that the node has stopped.
         let _ = decided.recv();
         if !self.join.is_empty() && !node.is_member() {
-            node.in_background(Joining::of(&node, &self).persist());
+            node.in_background(Joining::of(&node, &self).retry_until_joined());
         }
         Ok(node)
     }

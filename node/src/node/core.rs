@@ -34,9 +34,9 @@ pub(crate) struct Parts<'a> {
     pub(crate) options: &'a Options,
     pub(crate) environment: Environment,
     /// Bootstrap a cluster if the data directory belongs to none.
-    pub(crate) founds: bool,
+    pub(crate) bootstraps: bool,
     /// Defer bootstrapping until the replica receives a request for it, because a cluster may exist elsewhere.
-    pub(crate) asks_first: bool,
+    pub(crate) discovers_first: bool,
     pub(crate) writes: WorkQueue<Work>,
     pub(crate) jobs: WorkQueue<Job>,
 }
@@ -58,16 +58,16 @@ impl NodeCore {
             address,
             options,
             environment,
-            founds,
-            asks_first,
+            bootstraps,
+            discovers_first,
             writes,
             jobs,
         } = parts;
         let (clock, workers) = (Arc::clone(&environment.clock), environment.workers);
         let (store, past) = storage::open(environment, id, options)?;
-        let founds_now = past.is_fresh() && founds && !asks_first;
-        let past = if founds_now {
-            store.found_cluster(id, address, bootstrap)?
+        let bootstraps_now = past.is_fresh() && bootstraps && !discovers_first;
+        let past = if bootstraps_now {
+            store.bootstrap_cluster(id, address, bootstrap)?
         } else {
             past
         };
@@ -104,8 +104,8 @@ impl NodeCore {
             options,
             past,
             bootstrap: Bootstrap {
-                is_allowed: founds,
-                done_at: founds_now.then(|| handle.lease.now_ms()),
+                is_allowed: bootstraps,
+                done_at: bootstraps_now.then(|| handle.lease.now_ms()),
             },
             published,
             cluster,

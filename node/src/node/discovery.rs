@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 use crate::replica::handle::Handle;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// A node that may bootstrap: its id, and a token that distinguishes two processes that were given the same id.
 type Candidate = (NodeId, u64);
@@ -43,7 +43,7 @@ enum Decision {
 pub(super) struct Discovery {
     pub(super) servers: Vec<String>,
     /// The client configurations to try, in order of preference.
-    pub(super) ways: Vec<Builder>,
+    pub(super) clients: Vec<Builder>,
 }
 
 impl Discovery {
@@ -63,7 +63,7 @@ impl Discovery {
                 }
                 Decision::Wait(_) => {}
             }
-            sleep(PAUSE).await;
+            sleep(RETRY_DELAY).await;
         }
     }
 
@@ -79,9 +79,9 @@ impl Discovery {
     async fn ask_all(&self) -> Vec<Answer> {
         let mut asking = JoinSet::new();
         for server in self.servers.clone() {
-            let ways = self.ways.clone();
+            let clients = self.clients.clone();
             asking.spawn(async move {
-                let answer = timeout(ANSWER_TIMEOUT, ask(ways, &server)).await;
+                let answer = timeout(ANSWER_TIMEOUT, ask(clients, &server)).await;
                 let answer = answer.unwrap_or_else(|_| Err("no answer in time".to_owned()));
                 answer.unwrap_or_else(|error| Answer::Unknown(format!("{server}: {error}")))
             });
@@ -96,9 +96,9 @@ impl Discovery {
     }
 }
 
-async fn ask(ways: Vec<Builder>, server: &str) -> Result<Answer, String> {
+async fn ask(clients: Vec<Builder>, server: &str) -> Result<Answer, String> {
     let mut state = Err(String::new());
-    for way in ways {
+    for way in clients {
         if state.is_err() {
             let asked = async { way.node(server).await?.status().await };
             state = asked.await.map_err(|error| error.to_string());

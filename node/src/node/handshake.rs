@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use crate::certificates::{Certificates, Standing};
+use crate::certificates::{Certificates, WatchGuard};
 use crate::users::Caller;
 
 /// An accepted connection whose handshake is complete.
@@ -26,22 +26,22 @@ pub(super) struct Accepted {
     /// [users](crate::users).
     pub(super) refusal: Option<&'static str>,
     /// Must be kept as long as the connection lasts.
-    pub(super) standing: Option<Standing>,
+    pub(super) standing: Option<WatchGuard>,
 }
 
 /// The task that serves a connection, once it is spawned.
 pub(super) type Task = Arc<OnceLock<AbortHandle>>;
 
-/// Performs the handshake within `patience`. Returns `None` if the other side stays silent.
+/// Performs the handshake within `time_limit`. Returns `None` if the other side stays silent.
 pub(super) async fn admit(
     stream: TcpStream,
     is_local: bool,
     certificates: Option<&Arc<Certificates>>,
-    patience: Duration,
+    time_limit: Duration,
     task: Task,
 ) -> io::Result<Option<Accepted>> {
     let mut first = [0; 1];
-    let peeked = timeout(patience, stream.peek(&mut first)).await;
+    let peeked = timeout(time_limit, stream.peek(&mut first)).await;
     if peeked.unwrap_or(Ok(0))? == 0 {
         return Ok(None);
     }
@@ -81,7 +81,7 @@ pub(super) async fn admit(
     let connection = ServerConnection::new(certificates.credentials.server());
     let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
     let agreed = socket.handshake(Some(&certificates.turns));
-    match timeout(patience, agreed).await {
+    match timeout(time_limit, agreed).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
             // Deliver the TLS alert, which gives the reason.

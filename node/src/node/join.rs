@@ -20,11 +20,11 @@ use crate::replica::handle::Handle;
 
 /// How long a joining node waits for its role before it reports ready. If it has much to catch up with, it continues
 /// afterwards.
-const PLACING: Duration = Duration::from_secs(15);
-const PLACING_PAUSE: Duration = Duration::from_millis(30);
+const ROLE_TIMEOUT: Duration = Duration::from_secs(15);
+const ROLE_POLL_INTERVAL: Duration = Duration::from_millis(30);
 /// The initial and the maximum delay between two attempts.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
-const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 /// A node that joins the cluster of `servers`, whose leader assigns it a role.
 pub(super) struct Joining {
@@ -34,7 +34,7 @@ pub(super) struct Joining {
     addresses: Arc<Addresses>,
     servers: Vec<String>,
     /// The client configurations to try, in order of preference.
-    ways: Vec<Builder>,
+    clients: Vec<Builder>,
     discovery: Discovery,
 }
 
@@ -46,11 +46,11 @@ impl Joining {
             handle: node.handle.clone(),
             addresses: Arc::clone(&node.addresses),
             servers: builder.join.clone(),
-            ways: client_builders(node.calls.certificates(), builder.login.as_ref()),
+            clients: client_builders(node.calls.certificates(), builder.login.as_ref()),
             discovery: Discovery {
                 servers: builder.join.clone(),
                 // The status request needs no login, and a node without a cluster has no users.
-                ways: client_builders(node.calls.certificates(), None),
+                clients: client_builders(node.calls.certificates(), None),
             },
         }
     }
@@ -68,7 +68,7 @@ impl Joining {
     }
 
     /// Joins now or, if one of the servers is waiting to bootstrap the cluster, as soon as it has.
-    pub(super) async fn join_once_founded(&self) -> Result<(), Error> {
+    pub(super) async fn join_after_bootstrap(&self) -> Result<(), Error> {
         let mut was_expected = false;
         loop {
             let Err(error) = self.join().await else {
@@ -79,31 +79,31 @@ impl Joining {
             if !std::mem::replace(&mut was_expected, is_expected) && !is_expected {
                 return Err(error);
             }
-            tokio::time::sleep(FIRST_PAUSE).await;
+            tokio::time::sleep(MIN_BACKOFF).await;
         }
     }
 
     /// Retries until the node has joined.
-    pub(super) async fn persist(self) {
+    pub(super) async fn retry_until_joined(self) {
         if self.bootstrap_if_first().await {
             return;
         }
-        let mut pause = FIRST_PAUSE;
-        let mut said = String::new();
+        let mut pause = MIN_BACKOFF;
+        let mut logged = String::new();
         while self.handle.role().is_none() {
             match self.join().await {
                 Ok(()) => return,
                 Err(error) => {
                     // Log once per reason, not once per attempt.
                     let error = error.to_string();
-                    if said != error {
+                    if logged != error {
                         log::warn!("{error}");
-                        said = error;
+                        logged = error;
                     }
                 }
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            pause = (pause * 2).min(MAX_BACKOFF);
         }
     }
 
@@ -140,20 +140,22 @@ impl Joining {
             self.addresses.note(member.id, member.address, None);
             self.handle.send(Event::Meet(member.id));
         }
-        match Giver::of_roles(&client).await {
-            Giver::Leader(targets) => self.be_placed(&client, targets).await,
-            Giver::Newcomer if voters < VOTERS => client.assign(self.id, Role::Voter).await,
-            Giver::Newcomer | Giver::Clients => Ok(()),
+        match RoleAssigner::of_roles(&client).await {
+            RoleAssigner::Leader(targets) => self.wait_for_role(&client, targets).await,
+            RoleAssigner::JoiningNode if voters < VOTERS => {
+                client.assign(self.id, Role::Voter).await
+            }
+            RoleAssigner::JoiningNode | RoleAssigner::Clients => Ok(()),
         }
         .map_err(failed)
     }
 
     async fn connect(&self) -> Result<Client, ferrolite_client::Error> {
-        let mut ways = self.ways.iter().cloned().peekable();
+        let mut clients = self.clients.iter().cloned().peekable();
         loop {
-            let way = ways.next().unwrap_or_default();
+            let way = clients.next().unwrap_or_default();
             let connected = way.servers(self.servers.iter().cloned()).connect().await;
-            if connected.is_ok() || ways.peek().is_none() {
+            if connected.is_ok() || clients.peek().is_none() {
                 return connected;
             }
         }
@@ -167,40 +169,40 @@ impl Joining {
     }
 
     /// Waits until the leader has assigned this node the role that the cluster needs.
-    async fn be_placed(
+    async fn wait_for_role(
         &self,
         client: &Client,
         targets: Targets,
     ) -> Result<(), ferrolite_client::Error> {
-        let deadline = Instant::now() + PLACING;
+        let deadline = Instant::now() + ROLE_TIMEOUT;
         loop {
-            if is_placed(&client.cluster().await?, self.id, targets) {
+            if has_final_role(&client.cluster().await?, self.id, targets) {
                 return Ok(());
             }
             if Instant::now() > deadline {
                 log::info!("this node is a member, and will get its role later");
                 return Ok(());
             }
-            tokio::time::sleep(PLACING_PAUSE).await;
+            tokio::time::sleep(ROLE_POLL_INTERVAL).await;
         }
     }
 }
 
 /// The party that assigns roles to joining nodes.
-enum Giver {
+enum RoleAssigner {
     /// The leader, which maintains these target counts.
     Leader(Targets),
     Clients,
     /// The joining node itself, because leaders of older versions assign no roles.
-    Newcomer,
+    JoiningNode,
 }
 
-impl Giver {
+impl RoleAssigner {
     async fn of_roles(client: &Client) -> Self {
         let state = client.status().await.ok();
         let state = state.and_then(|text| serde_json::from_str::<Value>(&text).ok());
         let Some(roles) = state.as_ref().and_then(|state| state.get("roles")) else {
-            return Self::Newcomer;
+            return Self::JoiningNode;
         };
         let number = |name| usize::try_from(roles.get(name)?.as_u64()?).ok();
         match (number("voters"), number("standbys")) {
@@ -215,7 +217,7 @@ fn count(members: &[NodeInfo], role: Role) -> usize {
 }
 
 /// Whether this node already has the role that the cluster needs.
-fn is_placed(members: &[NodeInfo], id: NodeId, targets: Targets) -> bool {
+fn has_final_role(members: &[NodeInfo], id: NodeId, targets: Targets) -> bool {
     let role = members.iter().find(|member| member.id == id);
     let is_full = count(members, Role::Voter) >= targets.voters;
     match role.map(|member| member.role) {

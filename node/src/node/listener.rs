@@ -55,9 +55,9 @@ const FIRST_BYTES: usize = 256;
 /// CONNECT holds an id and an address.
 const MAX_CONNECT_BYTES: u64 = 4096;
 /// Delay after `accept` fails.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Minimum interval between repetitions of a frequent warning.
-const QUIET: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The services that a connection may need.
 #[derive(Debug, Clone)]
@@ -66,7 +66,7 @@ pub(super) struct Services {
     pub(super) identity: Arc<Identity>,
     pub(super) addresses: Arc<Addresses>,
     pub(super) calls: Arc<Connector>,
-    pub(super) room: ConnectionLimits,
+    pub(super) limits: ConnectionLimits,
     pub(super) web: Arc<Web>,
 }
 
@@ -82,34 +82,35 @@ pub(super) enum Protocols {
 /// The connection limits, shared by all listeners.
 #[derive(Debug, Clone)]
 pub(super) struct ConnectionLimits {
-    places: Arc<Semaphore>,
-    at_the_door: Arc<Semaphore>,
+    slots: Arc<Semaphore>,
+    rejecting: Arc<Semaphore>,
 }
 
 impl Default for ConnectionLimits {
     fn default() -> Self {
         Self {
-            places: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
-            at_the_door: Arc::new(Semaphore::new(MAX_TURNED_AWAY)),
+            slots: Arc::new(Semaphore::new(MAX_CONNECTIONS)),
+            rejecting: Arc::new(Semaphore::new(MAX_TURNED_AWAY)),
         }
     }
 }
 
 /// Accepts connections until the task is dropped.
-pub(super) async fn listen(entrance: Acceptor, speaks: Protocols, door: Services) {
-    single_voter::until_it_leads(&door.context.handle, single_voter::AT_THE_DOOR).await;
-    let (mut failures, mut crowds) = (LogThrottle::default(), LogThrottle::default());
+pub(super) async fn listen(acceptor: Acceptor, protocols: Protocols, services: Services) {
+    single_voter::wait_for_self_election(&services.context.handle, single_voter::ACCEPT_TIMEOUT)
+        .await;
+    let (mut failures, mut rejections) = (LogThrottle::default(), LogThrottle::default());
     // A descriptor to close when none is left, so that one more connection can be accepted and rejected.
     let mut spare = descriptors::spare();
     loop {
-        let stream = match entrance.accept().await {
+        let stream = match acceptor.accept().await {
             Ok(stream) => stream,
             Err(error) => {
                 if failures.is_due() {
                     log::warn!(error:%; "accepting a connection failed");
                 }
                 if !(is_out_of_descriptors(&error) && spare.take().is_some()) {
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                 }
                 continue;
             }
@@ -117,30 +118,31 @@ pub(super) async fn listen(entrance: Acceptor, speaks: Protocols, door: Services
         if spare.is_none() {
             spare = descriptors::spare();
         }
-        let place = match (
+        let slot = match (
             limit_reached_by(&stream),
-            Arc::clone(&door.room.places).try_acquire_owned(),
+            Arc::clone(&services.limits.slots).try_acquire_owned(),
         ) {
-            (None, Ok(place)) => Slot::Free(place),
+            (None, Ok(slot)) => Slot::Free(slot),
             (limit, _) => {
                 let reason = limit.map_or_else(too_many_clients, too_few_descriptors);
-                if crowds.is_due() {
+                if rejections.is_due() {
                     log::warn!(reason:%; "clients are turned away");
                 }
-                let Ok(standing) = Arc::clone(&door.room.at_the_door).acquire_owned().await else {
+                let Ok(standing) = Arc::clone(&services.limits.rejecting).acquire_owned().await
+                else {
                     return;
                 };
                 Slot::None { reason, standing }
             }
         };
-        let door = door.clone();
-        let (own, is_local) = (Task::default(), entrance.is_local());
+        let services = services.clone();
+        let (own, is_local) = (Task::default(), acceptor.is_local());
         let task = Arc::clone(&own);
         let serving = tokio::spawn(async move {
-            let certificates = door.context.certificates.as_ref();
-            let patience = place.patience();
-            let served = match admit(stream, is_local, certificates, patience, task).await {
-                Ok(Some(guest)) => door.welcome(guest, speaks, place).await,
+            let certificates = services.context.certificates.as_ref();
+            let time_limit = slot.time_limit();
+            let served = match admit(stream, is_local, certificates, time_limit, task).await {
+                Ok(Some(accepted)) => services.serve_connection(accepted, protocols, slot).await,
                 Ok(None) => Ok(()),
                 Err(error) => Err(error),
             };
@@ -164,7 +166,7 @@ enum Slot {
 
 impl Slot {
     /// The timeout for identifying the protocol.
-    fn patience(&self) -> Duration {
+    fn time_limit(&self) -> Duration {
         match self {
             Self::Free(_) => HANDSHAKE_TIMEOUT,
             Self::None { .. } => SHORT_HANDSHAKE_TIMEOUT,
@@ -191,7 +193,7 @@ struct LogThrottle(Option<Instant>);
 
 impl LogThrottle {
     fn is_due(&mut self) -> bool {
-        let is_due = self.0.is_none_or(|said| said.elapsed() >= QUIET);
+        let is_due = self.0.is_none_or(|said| said.elapsed() >= LOG_INTERVAL);
         if is_due {
             self.0 = Some(Instant::now());
         }
@@ -200,63 +202,76 @@ impl LogThrottle {
 }
 
 impl Services {
-    async fn welcome(self, guest: Accepted, speaks: Protocols, place: Slot) -> io::Result<()> {
+    async fn serve_connection(
+        self,
+        accepted: Accepted,
+        protocols: Protocols,
+        slot: Slot,
+    ) -> io::Result<()> {
         let certificates = self.context.certificates.as_ref();
-        let no_peer = guest.refused_as_peer(certificates).map(str::to_owned);
+        let no_peer = accepted.refused_as_peer(certificates).map(str::to_owned);
         let Accepted {
             socket,
             caller,
             refusal,
             standing: _standing,
-        } = guest;
-        let patience = Some(place.patience());
+        } = accepted;
+        let time_limit = Some(slot.time_limit());
         let mut received = BytesMut::with_capacity(FIRST_BYTES);
         let subject = Subject::of_connection(Arc::clone(&self.context.users), &caller);
         let mut late = Box::pin(subject.misses_login());
-        if !fill(&socket, &mut received, 1, patience, late.as_mut()).await? {
+        if !fill(&socket, &mut received, 1, time_limit, late.as_mut()).await? {
             return Ok(());
         }
         let begins = received.first().copied().map(Opening::of);
-        if speaks == Protocols::Http || begins == Some(Opening::Http) {
+        if protocols == Protocols::Http || begins == Some(Opening::Http) {
             match refusal {
                 Some(reason) => {
                     while !received.contains(&b'\n') && received.len() < PROBE_BYTES {
                         let more = received.len() + 1;
-                        if !fill(&socket, &mut received, more, patience, late.as_mut()).await? {
+                        if !fill(&socket, &mut received, more, time_limit, late.as_mut()).await? {
                             break;
                         }
                     }
                     let Some(answer) = self.web.probe(&received) else {
-                        return show_out_http(&socket, reason).await;
+                        return reject_http(&socket, reason).await;
                     };
                     socket.write_all(answer).await?;
                     return socket.part().await;
                 }
                 None => {
                     drop(late);
-                    let (gate, visitor) = Gate::new(&self.context.users, &received, socket, caller);
-                    self.web.serve(received.freeze(), gate, visitor).await;
+                    let (gate, inbound) = Gate::new(&self.context.users, &received, socket, caller);
+                    self.web.serve(received.freeze(), gate, inbound).await;
                 }
             }
             return Ok(());
         }
-        if !fill(&socket, &mut received, WORD_BYTES, patience, late.as_mut()).await? {
+        if !fill(
+            &socket,
+            &mut received,
+            WORD_BYTES,
+            time_limit,
+            late.as_mut(),
+        )
+        .await?
+        {
             return Ok(());
         }
         let word = received.first_chunk().copied().unwrap_or_default();
         received.advance(WORD_BYTES);
         let version = match Version::decode(word) {
             Ok(version) => version,
-            Err(error) => return show_out(&socket, &error.to_string()).await,
+            Err(error) => return reject(&socket, &error.to_string()).await,
         };
         // A connection pool may open connections long before it uses them.
-        let is_awaited = matches!(place, Slot::Free(_)) && refusal.is_none();
-        let patience = patience.filter(|_| !is_awaited);
+        let is_awaited = matches!(slot, Slot::Free(_)) && refusal.is_none();
+        let time_limit = time_limit.filter(|_| !is_awaited);
         if !fill(
             &socket,
             &mut received,
             Header::LEN_BYTES,
-            patience,
+            time_limit,
             late.as_mut(),
         )
         .await?
@@ -269,10 +284,10 @@ impl Services {
             .is_some_and(|word| Header::decode(*word).kind == Request::CONNECT);
         if !is_peer {
             if let Some(reason) = refusal {
-                return show_out(&socket, reason).await;
+                return reject(&socket, reason).await;
             }
-            match place {
-                Slot::Free(_place) => {
+            match slot {
+                Slot::Free(_slot) => {
                     gateway::serve(self.context, version, received, socket, caller).await;
                 }
                 Slot::None { reason, standing } => {
@@ -283,19 +298,19 @@ impl Services {
             return Ok(());
         }
         // A peer is served regardless of the limits.
-        let _place = match place {
-            Slot::Free(place) => Some(place),
+        let _slot = match slot {
+            Slot::Free(slot) => Some(slot),
             Slot::None { .. } => None,
         };
         match timeout(HANDSHAKE_TIMEOUT, read_connect(&socket, &mut received)).await {
             Ok(announced) => {
-                let visitor = Inbound {
+                let inbound = Inbound {
                     announced: announced?,
                     refusal: no_peer,
                     received,
                     socket,
                 };
-                super::peer::serve(self, &caller, visitor).await;
+                super::peer::serve(self, &caller, inbound).await;
                 Ok(())
             }
             Err(_) => Ok(()),
@@ -303,12 +318,12 @@ impl Services {
     }
 }
 
-/// Reads until `received` holds `len` bytes. Returns false if the stream ends, a read exceeds `patience`, or `late` completes.
+/// Reads until `received` holds `len` bytes. Returns false if the stream ends, a read exceeds `time_limit`, or `late` completes.
 async fn fill(
     socket: &Socket,
     received: &mut BytesMut,
     len: usize,
-    patience: Option<Duration>,
+    time_limit: Option<Duration>,
     mut late: Pin<&mut impl Future<Output = ()>>,
 ) -> io::Result<bool> {
     while received.len() < len {
@@ -319,9 +334,9 @@ async fn fill(
                 () = late.as_mut() => Ok(0),
             }
         };
-        let read = match patience {
+        let read = match time_limit {
             None => read.await?,
-            Some(patience) => timeout(patience, read).await.unwrap_or(Ok(0))?,
+            Some(time_limit) => timeout(time_limit, read).await.unwrap_or(Ok(0))?,
         };
         if read == 0 {
             return Ok(false);
@@ -350,7 +365,7 @@ async fn read_connect(socket: &Socket, received: &mut BytesMut) -> io::Result<(N
 }
 
 /// Responds with a FAILURE to an unknown protocol or a rejected caller, and closes the connection.
-async fn show_out(socket: &Socket, reason: &str) -> io::Result<()> {
+async fn reject(socket: &Socket, reason: &str) -> io::Result<()> {
     let mut answer = BytesMut::new();
     let failure = Response::Failure {
         code: ErrorCode::PROTO,
@@ -363,8 +378,8 @@ async fn show_out(socket: &Socket, reason: &str) -> io::Result<()> {
     socket.part().await
 }
 
-/// Like [`show_out`], for HTTP.
-async fn show_out_http(socket: &Socket, reason: &str) -> io::Result<()> {
+/// Like [`reject`], for HTTP.
+async fn reject_http(socket: &Socket, reason: &str) -> io::Result<()> {
     let answer = format!(
         "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{reason}\n",
         reason.len() + 1

@@ -43,15 +43,15 @@ pub use crate::sys::listener::Listener;
 use crate::web::Web;
 
 /// A stopping node lets HTTP clients finish their requests, until it has written nothing to any of them for this long.
-const WEB_PATIENCE: Duration = Duration::from_secs(5);
+const HTTP_DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping leader waits for another node to take over.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for calls of the application's dial function.
-const CALL_PATIENCE: Duration = Duration::from_secs(5);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping leader waits for the backup to catch up.
-const BACKUP_PATIENCE: Duration = Duration::from_secs(5);
+const BACKUP_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for statements, which end when their databases are closed.
-const WORK_PATIENCE: Duration = Duration::from_secs(10);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A running node. [`shutdown`](Node::shutdown) and [`close`](Node::close) stop it gracefully; dropping it also stops
 /// it, less gracefully.
@@ -202,8 +202,8 @@ impl Node {
         }
     }
 
-    async fn settle_in(&self, builder: &NodeBuilder) -> Result<(), Error> {
-        single_voter::until_it_leads(&self.handle, single_voter::AT_THE_START).await;
+    async fn wait_until_ready(&self, builder: &NodeBuilder) -> Result<(), Error> {
+        single_voter::wait_for_self_election(&self.handle, single_voter::START_TIMEOUT).await;
         let mut joining =
             (!builder.join.is_empty() && !self.is_member()).then(|| Joining::of(self, builder));
         let mut has_bootstrapped = builder.bootstrap && builder.join.is_empty();
@@ -218,7 +218,7 @@ impl Node {
         }
         webhook::until_begun(&self.handle, self.posting.clone()).await;
         match joining {
-            Some(joining) => joining.join_once_founded().await,
+            Some(joining) => joining.join_after_bootstrap().await,
             None => Ok(()),
         }
     }
@@ -294,7 +294,7 @@ impl Node {
         if let (Some(backup), Ok(network)) = (&self.backup, self.network.handle())
             && network
                 .block_on(async {
-                    tokio::time::timeout(BACKUP_PATIENCE, backup.settle(&self.handle)).await
+                    tokio::time::timeout(BACKUP_FLUSH_TIMEOUT, backup.settle(&self.handle)).await
                 })
                 .is_err()
         {
@@ -316,7 +316,7 @@ impl Node {
             }
         }
         if let (Some(web), Ok(network)) = (&self.web, self.network.handle())
-            && !network.block_on(web.end(WEB_PATIENCE))
+            && !network.block_on(web.end(HTTP_DRAIN_TIMEOUT))
         {
             log::warn!("HTTP clients are cut off");
         }
@@ -324,14 +324,14 @@ impl Node {
         self.handle.send(Event::Stop);
         let runtimes = [self.network.0.take(), self.shipping.0.take()];
         for runtime in runtimes.into_iter().flatten() {
-            runtime.shutdown_timeout(WORK_PATIENCE);
+            runtime.shutdown_timeout(STATEMENT_TIMEOUT);
         }
         for thread in std::mem::take(&mut self.threads) {
             if thread.join().is_err() {
                 log::error!("one of the node's threads panicked");
             }
         }
-        self.calls.end(CALL_PATIENCE);
+        self.calls.end(DIAL_TIMEOUT);
         match self.failure() {
             Some(reason) => Err(Error::Io {
                 what: "stopping after a failure".to_owned(),

@@ -6,18 +6,25 @@ use crate::peers::{self, Inbound};
 use crate::users::Caller;
 
 /// Serves or rejects the peer.
-pub(super) async fn serve(door: Services, caller: &Caller, mut visitor: Inbound) {
-    let (users, id) = (&door.context.users, visitor.announced.0);
-    if visitor.refusal.is_none() {
-        visitor.refusal = users.peer_refusal(caller, id).await;
+pub(super) async fn serve(services: Services, caller: &Caller, mut inbound: Inbound) {
+    let (users, id) = (&services.context.users, inbound.announced.0);
+    if inbound.refusal.is_none() {
+        inbound.refusal = users.peer_refusal(caller, id).await;
     }
-    let is_admitted = visitor.refusal.is_none();
-    let handle = door.context.handle.clone();
+    let is_admitted = inbound.refusal.is_none();
+    let handle = services.context.handle.clone();
     let serving = async {
-        match remote::is_reader(&visitor) {
-            true => remote::serve(handle, visitor).await,
+        match remote::is_reader(&inbound) {
+            true => remote::serve(handle, inbound).await,
             false => {
-                peers::accept(door.identity, handle, door.addresses, door.calls, visitor).await
+                peers::accept(
+                    services.identity,
+                    handle,
+                    services.addresses,
+                    services.calls,
+                    inbound,
+                )
+                .await
             }
         }
     };

@@ -10,23 +10,23 @@ use crate::replica::handle::Handle;
 use crate::storage::recovered_members;
 
 /// Delay between two attempts. The other node may be started later.
-const PAUSE: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// Promotes each member as soon as it has the data, while this node is the leader.
 pub(super) async fn keep(handle: Handle, promised: Vec<NodeId>, directory: PathBuf) {
-    let given = promised.iter().map(|id| give(handle.clone(), *id));
+    let given = promised.iter().map(|id| promote(handle.clone(), *id));
     for given in given.map(tokio::spawn).collect::<Vec<_>>() {
         // The node is stopping.
         let Ok(true) = given.await else { return };
     }
-    if let Err(error) = recovered_members::keep_promises(&directory) {
+    if let Err(error) = recovered_members::clear_promotions(&directory) {
         log::warn!(error:%; "it cannot be noted that all members have their votes");
     }
 }
 
 /// Promotes one member. Returns `true` once no promotion is pending, and `false` if the node stops first.
-async fn give(handle: Handle, id: NodeId) -> bool {
-    let is_owed = |members: &Configuration| {
+async fn promote(handle: Handle, id: NodeId) -> bool {
+    let is_pending = |members: &Configuration| {
         // A member with a known incarnation has already been assigned its role.
         let member = members.member(id);
         member.is_some_and(|member| member.role != Role::Voter && member.incarnation == 0)
@@ -35,16 +35,16 @@ async fn give(handle: Handle, id: NodeId) -> bool {
     loop {
         let known = status.wait_for(|status| {
             let members = status.configuration.as_ref();
-            members.is_some_and(|members| status.leads || !is_owed(members))
+            members.is_some_and(|members| status.leads || !is_pending(members))
         });
         match known.await {
-            Ok(known) if known.configuration.as_ref().is_some_and(is_owed) => {}
+            Ok(known) if known.configuration.as_ref().is_some_and(is_pending) => {}
             known => return known.is_ok(),
         }
         let role = Role::Voter;
         if let Err(error) = handle.change(Change::SetRole { id, role }).await {
             log::debug!(node = id, error:%; "a member cannot have its vote yet");
-            tokio::time::sleep(PAUSE).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }

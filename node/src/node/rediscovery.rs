@@ -21,15 +21,15 @@ use crate::replica::event::Status;
 use crate::replica::handle::Handle;
 
 /// The delay before the first search, as a multiple of the maximum election timeout.
-pub(crate) const PATIENCE: u32 = 4;
+pub(crate) const INITIAL_DELAY_TIMEOUTS: u32 = 4;
 /// The delay grows with each search, up to this multiple of the first.
-const MOST_PATIENCES: u32 = 4;
+const MAX_DELAY_FACTOR: u32 = 4;
 /// Timeout for a server to report its id.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for finding the other members' leader and fetching the list of members from it.
-const ASKING: Duration = Duration::from_secs(5);
+const MEMBERSHIP_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this many searches without a leader, advice is logged.
-const LOOKS_UNTIL_ADVICE: u32 = 2;
+const SEARCHES_BEFORE_ADVICE: u32 = 2;
 
 /// See the [module](self).
 pub(crate) struct Rediscovery {
@@ -38,11 +38,11 @@ pub(crate) struct Rediscovery {
     /// Addresses at which other nodes may be found.
     pub(crate) servers: Vec<String>,
     /// The client configurations to try, in order of preference.
-    pub(crate) ways: Vec<Builder>,
+    pub(crate) clients: Vec<Builder>,
     /// The command that starts this node, as far as it is known here.
     pub(crate) command: String,
     /// The delay before the first search.
-    pub(crate) patience: Duration,
+    pub(crate) time_limit: Duration,
 }
 
 impl Rediscovery {
@@ -54,12 +54,12 @@ impl Rediscovery {
             if status.wait_for(lacks_leader).await.is_err() {
                 return;
             }
-            let (mut looks, mut is_removed) = (0, false);
+            let (mut searches, mut is_removed) = (0, false);
             loop {
                 // A spare never hears from a leader.
-                let patience = self.patience * (looks + 1).min(MOST_PATIENCES);
+                let time_limit = self.time_limit * (searches + 1).min(MAX_DELAY_FACTOR);
                 let found = status.wait_for(|status| status.leader.is_some());
-                match timeout(patience, found).await {
+                match timeout(time_limit, found).await {
                     Ok(Ok(_)) => break,
                     Ok(Err(_)) => return,
                     Err(_) => {}
@@ -67,15 +67,15 @@ impl Rediscovery {
                 if is_removed {
                     continue;
                 }
-                self.look_around().await;
-                looks = looks.saturating_add(1);
+                self.search().await;
+                searches = searches.saturating_add(1);
                 is_removed = self.is_removed().await;
                 if is_removed {
                     log::warn!(
                         directory:% = self.handle.store.space.directory().display();
                         "this node was removed from its cluster, which goes on without it: it can be stopped, and its data directory deleted"
                     );
-                } else if looks == LOOKS_UNTIL_ADVICE {
+                } else if searches == SEARCHES_BEFORE_ADVICE {
                     self.advise();
                 }
             }
@@ -87,7 +87,7 @@ impl Rediscovery {
         members.is_some_and(|members| members.member(self.handle.id).is_some())
     }
 
-    async fn look_around(&self) {
+    async fn search(&self) {
         for server in &self.servers {
             let Ok(Some(id)) = timeout(ANSWER_TIMEOUT, self.id_of(server)).await else {
                 continue;
@@ -117,11 +117,11 @@ impl Rediscovery {
     /// Whether the known members have a leader, and its configuration no longer includes this node.
     async fn is_removed(&self) -> bool {
         let others = self.others();
-        for way in self.ways.iter().cloned() {
+        for way in self.clients.iter().cloned() {
             let addresses = others.iter().map(|member| member.address.clone());
             let way = way.servers(addresses).connect_timeout(ANSWER_TIMEOUT);
             let asked = async { way.connect().await?.cluster().await };
-            if let Ok(Ok(members)) = timeout(ASKING, asked).await {
+            if let Ok(Ok(members)) = timeout(MEMBERSHIP_TIMEOUT, asked).await {
                 // Another cluster may have taken over their addresses.
                 let is_known = |id, address: &str| {
                     let mut others = others.iter();
@@ -155,7 +155,7 @@ impl Rediscovery {
 
     /// The id of the node at an address.
     async fn id_of(&self, server: &str) -> Option<NodeId> {
-        for way in self.ways.iter().cloned() {
+        for way in self.clients.iter().cloned() {
             let way = way.connect_timeout(ANSWER_TIMEOUT);
             if let Ok(mut node) = way.node(server).await
                 && let Ok(state) = node.status().await

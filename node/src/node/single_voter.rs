@@ -15,9 +15,9 @@ use crate::replica::event::Status;
 use crate::replica::handle::Handle;
 
 /// Timeout for the start of a node.
-pub(super) const AT_THE_START: Duration = Duration::from_secs(15);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for new connections, shorter than any client's response timeout.
-pub(super) const AT_THE_DOOR: Duration = Duration::from_millis(1500);
+pub(super) const ACCEPT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Whether the node is about to become the leader without needing another vote.
 fn is_about_to_lead(id: NodeId, status: &Status) -> bool {
@@ -27,11 +27,11 @@ fn is_about_to_lead(id: NodeId, status: &Status) -> bool {
         && members.is_some_and(|members| members.is_voter(id) && members.is_only_voter(id))
 }
 
-/// Waits while this node is about to become the leader, for at most `patience`.
-pub(super) async fn until_it_leads(handle: &Handle, patience: Duration) {
+/// Waits while this node is about to become the leader, for at most `time_limit`.
+pub(super) async fn wait_for_self_election(handle: &Handle, time_limit: Duration) {
     let mut status = handle.status.clone();
     let decided = status.wait_for(|status| !is_about_to_lead(handle.id, status));
-    if tokio::time::timeout(patience, decided).await.is_err() {
+    if tokio::time::timeout(time_limit, decided).await.is_err() {
         log::debug!("this node could lead, and does not yet");
     }
 }

@@ -61,8 +61,8 @@ impl NodeBuilder {
             address: &address,
             options: &self.options,
             environment: open(&self.directory)?,
-            founds: self.bootstrap && awaited.is_none(),
-            asks_first: joins,
+            bootstraps: self.bootstrap && awaited.is_none(),
+            discovers_first: joins,
             writes,
             jobs,
         })?;
@@ -145,7 +145,7 @@ impl NodeBuilder {
             users,
             backup,
         });
-        let ways = client_builders(certificates.as_ref(), self.login.as_ref());
+        let clients = client_builders(certificates.as_ref(), self.login.as_ref());
         if let Some(certificates) = certificates {
             runtime.spawn(certificates.keep());
         }
@@ -166,42 +166,42 @@ impl NodeBuilder {
             runtime.spawn(webhook::run(handle.clone(), members, posts, begun));
         }
         let command = self.command(&address);
-        let door = Services {
+        let services = Services {
             context,
             identity,
             addresses: Arc::clone(&addresses),
             calls: Arc::clone(&node.calls),
-            room: ConnectionLimits::default(),
+            limits: ConnectionLimits::default(),
             web,
         };
         let listeners = listeners.into_iter().map(|on| (on, Protocols::All));
         let web_only = self.web.iter().cloned().map(|on| (on, Protocols::Http));
-        for (listener, speaks) in listeners.chain(web_only) {
+        for (listener, protocols) in listeners.chain(web_only) {
             let on = listener.address().to_owned();
-            let entrance = {
+            let acceptor = {
                 let _inside = runtime.enter();
                 listener.open()
             };
-            let entrance = entrance.map_err(|source| Error::Listen {
+            let acceptor = acceptor.map_err(|source| Error::Listen {
                 address: on,
                 source,
             })?;
-            runtime.spawn(listener::listen(entrance, speaks, door.clone()));
+            runtime.spawn(listener::listen(acceptor, protocols, services.clone()));
         }
         runtime.spawn(pending_promotions::keep(
             handle.clone(),
             promised,
             self.directory.clone(),
         ));
-        let lookout = Rediscovery {
+        let rediscovery = Rediscovery {
             handle,
             addresses,
             servers: self.join.clone(),
-            ways,
+            clients,
             command,
-            patience: self.options.election_timeout().1 * rediscovery::PATIENCE,
+            time_limit: self.options.election_timeout().1 * rediscovery::INITIAL_DELAY_TIMEOUTS,
         };
-        runtime.spawn(lookout.run());
+        runtime.spawn(rediscovery.run());
         Ok(node)
     }
 

@@ -22,10 +22,10 @@ use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use super::GREETING_TIMEOUT;
+use super::HANDSHAKE_TIMEOUT;
 use super::trust_watch::Watched;
 use crate::certificates::Certificates;
-use crate::sys::stream::{OwnedFd, adopt, hurry};
+use crate::sys::stream::{OwnedFd, adopt, set_nodelay};
 
 type Function = dyn Fn(&str) -> io::Result<OwnedFd> + Send + Sync;
 
@@ -51,11 +51,11 @@ pub(crate) struct Connector {
     /// `None` means TCP.
     dial: Option<Dial>,
     certificates: Option<Arc<Certificates>>,
-    under_way: Mutex<UnderWay>,
+    active: Mutex<ActiveDials>,
 }
 
 #[derive(Debug)]
-struct UnderWay {
+struct ActiveDials {
     /// Each thread holds a clone. `None` once the node stops.
     alive: Option<Sender<Infallible>>,
     all_done: Receiver<Infallible>,
@@ -66,7 +66,7 @@ struct UnderWay {
 impl Connector {
     pub(crate) fn new(dial: Option<Dial>, certificates: Option<Arc<Certificates>>) -> Self {
         let (alive, all_done) = channel();
-        let under_way = UnderWay {
+        let active = ActiveDials {
             alive: Some(alive),
             all_done,
             threads: Vec::new(),
@@ -74,7 +74,7 @@ impl Connector {
         Self {
             dial,
             certificates,
-            under_way: Mutex::new(under_way),
+            active: Mutex::new(active),
         }
     }
 
@@ -91,7 +91,7 @@ impl Connector {
         };
         let connection = certificates.credentials.connection_to(address);
         let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
-        match timeout(GREETING_TIMEOUT, socket.handshake(None)).await {
+        match timeout(HANDSHAKE_TIMEOUT, socket.handshake(None)).await {
             Ok(Ok(())) => match socket.certificates().first() {
                 Some(shown) if certificates.may_be_node(shown) => Ok(socket),
                 _ => Err(io::Error::other(
@@ -101,7 +101,7 @@ impl Connector {
             Ok(Err(error)) if !certificates.are_required() && !speaks_tls(&error) => {
                 Ok(Socket::new(self.connect(address).await?))
             }
-            Ok(Err(error)) => Err(in_words(error)),
+            Ok(Err(error)) => Err(explain_tls_error(error)),
             Err(_) => Err(late()),
         }
     }
@@ -138,9 +138,9 @@ impl Connector {
             let gone = |_| io::Error::other("the function that connects has panicked");
             return adopt(stream.await.map_err(gone)??);
         }
-        let stream = timeout(GREETING_TIMEOUT, TcpStream::connect(address)).await;
+        let stream = timeout(HANDSHAKE_TIMEOUT, TcpStream::connect(address)).await;
         let stream = stream.map_err(|_| late())??;
-        hurry(&stream);
+        set_nodelay(&stream);
         Ok(stream)
     }
 
@@ -149,8 +149,8 @@ impl Connector {
         dial: Dial,
         address: String,
     ) -> io::Result<oneshot::Receiver<io::Result<OwnedFd>>> {
-        let mut under_way = self.under_way.lock();
-        let Some(alive) = under_way.alive.clone() else {
+        let mut active = self.active.lock();
+        let Some(alive) = active.alive.clone() else {
             return Err(io::Error::other("this node stops"));
         };
         let (answer, answered) = oneshot::channel();
@@ -164,31 +164,29 @@ impl Connector {
         };
         let thread = std::thread::Builder::new().name("ferrolite-dial".to_owned());
         let thread = thread.spawn(call)?;
-        under_way
-            .threads
-            .retain(|(_, thread)| !thread.is_finished());
-        under_way.threads.push((called, thread));
+        active.threads.retain(|(_, thread)| !thread.is_finished());
+        active.threads.push((called, thread));
         Ok(answered)
     }
 
     /// Whether the dial function is running for this address.
     pub(super) fn is_calling(&self, address: &str) -> bool {
-        let under_way = self.under_way.lock();
-        let mut threads = under_way.threads.iter();
+        let active = self.active.lock();
+        let mut threads = active.threads.iter();
         threads.any(|(called, thread)| called == address && !thread.is_finished())
     }
 
     /// Rejects further calls.
     pub(crate) fn forbid(&self) {
-        self.under_way.lock().alive = None;
+        self.active.lock().alive = None;
     }
 
-    /// Rejects further calls, and waits at most `patience` for those in progress.
-    pub(crate) fn end(&self, patience: Duration) {
+    /// Rejects further calls, and waits at most `time_limit` for those in progress.
+    pub(crate) fn end(&self, time_limit: Duration) {
         self.forbid();
-        let mut under_way = self.under_way.lock();
-        let ended = under_way.all_done.recv_timeout(patience);
-        for (_, thread) in std::mem::take(&mut under_way.threads) {
+        let mut active = self.active.lock();
+        let ended = active.all_done.recv_timeout(time_limit);
+        for (_, thread) in std::mem::take(&mut active.threads) {
             if ended == Err(RecvTimeoutError::Timeout) && !thread.is_finished() {
                 log::warn!(
                     "a call for a stream to another node does not end; its thread stays until it does"
@@ -205,7 +203,7 @@ fn late() -> io::Error {
 }
 
 /// Replaces the message of a TLS error with a readable explanation.
-pub(super) fn in_words(error: io::Error) -> io::Error {
+pub(super) fn explain_tls_error(error: io::Error) -> io::Error {
     match explain(&error) {
         Some(words) => io::Error::new(error.kind(), words),
         None => error,
@@ -228,7 +226,7 @@ mod tests {
 
     /// The returned socket is a bidirectional stream. A failure, a non-stream descriptor and a panic become errors.
     #[tokio::test]
-    async fn a_stream_or_the_reason() {
+    async fn dial_returns_a_stream_or_an_error() {
         let (near, far) = UnixStream::pair().unwrap();
         let near = Mutex::new(Some(near));
         let calls = Connector::new(
@@ -322,7 +320,7 @@ mod tests {
 
     /// Shutdown does not wait indefinitely for a blocked dial function, and a socket that it returns later is closed.
     #[tokio::test]
-    async fn a_call_that_blocks_is_left_alone() {
+    async fn a_blocked_dial_does_not_block_shutdown() {
         let (go_on, wait) = channel::<()>();
         let (near, far) = UnixStream::pair().unwrap();
         let given = Mutex::new((wait, Some(near)));

@@ -14,7 +14,7 @@ use ferrolite_wire::{
 };
 use tokio::time::timeout;
 
-use super::{Connector, GREETING_TIMEOUT};
+use super::{Connector, HANDSHAKE_TIMEOUT};
 use crate::replica::event::{Claim, Event};
 use crate::replica::handle::Handle;
 
@@ -40,7 +40,7 @@ pub(super) async fn investigate(
         }
         members(&socket).await
     };
-    match timeout(GREETING_TIMEOUT, asked)
+    match timeout(HANDSHAKE_TIMEOUT, asked)
         .await
         .unwrap_or_else(|late| Err(late.into()))
     {

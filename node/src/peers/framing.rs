@@ -17,7 +17,7 @@ pub(super) const MAX_FRAME_BYTES: u32 = 64 << 20;
 pub(crate) const FRAME_HEADER_BYTES: usize = 8;
 /// The memory allocated for a frame before any of it has arrived. Beyond that, the buffer grows with the data received,
 /// not with the announced length.
-const AT_ONCE_BYTES: usize = 2 << 20;
+const PREALLOCATED_BYTES: usize = 2 << 20;
 
 /// Appends the header of a frame whose body is `head` followed by `data`.
 ///
@@ -81,7 +81,7 @@ pub(super) async fn read_frame_within(
     if len > limit_bytes {
         return Err(invalid("a frame is longer than any peer sends"));
     }
-    let mut body = buffers.take(AT_ONCE_BYTES.min(len as usize));
+    let mut body = buffers.take(PREALLOCATED_BYTES.min(len as usize));
     let mut limited = reader.take(u64::from(len));
     while limited.limit() > 0 {
         if limited.read_buf(&mut body).await? == 0 {
@@ -123,7 +123,7 @@ mod tests {
     proptest! {
         /// Frames round-trip with any buffer size.
         #[test]
-        fn come_out_as_they_went_in(
+        fn frames_round_trip(
             bodies in prop::collection::vec(
                 (prop::collection::vec(any::<u8>(), 0..200), prop::collection::vec(any::<u8>(), 0..300)),
                 0..8,
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn large_and_damaged() {
         run(async {
-            let large = vec![5; 3 * AT_ONCE_BYTES / 2];
+            let large = vec![5; 3 * PREALLOCATED_BYTES / 2];
             let mut bytes = written(&[(vec![1, 2], large.clone())]);
             let buffers = Buffers::new();
             let body = read_frame(&mut &bytes[..], &buffers).await.unwrap();

@@ -14,21 +14,21 @@ use tokio::time::{Instant, timeout};
 
 use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within};
 use super::handshake::{Hello, Identity};
-use super::{Addresses, Connector, GREETING_TIMEOUT, foreign_cluster};
+use super::{Addresses, Connector, HANDSHAKE_TIMEOUT, foreign_cluster};
 use crate::buffers::Buffers;
 use crate::messages::{AUTOMATIC_ROLE, IS_RESPONSE, PageMessage, PeerMessage};
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
 /// Maximum size of a handshake frame. The sender is untrusted until it is checked.
-const GREETING_BYTES: u32 = 4 << 10;
+const MAX_HANDSHAKE_BYTES: u32 = 4 << 10;
 /// Size of the read buffer for small messages. A large message is read directly into its own buffer.
 const READ_BYTES: usize = 16 << 10;
 /// After this many consecutive small messages, the pooled buffers for large ones are freed.
 const SMALL_MESSAGES: u32 = 256;
 const SMALL_BYTES: usize = 64 << 10;
 /// How long reading pauses while the replica is overloaded.
-const BEHIND_PAUSE: Duration = Duration::from_millis(1);
+const BACKPRESSURE_DELAY: Duration = Duration::from_millis(1);
 /// How often the progress of a slowly arriving message is reported, so that neither side considers the connection
 /// silent.
 const RECEIVING_INTERVAL: Duration = Duration::from_millis(100);
@@ -50,23 +50,23 @@ pub(crate) async fn accept(
     handle: Handle,
     addresses: Arc<Addresses>,
     calls: Arc<Connector>,
-    visitor: Inbound,
+    inbound: Inbound,
 ) {
-    let (from, address) = visitor.announced;
+    let (from, address) = inbound.announced;
     let buffers = Buffers::new();
-    let received = std::io::Cursor::new(visitor.received.freeze());
-    let stream = AsyncReadExt::chain(received, visitor.socket);
+    let received = std::io::Cursor::new(inbound.received.freeze());
+    let stream = AsyncReadExt::chain(received, inbound.socket);
     let mut reader = BufReader::with_capacity(READ_BYTES, stream);
-    let greeting = read_frame_within(&mut reader, &buffers, GREETING_BYTES, || {});
-    let hello = match timeout(GREETING_TIMEOUT, greeting).await {
+    let greeting = read_frame_within(&mut reader, &buffers, MAX_HANDSHAKE_BYTES, || {});
+    let hello = match timeout(HANDSHAKE_TIMEOUT, greeting).await {
         Ok(Ok(bytes)) => Hello::decode(bytes),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("no greeting came in time".to_owned()),
     };
-    let admitted = hello.as_ref().ok().filter(|_| visitor.refusal.is_none());
+    let admitted = hello.as_ref().ok().filter(|_| inbound.refusal.is_none());
     let claimant = admitted.filter(|hello| hello.claims(&identity));
     let claimant = claimant.map(|hello| hello.cluster);
-    let checked = match visitor.refusal {
+    let checked = match inbound.refusal {
         Some(reason) => Err(reason),
         None => hello.and_then(|hello| hello.check(&identity, from).map(|()| hello)),
     };
@@ -142,7 +142,7 @@ async fn receive(
         if !holds_frame(reader.buffer()) || handle.driver.is_behind() {
             handle.driver.drive();
             while handle.driver.is_behind() {
-                tokio::time::sleep(BEHIND_PAUSE).await;
+                tokio::time::sleep(BACKPRESSURE_DELAY).await;
             }
         }
         let mut reported_at = None;

@@ -36,7 +36,7 @@ pub(crate) use self::connector::{Connector, Dial};
 pub(crate) use self::handshake::Identity;
 pub(crate) use self::inbound::{Inbound, accept};
 use self::outbound::Outbound;
-use self::send_queue::Outgoing;
+use self::send_queue::SendQueue;
 pub(crate) use self::trust_watch::Watched;
 use crate::liveness::Redial;
 use crate::messages::PeerMessage;
@@ -44,18 +44,18 @@ use crate::replica::handle::Handle;
 use crate::replica::transport::Transport;
 
 /// Timeout for a peer to accept a connection, and to respond to the handshake.
-const GREETING_TIMEOUT: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The addresses that nodes have announced, and their newest inbound connections.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
-    told: Mutex<HashMap<NodeId, Told>>,
+    announced: Mutex<HashMap<NodeId, Announced>>,
     /// Dropping a sender closes the connection that has the receiver.
     accepted: Mutex<HashMap<NodeId, oneshot::Sender<()>>>,
 }
 
 #[derive(Debug)]
-struct Told {
+struct Announced {
     address: String,
     /// The configured address at the time of the announcement. A different configured address is newer.
     known: Option<String>,
@@ -74,17 +74,19 @@ impl Addresses {
 
     /// Records that a node is reachable at `address`, while its configured address, if any, is `known`.
     pub(crate) fn note(&self, id: NodeId, address: String, known: Option<String>) {
-        self.told.lock().insert(id, Told { address, known });
+        self.announced
+            .lock()
+            .insert(id, Announced { address, known });
     }
 
     /// Returns a node's address: the newer of the configured and the announced one.
     pub(crate) fn find(&self, id: NodeId, known: Option<&str>) -> Option<String> {
-        let told = self.told.lock();
-        let own = told.get(&id).filter(|told| match known {
-            Some(known) => told.known.as_deref() == Some(known),
+        let announced = self.announced.lock();
+        let own = announced.get(&id).filter(|announced| match known {
+            Some(known) => announced.known.as_deref() == Some(known),
             None => true,
         });
-        own.map(|told| told.address.clone())
+        own.map(|announced| announced.address.clone())
             .or_else(|| known.map(str::to_owned))
     }
 }
@@ -103,7 +105,7 @@ pub(crate) struct Peers {
 #[derive(Debug)]
 struct Link {
     address: String,
-    outgoing: Arc<Outgoing>,
+    outgoing: Arc<SendQueue>,
     /// Whether messages were queued since the last flush.
     dirty: bool,
     task: tokio::task::AbortHandle,
@@ -143,7 +145,7 @@ impl Peers {
             .get(&to)
             .is_some_and(|link| link.address == address && !link.task.is_finished());
         if !known {
-            let outgoing = Arc::<Outgoing>::default();
+            let outgoing = Arc::<SendQueue>::default();
             let line = Outbound {
                 identity: Arc::clone(&self.identity),
                 handle: self.handle.clone(),

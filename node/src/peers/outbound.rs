@@ -18,11 +18,11 @@ use ferrolite_wire::{Request, Version};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::GREETING_TIMEOUT;
-use super::connector::{Connector, in_words};
+use super::HANDSHAKE_TIMEOUT;
+use super::connector::{Connector, explain_tls_error};
 use super::framing::{put_frame, read_frame};
 use super::handshake::{Hello, Identity};
-use super::send_queue::Outgoing;
+use super::send_queue::SendQueue;
 use crate::buffers::Buffers;
 use crate::liveness::Redial;
 use crate::messages::{
@@ -32,7 +32,7 @@ use crate::messages::{
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
-const FIRST_PAUSE: Duration = Duration::from_millis(20);
+const MIN_BACKOFF: Duration = Duration::from_millis(20);
 /// The maximum interval between two attempts while messages are waiting.
 const RETRY_INTERVAL: Duration = Duration::from_millis(400);
 /// The maximum interval while there is nothing to send.
@@ -45,33 +45,33 @@ pub(super) struct Outbound {
     pub(super) to: NodeId,
     pub(super) address: String,
     pub(super) calls: Arc<Connector>,
-    pub(super) outgoing: Arc<Outgoing>,
+    pub(super) outgoing: Arc<SendQueue>,
 }
 
 impl Outbound {
     pub(super) async fn run(self) {
-        let line = Arc::new(self);
-        let mut pause = FIRST_PAUSE;
+        let outbound = Arc::new(self);
+        let mut pause = MIN_BACKOFF;
         let mut cause = None;
-        while let Some((socket, distrusted)) = line.dial(&mut pause, cause).await {
+        while let Some((socket, distrusted)) = outbound.dial(&mut pause, cause).await {
             let tls = !socket.certificates().is_empty();
-            log::info!(peer = line.to, address:% = line.address, tls; "connected to a peer");
+            log::info!(peer = outbound.to, address:% = outbound.address, tls; "connected to a peer");
             let connected_at = Instant::now();
-            let ended = line.attend(socket, distrusted).await;
+            let ended = outbound.attend(socket, distrusted).await;
             // A peer that accepts connections and closes them at once is not dialled in a tight loop.
             if connected_at.elapsed() >= RETRY_INTERVAL {
-                pause = FIRST_PAUSE;
+                pause = MIN_BACKOFF;
             }
             match &ended {
                 Ok(Redial::Silent) => {
-                    log::info!(peer = line.to; "the connection to a peer is silent; reconnecting");
+                    log::info!(peer = outbound.to; "the connection to a peer is silent; reconnecting");
                 }
                 Ok(Redial::Greeted) => {
-                    log::debug!(peer = line.to; "a peer has reconnected; replacing the connection to it");
+                    log::debug!(peer = outbound.to; "a peer has reconnected; replacing the connection to it");
                 }
                 Err(error) => {
-                    log::info!(peer = line.to, error:%; "the connection to a peer broke");
-                    if !line.report_failure() {
+                    log::info!(peer = outbound.to, error:%; "the connection to a peer broke");
+                    if !outbound.report_failure() {
                         return;
                     }
                     sleep(pause).await;
@@ -95,8 +95,8 @@ impl Outbound {
         loop {
             // The application's dial function runs at most once at a time per member.
             if is_due && (attempts.is_empty() || !self.calls.is_calling(&self.address)) {
-                let (line, responds) = (Arc::clone(self), cause == Some(Redial::Greeted));
-                attempts.spawn(async move { line.connect(responds).await });
+                let (outbound, responds) = (Arc::clone(self), cause == Some(Redial::Greeted));
+                attempts.spawn(async move { outbound.connect(responds).await });
                 begun_at = Instant::now();
             }
             if is_due {
@@ -158,7 +158,7 @@ impl Outbound {
     ) -> Result<(Socket, impl Future<Output = ()> + use<>), String> {
         let opened = self.calls.open_with_distrust(&self.address).await;
         let (socket, distrusted) = opened.map_err(|error| error.to_string())?;
-        let socket = timeout(GREETING_TIMEOUT, self.greet(socket, responds))
+        let socket = timeout(HANDSHAKE_TIMEOUT, self.greet(socket, responds))
             .await
             .unwrap_or_else(|_| Err("it did not answer in time".to_owned()))?;
         if let Some(certificates) = self.calls.certificates() {
@@ -169,7 +169,7 @@ impl Outbound {
 
     async fn greet(&self, mut socket: Socket, responds: bool) -> Result<Socket, String> {
         // If the peer does not trust this node, the TLS error appears here.
-        let said = |error| in_words(error).to_string();
+        let said = |error| explain_tls_error(error).to_string();
         let mut out = BytesMut::new();
         out.put_slice(&Version::One.encode());
         let connect = Request::Connect {
@@ -237,6 +237,6 @@ async fn closed(socket: &Socket) -> Error {
     match socket.read(&mut BytesMut::new()).await {
         Ok(0) => Error::new(ErrorKind::ConnectionReset, "closed by the peer"),
         Ok(_) => Error::new(ErrorKind::InvalidData, "the peer wrote where it never does"),
-        Err(error) => in_words(error),
+        Err(error) => explain_tls_error(error),
     }
 }

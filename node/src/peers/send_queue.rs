@@ -25,13 +25,13 @@ use crate::peers::framing::{FRAME_HEADER_BYTES, put_prefix};
 /// this in flight, so the limit only affects a peer that does not read.
 const MAX_WAITING_BYTES: usize = 64 << 20;
 /// Maximum number of slices in one vectored write.
-const PIECES_AT_ONCE: usize = 64;
+const MAX_IO_SLICES: usize = 64;
 /// Longer messages are not copied.
-const COPIED_BYTES: usize = 4096;
+const MAX_COPIED_BYTES: usize = 4096;
 
 /// See the [module](self).
 #[derive(Debug, Default)]
-pub(crate) struct Outgoing {
+pub(crate) struct SendQueue {
     queue: Mutex<Queue>,
     /// Notified when the socket is full or has failed, so that the connection's task takes over.
     stuck: Notify,
@@ -52,7 +52,7 @@ struct Queue {
     redial: Option<Redial>,
 }
 
-impl Outgoing {
+impl SendQueue {
     /// Queues a message whose body is `head` followed by `data`. Returns false if it was dropped.
     pub(crate) fn push(&self, head: Bytes, data: Bytes) -> bool {
         let mut queue = self.queue.lock();
@@ -66,7 +66,7 @@ impl Outgoing {
         }
         queue.waiting_bytes += FRAME_HEADER_BYTES + len;
         for piece in [head, data] {
-            if piece.len() <= COPIED_BYTES {
+            if piece.len() <= MAX_COPIED_BYTES {
                 queue.tail.put_slice(&piece);
             } else {
                 queue.close_tail();
@@ -172,7 +172,7 @@ impl Queue {
             let written = if self.pieces.is_empty() {
                 socket.try_flush().map(|()| 0)
             } else {
-                let pieces = self.pieces.iter().take(PIECES_AT_ONCE);
+                let pieces = self.pieces.iter().take(MAX_IO_SLICES);
                 let pieces: Vec<_> = pieces.map(|piece| IoSlice::new(piece)).collect();
                 socket.try_write(&pieces)
             };
@@ -227,7 +227,7 @@ mod tests {
     #[tokio::test]
     async fn arrives_in_order() {
         let (stream, mut peer) = pair().await;
-        let outgoing = Arc::new(Outgoing::default());
+        let outgoing = Arc::new(SendQueue::default());
         let mut sent = Vec::new();
         for nth in 0..200_u32 {
             let len = if nth % 7 == 0 { 200_000 } else { 40 };
@@ -256,7 +256,7 @@ mod tests {
     /// A peer that does not read costs bounded memory, and unsent messages are dropped with the connection.
     #[tokio::test]
     async fn is_bounded() {
-        let outgoing = Outgoing::default();
+        let outgoing = SendQueue::default();
         let body = Bytes::from(vec![0; 1 << 20]);
         let taken = (0..100)
             .filter(|_| outgoing.push(Bytes::new(), body.clone()))

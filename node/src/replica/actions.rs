@@ -14,8 +14,8 @@ impl Replica {
     /// Executes the core's actions until none are left, and publishes the resulting status.
     pub(super) fn act(&mut self, now: u64, peers: &mut dyn Transport) {
         self.redial(now, peers);
-        self.pursue_changes(now);
-        self.pursue_transfers(now);
+        self.advance_changes(now);
+        self.advance_transfers(now);
         loop {
             let actions = self.raft.take_actions();
             // Update the lease before sending any message that may end it.
@@ -31,7 +31,7 @@ impl Replica {
             for action in actions {
                 self.perform(now, action, peers);
             }
-            self.pursue_changes(now);
+            self.advance_changes(now);
         }
         self.record_terms();
         self.introduce(now);
@@ -39,9 +39,9 @@ impl Replica {
             self.connections.send(now, to, &message, peers);
         }
         self.watch_disk(now);
-        self.pursue_erasure(now);
+        self.advance_purge(now);
         self.continue_phase();
-        self.make_files_sure();
+        self.verify_files();
         self.publish();
         self.end_drain(now);
         self.answer_transfers();

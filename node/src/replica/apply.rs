@@ -78,7 +78,7 @@ impl Replica {
                 if is_deletion {
                     // Remove the database's file soon, even if little else is written.
                     self.files.want_checkpoint();
-                    self.erasure.note(now, entry.index);
+                    self.pending_purge.note(now, entry.index);
                 }
             }
             EntryKind::Config => {}

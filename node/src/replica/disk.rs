@@ -7,7 +7,7 @@
 //! descriptors*.
 //!
 //! The other nodes must know, so that leadership goes to one that can write. A node signals the condition with an
-//! election weight of [`UNABLE`] or more, which is part of every heartbeat response. Older versions do not send such a
+//! election weight of [`UNHEALTHY_WEIGHT`] or more, which is part of every heartbeat response. Older versions do not send such a
 //! weight, but they understand it and transfer leadership to another node if there is one.
 
 use std::sync::atomic::Ordering;
@@ -15,16 +15,16 @@ use std::sync::atomic::Ordering;
 use ferrolite_consensus::NodeId;
 
 use super::Replica;
-use crate::storage::disk_space::Look;
+use crate::storage::disk_space::DiskState;
 use crate::storage::log_writer::{Stored, Work};
 
 /// An election weight greater than any that can be configured.
-const UNABLE: u32 = 1 << 30;
+const UNHEALTHY_WEIGHT: u32 = 1 << 30;
 /// The disk counts as hung when a log write has not completed after this many maximum election timeouts.
 const HANGS_AFTER_TIMEOUTS: u64 = 4;
 /// The disk counts as full after this many consecutive checks find it short of space. After the first, unneeded log is
 /// dropped.
-const FULL_AFTER_LOOKS: u32 = 2;
+const FULL_AFTER_CHECKS: u32 = 2;
 
 /// The state of the disk.
 #[derive(Debug)]
@@ -62,8 +62,8 @@ impl Health {
         self.short > 0
     }
 
-    const fn is_unable(&self) -> bool {
-        self.hangs || self.short >= FULL_AFTER_LOOKS || self.starved >= FULL_AFTER_LOOKS
+    const fn is_unhealthy(&self) -> bool {
+        self.hangs || self.short >= FULL_AFTER_CHECKS || self.starved >= FULL_AFTER_CHECKS
     }
 }
 
@@ -89,28 +89,28 @@ impl Replica {
     }
 
     /// Handles the result of a check of the data directory.
-    pub(super) fn looked_at_disk(&mut self, now: u64, look: Look) {
+    pub(super) fn disk_checked(&mut self, now: u64, look: DiskState) {
         self.health.starved = match self.is_starved() {
             true => self.health.starved.saturating_add(1),
             false => 0,
         };
         match look {
-            Look::Gone => {
+            DiskState::Gone => {
                 let directory = self.node.store.space.directory().display();
                 let reason =
                     format!("the data directory {directory} was deleted under the running node");
                 self.halt(now, reason);
             }
-            Look::Short => {
+            DiskState::Short => {
                 self.health.short = self.health.short.saturating_add(1);
-                self.send_work(Work::GiveBack);
+                self.send_work(Work::DropSpares);
                 if let Some(leadership) = &mut self.leadership {
                     leadership.reach.end();
                 }
                 // Checkpointed entries can leave the log. A checkpoint that is already running reports its own result.
                 self.checkpoint();
             }
-            Look::Enough => self.health.short = 0,
+            DiskState::Enough => self.health.short = 0,
         }
     }
 
@@ -124,28 +124,28 @@ impl Replica {
     }
 
     /// The timeout for a log write.
-    fn disk_patience_ms(&self) -> u64 {
+    fn disk_timeout_ms(&self) -> u64 {
         let timeout = self.raft.options().election_timeout_max_ms;
         timeout.saturating_mul(HANGS_AFTER_TIMEOUTS)
     }
 
     /// When the disk will count as hung, or when leadership must be transferred.
     pub(super) fn disk_due_at(&self) -> Option<u64> {
-        if self.health.is_unable() && self.raft.is_leader() {
+        if self.health.is_unhealthy() && self.raft.is_leader() {
             return Some(self.health.may_try_at);
         }
         let since = self.health.since.filter(|_| !self.health.hangs)?;
-        Some(since.saturating_add(self.disk_patience_ms() + 1))
+        Some(since.saturating_add(self.disk_timeout_ms() + 1))
     }
 
     /// Advertises whether this node can write, and transfers leadership if it cannot.
     pub(super) fn watch_disk(&mut self, now: u64) {
-        let patience = self.disk_patience_ms();
+        let timeout_ms = self.disk_timeout_ms();
         let since = match self.health.waiting {
             0 => now,
             _ => *self.health.since.get_or_insert(now),
         };
-        let hangs = now > since.saturating_add(patience);
+        let hangs = now > since.saturating_add(timeout_ms);
         if hangs != std::mem::replace(&mut self.health.hangs, hangs) {
             if hangs {
                 log::error!(
@@ -158,15 +158,18 @@ impl Replica {
         }
         // Advertise the condition before transferring, so that no node transfers if all disks fill up together.
         let has_trouble = hangs || self.health.is_short() || self.health.starved > 0;
-        let wish = self.health.weight.min(UNABLE - 1);
-        self.raft
-            .set_weight(if has_trouble { wish | UNABLE } else { wish });
-        if !self.health.is_unable() || !self.raft.is_leader() || now < self.health.may_try_at {
+        let weight = self.health.weight.min(UNHEALTHY_WEIGHT - 1);
+        self.raft.set_weight(if has_trouble {
+            weight | UNHEALTHY_WEIGHT
+        } else {
+            weight
+        });
+        if !self.health.is_unhealthy() || !self.raft.is_leader() || now < self.health.may_try_at {
             return;
         }
-        if let Some(able) = self.able_peer(now) {
+        if let Some(healthy) = self.healthy_peer(now) {
             log::warn!(
-                to = able,
+                to = healthy,
                 reason = match (hangs, self.health.is_short()) {
                     (true, _) => "its disk hangs",
                     (_, true) => "its disk is full",
@@ -181,14 +184,14 @@ impl Replica {
     }
 
     /// A voter that has responded recently, and reports that it can write.
-    fn able_peer(&self, now: u64) -> Option<NodeId> {
-        let patience = self.raft.options().election_timeout_max_ms;
+    fn healthy_peer(&self, now: u64) -> Option<NodeId> {
+        let timeout_ms = self.raft.options().election_timeout_max_ms;
         let members = self.raft.configuration()?;
         self.raft
             .peers()
-            .filter(|peer| members.is_voter(peer.id) && peer.weight < UNABLE)
+            .filter(|peer| members.is_voter(peer.id) && peer.weight < UNHEALTHY_WEIGHT)
             // A peer that has not responded yet has reported no weight.
-            .filter(|peer| peer.matched > 0 && now <= peer.contact_at.saturating_add(patience))
+            .filter(|peer| peer.matched > 0 && now <= peer.contact_at.saturating_add(timeout_ms))
             .min_by_key(|peer| peer.weight)
             .map(|peer| peer.id)
     }

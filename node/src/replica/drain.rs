@@ -146,7 +146,7 @@ impl Replica {
             return;
         }
         let limit_ms = GRACE_MS.saturating_add(self.raft.options().transfer_timeout_ms);
-        let transfers = self.requests.wanted_transfers.iter();
+        let transfers = self.requests.queued_transfers.iter();
         let changes = self.requests.changes.iter();
         let is_needed = transfers
             .filter_map(|transfer| transfer.draining_since)

@@ -34,11 +34,11 @@ use crate::storage::Completions;
 use crate::storage::log_writer::Stored;
 
 /// Maximum number of events handled in one round, so that timers and peers get their turn under any load.
-const EVENTS_AT_ONCE: usize = 256;
+const MAX_EVENTS_PER_ROUND: usize = 256;
 /// With more events queued, reading from peers pauses.
-const MANY_EVENTS: usize = 1024;
+const BACKPRESSURE_EVENTS: usize = 1024;
 /// The number of rounds that a thread with an event runs before it leaves the rest to the replica's own thread.
-const ROUNDS: usize = 8;
+const MAX_INLINE_ROUNDS: usize = 8;
 /// The maximum sleep while statements run, and how long after the last statement that limit applies.
 const LIGHT_SLEEP_MS: u64 = 50;
 const LIGHT_FOR_MS: u64 = 500;
@@ -46,8 +46,8 @@ const LIGHT_FOR_MS: u64 = 500;
 const REST_AFTER_MS: u64 = 10_000;
 
 /// Interval between checks of the data directory, and how much earlier a check may run if the thread is awake anyway.
-const LOOK_MS: u64 = 1000;
-const LOOK_EARLIER_MS: u64 = 250;
+const DISK_CHECK_MS: u64 = 1000;
+const DISK_CHECK_SLACK_MS: u64 = 250;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -57,20 +57,20 @@ pub(crate) struct Driver {
     state: std::sync::Mutex<State>,
     clock: Arc<Lease>,
     /// The replica's own thread, once it runs.
-    own: OnceLock<Own>,
+    timer: OnceLock<Timer>,
     /// When the replica's thread wakes by itself; 0 while it is awake.
     wakes_at: AtomicU64,
-    rest: IdleTracker,
+    idle: IdleTracker,
     rest_after_ms: AtomicU64,
     /// When the data directory is checked next.
-    looks_at: AtomicU64,
+    next_disk_check: AtomicU64,
     /// Whether the replica has stopped permanently.
     has_stopped: AtomicBool,
 }
 
 /// The thread or task that runs the replica's timers.
 #[derive(Debug)]
-enum Own {
+enum Timer {
     Thread(Thread),
     #[cfg(feature = "simulation")]
     Task(Arc<tokio::sync::Notify>),
@@ -106,11 +106,11 @@ impl Driver {
             waiting: Mutex::default(),
             state: std::sync::Mutex::new(State::Starting),
             clock,
-            own: OnceLock::new(),
+            timer: OnceLock::new(),
             wakes_at: AtomicU64::new(0),
-            rest: IdleTracker::default(),
+            idle: IdleTracker::default(),
             rest_after_ms: AtomicU64::new(REST_AFTER_MS),
-            looks_at: AtomicU64::new(0),
+            next_disk_check: AtomicU64::new(0),
             has_stopped: AtomicBool::new(false),
         }
     }
@@ -128,7 +128,7 @@ impl Driver {
 
     /// Whether so many events are queued that callers should apply backpressure.
     pub(crate) fn is_behind(&self) -> bool {
-        self.waiting.lock().len() > MANY_EVENTS
+        self.waiting.lock().len() > BACKPRESSURE_EVENTS
     }
 
     /// [Queues](Self::post) an event and drives the replica.
@@ -139,7 +139,7 @@ impl Driver {
 
     /// Processes the queued events on this thread, unless another thread already does.
     pub(crate) fn drive(&self) {
-        for _ in 0..ROUNDS {
+        for _ in 0..MAX_INLINE_ROUNDS {
             let mut state = match self.state.try_lock() {
                 Ok(state) => state,
                 // The thread that holds the lock checks the queue again after releasing it.
@@ -172,17 +172,17 @@ impl Driver {
 
     /// Wakes the replica's thread.
     fn wake(&self) {
-        match self.own.get() {
-            Some(Own::Thread(thread)) => thread.unpark(),
+        match self.timer.get() {
+            Some(Timer::Thread(thread)) => thread.unpark(),
             #[cfg(feature = "simulation")]
-            Some(Own::Task(bell)) => bell.notify_one(),
+            Some(Timer::Task(bell)) => bell.notify_one(),
             None => {}
         }
     }
 
     /// Records that a statement runs.
     pub(crate) fn note_activity(&self) {
-        if self.rest.note_activity() {
+        if self.idle.note_activity() {
             self.wake();
         }
     }
@@ -191,7 +191,7 @@ impl Driver {
     /// statements run; it returns whether one is running.
     pub(crate) fn run(&self, between: impl Fn() -> bool) {
         // Only this thread sets it.
-        let _ = self.own.set(Own::Thread(std::thread::current()));
+        let _ = self.timer.set(Timer::Thread(std::thread::current()));
         loop {
             self.look();
             let mut state = match self.state.lock() {
@@ -228,8 +228,8 @@ impl Driver {
         };
         let due = replica
             .due_at(now)
-            .min(self.looks_at.load(Ordering::Relaxed));
-        let is_light = self.rest.quiet_ms(now) < LIGHT_FOR_MS || !self.rest.try_park();
+            .min(self.next_disk_check.load(Ordering::Relaxed));
+        let is_light = self.idle.quiet_ms(now) < LIGHT_FOR_MS || !self.idle.try_park();
         let due = if is_light {
             due.min(now.saturating_add(LIGHT_SLEEP_MS))
         } else {
@@ -244,7 +244,7 @@ impl Driver {
     pub(crate) fn look(&self) {
         self.wakes_at.store(0, Ordering::Relaxed);
         let now = self.clock.now_ms();
-        let rests = self.rest.quiet_ms(now) >= self.rest_after_ms.load(Ordering::Relaxed);
+        let rests = self.idle.quiet_ms(now) >= self.rest_after_ms.load(Ordering::Relaxed);
         let store = match self.state.lock().as_deref_mut() {
             Ok(State::Running(running)) => {
                 running.replica.set_at_rest(now, rests);
@@ -253,11 +253,11 @@ impl Driver {
             // After a panic, the next round stops the replica.
             Ok(State::Starting | State::Stopped) | Err(_) => return,
         };
-        if now.saturating_add(LOOK_EARLIER_MS) < self.looks_at.load(Ordering::Relaxed) {
+        if now.saturating_add(DISK_CHECK_SLACK_MS) < self.next_disk_check.load(Ordering::Relaxed) {
             return;
         }
-        self.looks_at
-            .store(now.saturating_add(LOOK_MS), Ordering::Relaxed);
+        self.next_disk_check
+            .store(now.saturating_add(DISK_CHECK_MS), Ordering::Relaxed);
         if let Some(look) = store.space.look() {
             self.post(Event::Disk(look));
         }
@@ -267,7 +267,7 @@ impl Driver {
     #[cfg(feature = "simulation")]
     pub(crate) fn attend(&self, bell: Arc<tokio::sync::Notify>) {
         // In a simulation, only this method sets it.
-        let _ = self.own.set(Own::Task(bell));
+        let _ = self.timer.set(Timer::Task(bell));
     }
 
     /// The time until the next deadline, or `None` if the replica is gone.
@@ -303,7 +303,7 @@ impl Driver {
         };
         let events: Vec<Event> = {
             let mut waiting = self.waiting.lock();
-            let count = waiting.len().min(EVENTS_AT_ONCE);
+            let count = waiting.len().min(MAX_EVENTS_PER_ROUND);
             waiting.drain(..count).collect()
         };
         let now = self.clock.now_ms();
@@ -351,7 +351,7 @@ impl Completions<Stored> for Driver {
     }
 
     fn is_quiet(&self) -> bool {
-        self.rest.is_quiet()
+        self.idle.is_quiet()
     }
 }
 
@@ -369,6 +369,6 @@ impl Completions<Outcome> for Driver {
     }
 
     fn is_quiet(&self) -> bool {
-        self.rest.is_quiet()
+        self.idle.is_quiet()
     }
 }

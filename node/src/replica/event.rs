@@ -12,7 +12,7 @@ use crate::databases::live::LiveDatabase;
 use crate::error::Error;
 use crate::messages::PeerMessage;
 use crate::replica::Targets;
-use crate::storage::disk_space::Look;
+use crate::storage::disk_space::DiskState;
 use crate::storage::log_writer::Stored;
 use crate::storage::pages::{Encoded, SmallTransaction};
 use crate::storage::snapshot;
@@ -75,7 +75,7 @@ pub(crate) enum Event {
     /// Too many databases are open.
     Evict,
     /// The result of a check of the data directory.
-    Disk(Look),
+    Disk(DiskState),
     /// A completion from the log writer.
     Stored(Stored),
     /// A completion from the checkpointer.

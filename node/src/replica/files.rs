@@ -13,7 +13,7 @@ use crate::storage::capacity::Capacity;
 
 /// The minimum size that an entry counts towards a checkpoint. Small entries have a cost too, as frames of the engine's
 /// log and in redo.
-const LEAST_ENTRY_BYTES: u64 = 512;
+const MIN_ENTRY_BYTES: u64 = 512;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(super) struct Files {
     checkpoints: u32,
     /// The transactions that are incomplete at the applied index.
     pub(super) open: Assembler,
-    /// The applied index at the last [`Replica::make_files_sure`].
+    /// The applied index at the last [`Replica::verify_files`].
     examined_at: Index,
     /// The entry after which the log writer is about to restart the log.
     pub(super) log_reset_after: Option<Index>,
@@ -61,7 +61,7 @@ impl Files {
 
     /// Counts an applied entry with a payload of this length.
     pub(super) fn count(&mut self, len: usize) {
-        self.fresh_bytes += (len as u64).max(LEAST_ENTRY_BYTES);
+        self.fresh_bytes += (len as u64).max(MIN_ENTRY_BYTES);
     }
 
     /// Records that an applied entry has changed this database.
@@ -151,7 +151,7 @@ impl Replica {
 
     /// Finishes a checkpoint that a crash interrupted, and validates an installed snapshot, as soon as the necessary
     /// entries are applied. Before that, corruption cannot be distinguished from a torn page.
-    pub(super) fn make_files_sure(&mut self) {
+    pub(super) fn verify_files(&mut self) {
         let through = self.applied_in_log();
         let due = |newest| newest <= through;
         let mark = &self.node.store.mark;

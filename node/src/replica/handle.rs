@@ -28,14 +28,14 @@ use crate::storage::pages::{Encoder, SmallTransaction};
 
 /// The number of parts of a large transaction (about 1 MiB each) that are proposed together, and the number of such
 /// batches that may wait for a quorum. Together they bound the memory of a transaction of any size.
-const PARTS_AT_ONCE: usize = 2;
-const BATCHES_UNDER_WAY: usize = 2;
+const PARTS_PER_BATCH: usize = 2;
+const MAX_BATCHES_IN_FLIGHT: usize = 2;
 /// How long a client waits for a database that is being reopened before it gets `SQLITE_BUSY`.
-const REOPENING_PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
+const REOPEN_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// Waits until the oldest of these batches is committed.
-fn wait_for_first(under_way: &mut VecDeque<oneshot::Receiver<()>>) -> Result<(), Error> {
-    let Some(wait) = under_way.pop_front() else {
+fn wait_for_first(in_flight: &mut VecDeque<oneshot::Receiver<()>>) -> Result<(), Error> {
+    let Some(wait) = in_flight.pop_front() else {
         return Ok(());
     };
     wait.blocking_recv().map_err(|_| Error::LeadershipLost)
@@ -164,7 +164,7 @@ impl Handle {
         let id = self.store.next_transaction();
         let pages = database.sql.view().pages_of(transaction);
         let mut pages = pages.map(|page| page.map_err(unread));
-        let mut under_way = VecDeque::new();
+        let mut in_flight = VecDeque::new();
         let content = if SmallTransaction::is_one(transaction, &self.store.thresholds) {
             let pages = pages.collect::<Result<Vec<StagedPage>, Error>>()?;
             self.store.recall(&database.name, &pages);
@@ -178,7 +178,7 @@ impl Handle {
             let mut encoder = Encoder::new(&database.name, transaction.page_size, id)?
                 .with_part_bytes(self.store.thresholds.part_bytes);
             while let Some(page) = pages.next().transpose()? {
-                let Some(encoded) = encoder.push(&page, PARTS_AT_ONCE)? else {
+                let Some(encoded) = encoder.push(&page, PARTS_PER_BATCH)? else {
                     continue;
                 };
                 let (committed, wait) = oneshot::channel();
@@ -187,13 +187,13 @@ impl Handle {
                     content: Content::Entries(encoded),
                     then: Then::More(committed),
                 }));
-                under_way.push_back(wait);
-                if under_way.len() >= BATCHES_UNDER_WAY && self.workers.may_wait() {
-                    wait_for_first(&mut under_way)?;
+                in_flight.push_back(wait);
+                if in_flight.len() >= MAX_BATCHES_IN_FLIGHT && self.workers.may_wait() {
+                    wait_for_first(&mut in_flight)?;
                 }
             }
-            while !under_way.is_empty() && self.workers.may_wait() {
-                wait_for_first(&mut under_way)?;
+            while !in_flight.is_empty() && self.workers.may_wait() {
+                wait_for_first(&mut in_flight)?;
             }
             Content::Entries(encoder.finish(transaction.db_size, user.map(|user| &**user)))
         };
@@ -212,7 +212,7 @@ impl Handle {
     /// Opens the database `name` on the leader. Blocks on the disk.
     pub(crate) fn open_database(&self, name: &str) -> Result<Arc<LiveDatabase>, OpenRefusal> {
         if self.workers.may_wait() {
-            self.registry.wait_for_reopening(name, REOPENING_PATIENCE);
+            self.registry.wait_for_reopening(name, REOPEN_TIMEOUT);
         }
         let mut changed = None;
         let admission = Admission {

@@ -130,7 +130,7 @@ pub(crate) struct Replica {
     history: History,
     bootstrap: Bootstrap,
     health: Health,
-    erasure: Purge,
+    pending_purge: Purge,
 
     /// Outgoing messages other than Raft's.
     messages: Vec<(NodeId, PeerMessage)>,
@@ -194,7 +194,7 @@ impl Replica {
             history: History::new(terms),
             bootstrap,
             health: Health::new(options.weight),
-            erasure: Purge::new(past.deletion),
+            pending_purge: Purge::new(past.deletion),
             messages: Vec::new(),
             read_through: 0,
             confirmed_at: None,

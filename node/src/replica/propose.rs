@@ -241,7 +241,7 @@ impl Leadership {
         let (term, index) = (raft.term(), raft.last_index().saturating_add(1));
         let reach = self.reach.back_to(term, index);
         if reach.is_none() {
-            known.begin_anew(index);
+            known.note_anchor(index);
         }
         let EncodedSmall { encoded, images } =
             small.encode(&database.name, db_size, index, reach, known)?;

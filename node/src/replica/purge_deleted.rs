@@ -20,11 +20,11 @@ use super::{Phase, Replica};
 use crate::databases::checkpoint::Job;
 
 /// Delay after a deletion, so that followers that are about to fetch the same entries can still get them from the log.
-const MOMENT_MS: u64 = 1000;
+const INITIAL_DELAY_MS: u64 = 1000;
 /// Interval between two attempts.
-const PAUSE_MS: u64 = 2000;
+const RETRY_INTERVAL_MS: u64 = 2000;
 /// Interval between a successful purge and the next.
-const LONG_PAUSE_MS: u64 = 5000;
+const MIN_INTERVAL_MS: u64 = 5000;
 /// How long a purge waits for the backup before it logs a warning.
 const BACKUP_WARNING_MS: u64 = 30_000;
 /// How long a purge waits for the backup at most.
@@ -48,7 +48,7 @@ pub(super) struct Purge {
     /// The earliest time for the next attempt.
     due_at: u64,
     /// Whether a checkpoint was requested, after which the log is purged.
-    is_asked: bool,
+    is_requested: bool,
     backup: BackupWait,
 }
 
@@ -70,7 +70,7 @@ impl Purge {
     pub(super) fn note(&mut self, now: u64, deletion: Index) {
         let first = self.deletions.map_or(deletion, |(first, _)| first);
         if self.deletions.is_none() {
-            self.due_at = self.due_at.max(now.saturating_add(MOMENT_MS));
+            self.due_at = self.due_at.max(now.saturating_add(INITIAL_DELAY_MS));
         }
         self.deletions = Some((first, deletion));
     }
@@ -79,7 +79,7 @@ impl Purge {
     /// in any case. After a crash, only the deletion entry shows that there is something to erase.
     pub(super) fn wants(&self, can: Index, will: Index) -> bool {
         let first = self.deletions.map(|(first, _)| first);
-        first.is_some_and(|first| self.is_asked && first <= can || first < will)
+        first.is_some_and(|first| self.is_requested && first <= can || first < will)
     }
 
     /// Whether the backup was unavailable for so long that the purge proceeds without it.
@@ -118,7 +118,7 @@ impl Purge {
 
     /// Records that the request was sent to the log writer.
     pub(super) fn begun(&mut self) {
-        self.is_asked = false;
+        self.is_requested = false;
     }
 
     /// Records that everything before `first` is erased.
@@ -126,7 +126,7 @@ impl Purge {
         let left = self.deletions.filter(|(_, last)| *last > first);
         // The deletions between the first and the last are not tracked individually.
         self.deletions = left.map(|(_, last)| (last, last));
-        self.due_at = now.saturating_add(LONG_PAUSE_MS);
+        self.due_at = now.saturating_add(MIN_INTERVAL_MS);
         if self.deletions.is_none() {
             self.backup = BackupWait::None;
         }
@@ -135,27 +135,27 @@ impl Purge {
 
 impl Replica {
     /// Requests a checkpoint if a purge is pending. The log is [purged](Self::purge) after it.
-    pub(super) fn pursue_erasure(&mut self, now: u64) {
-        let Some((_, last)) = self.erasure.deletions else {
+    pub(super) fn advance_purge(&mut self, now: u64) {
+        let Some((_, last)) = self.pending_purge.deletions else {
             return;
         };
         let hold = &self.node.store.backup_hold;
-        let ignores_backup = self.erasure.ignores_backup();
+        let ignores_backup = self.pending_purge.ignores_backup();
         hold.set_awaited(if ignores_backup { 0 } else { last });
         let is_at_rest = matches!(self.phase(), None | Some(Phase::Serving));
-        if now < self.erasure.due_at
+        if now < self.pending_purge.due_at
             || self.files.is_checkpointing()
             || !is_at_rest
             || self.halted.is_some()
         {
             return;
         }
-        if self.erasure.waits_for_backup(now, hold.through()) {
-            self.erasure.due_at = now.saturating_add(MOMENT_MS);
+        if self.pending_purge.waits_for_backup(now, hold.through()) {
+            self.pending_purge.due_at = now.saturating_add(INITIAL_DELAY_MS);
             return;
         }
-        self.erasure.due_at = now.saturating_add(PAUSE_MS);
-        self.erasure.is_asked = true;
+        self.pending_purge.due_at = now.saturating_add(RETRY_INTERVAL_MS);
+        self.pending_purge.is_requested = true;
         self.send_job(Job::ForgetSnapshot { before: last });
         self.checkpoint();
     }
@@ -168,39 +168,42 @@ mod tests {
     /// A purge waits for the backup, but not indefinitely.
     #[test]
     fn waits_for_the_backup() {
-        let mut erasure = Purge::new(Some(10));
-        assert!(erasure.waits_for_backup(0, 9));
-        assert!(!erasure.waits_for_backup(1000, 10) && !erasure.ignores_backup());
-        assert!(erasure.waits_for_backup(2000, 9));
-        assert!(erasure.waits_for_backup(2000 + BACKUP_WARNING_MS, 9));
-        assert_eq!(erasure.backup, BackupWait::ReportedSince(2000));
-        assert!(erasure.waits_for_backup(1999 + BACKUP_TIMEOUT_MS, 9));
-        assert!(!erasure.waits_for_backup(2000 + BACKUP_TIMEOUT_MS, 9) && erasure.ignores_backup());
-        erasure.erased(3000 + BACKUP_TIMEOUT_MS, 10);
-        assert!(!erasure.ignores_backup());
+        let mut pending_purge = Purge::new(Some(10));
+        assert!(pending_purge.waits_for_backup(0, 9));
+        assert!(!pending_purge.waits_for_backup(1000, 10) && !pending_purge.ignores_backup());
+        assert!(pending_purge.waits_for_backup(2000, 9));
+        assert!(pending_purge.waits_for_backup(2000 + BACKUP_WARNING_MS, 9));
+        assert_eq!(pending_purge.backup, BackupWait::ReportedSince(2000));
+        assert!(pending_purge.waits_for_backup(1999 + BACKUP_TIMEOUT_MS, 9));
+        assert!(
+            !pending_purge.waits_for_backup(2000 + BACKUP_TIMEOUT_MS, 9)
+                && pending_purge.ignores_backup()
+        );
+        pending_purge.erased(3000 + BACKUP_TIMEOUT_MS, 10);
+        assert!(!pending_purge.ignores_backup());
     }
 
     /// Consecutive deletions are purged together, shortly after the first, and later ones do not delay it.
     #[test]
-    fn in_a_row() {
-        let mut erasure = Purge::default();
+    fn consecutive_deletions_share_a_purge() {
+        let mut pending_purge = Purge::default();
         for deletion in [10, 12, 14] {
-            erasure.note(deletion * 100, deletion);
+            pending_purge.note(deletion * 100, deletion);
         }
-        assert_eq!(erasure.due_at, 1000 + MOMENT_MS);
-        assert!(!erasure.wants(14, 10) && erasure.wants(14, 11));
-        erasure.is_asked = true;
-        assert!(erasure.wants(11, 1) && !erasure.wants(9, 1));
-        erasure.begun();
-        assert!(!erasure.wants(11, 1));
-        erasure.erased(3000, 13);
-        assert_eq!(erasure.deletions, Some((14, 14)));
-        assert_eq!(erasure.due_at, 3000 + LONG_PAUSE_MS);
-        erasure.note(3100, 20);
-        assert_eq!(erasure.deletions, Some((14, 20)));
-        erasure.erased(8000, 20);
-        assert_eq!(erasure.deletions, None);
-        erasure.note(8100, 30);
-        assert_eq!(erasure.due_at, 8000 + LONG_PAUSE_MS);
+        assert_eq!(pending_purge.due_at, 1000 + INITIAL_DELAY_MS);
+        assert!(!pending_purge.wants(14, 10) && pending_purge.wants(14, 11));
+        pending_purge.is_requested = true;
+        assert!(pending_purge.wants(11, 1) && !pending_purge.wants(9, 1));
+        pending_purge.begun();
+        assert!(!pending_purge.wants(11, 1));
+        pending_purge.erased(3000, 13);
+        assert_eq!(pending_purge.deletions, Some((14, 14)));
+        assert_eq!(pending_purge.due_at, 3000 + MIN_INTERVAL_MS);
+        pending_purge.note(3100, 20);
+        assert_eq!(pending_purge.deletions, Some((14, 20)));
+        pending_purge.erased(8000, 20);
+        assert_eq!(pending_purge.deletions, None);
+        pending_purge.note(8100, 30);
+        assert_eq!(pending_purge.due_at, 8000 + MIN_INTERVAL_MS);
     }
 }

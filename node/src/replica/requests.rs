@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use ferrolite_consensus::{Error as Refusal, Event as Input, Index, NodeId};
 
 use super::membership::changes::PendingChange;
-use super::membership::leader_transfer::WantedTransfer;
+use super::membership::leader_transfer::QueuedTransfer;
 use super::{Answer, Replica, reply};
 use crate::error::Error;
 
@@ -20,7 +20,7 @@ pub(super) struct Requests {
     /// Membership changes.
     pub(super) changes: VecDeque<PendingChange>,
     /// Leadership transfers that have not begun, and those that have.
-    pub(super) wanted_transfers: Vec<WantedTransfer>,
+    pub(super) queued_transfers: Vec<QueuedTransfer>,
     pub(super) transfers: Vec<(NodeId, Answer)>,
     /// Whether a transfer or a change is [draining](super::drain) the sessions.
     pub(super) is_draining: bool,

@@ -70,15 +70,15 @@ impl Replica {
             unwanted
         } else {
             let held = self.raft.is_leader().then_some(backed_up);
-            let wish = self.raft.purge_limit().min(held.unwrap_or(Index::MAX));
-            can_go.min(wish.max(excess))
+            let preferred = self.raft.purge_limit().min(held.unwrap_or(Index::MAX));
+            can_go.min(preferred.max(excess))
         };
-        let erasable = match self.erasure.ignores_backup() {
+        let erasable = match self.pending_purge.ignores_backup() {
             true => unwanted,
             false => unwanted.min(backed_up),
         };
         let (can, will) = (erasable.saturating_add(1), limit.saturating_add(1));
-        let erases = self.files.log_reset_after.is_none() && self.erasure.wants(can, will);
+        let erases = self.files.log_reset_after.is_none() && self.pending_purge.wants(can, will);
         if erases {
             limit = erasable.max(limit);
         }
@@ -105,7 +105,7 @@ impl Replica {
         );
         let first = limit.saturating_add(1);
         if erases {
-            self.erasure.begun();
+            self.pending_purge.begun();
             self.send_work(Work::Erase { first });
         } else {
             self.send_work(Work::Purge { first });
@@ -115,7 +115,7 @@ impl Replica {
     /// Abandons snapshots whose receivers do not keep up. Raft starts new ones for them.
     fn revoke_snapshots(&mut self) {
         let log = &self.node.store.log;
-        let wish = if self.health.is_short() {
+        let preferred = if self.health.is_short() {
             0
         } else {
             self.files.log_bytes
@@ -126,7 +126,7 @@ impl Replica {
             .iter()
             .filter(|(_, sending)| {
                 let kept = log.bytes_from(sending.index.saturating_add(1));
-                kept > sending.bytes.saturating_add(wish)
+                kept > sending.bytes.saturating_add(preferred)
             })
             .map(|(id, _)| *id)
             .collect();
@@ -141,8 +141,8 @@ impl Replica {
 
     /// The last entry that all reachable members have.
     fn wanted_by_peers(&self, now: u64) -> Index {
-        let patience = self.raft.options().election_timeout_max_ms;
-        let in_touch = |contact_at: u64| now <= contact_at.saturating_add(patience);
+        let timeout_ms = self.raft.options().election_timeout_max_ms;
+        let in_touch = |contact_at: u64| now <= contact_at.saturating_add(timeout_ms);
         self.raft
             .peers()
             .filter(|peer| in_touch(peer.contact_at))

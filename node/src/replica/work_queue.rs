@@ -17,29 +17,29 @@ pub(crate) struct WorkQueue<T> {
 impl<T> WorkQueue<T> {
     /// Creates a queue for a thread.
     pub(crate) fn new() -> (Self, Receiver<T>) {
-        let (queue, errands) = channel();
+        let (queue, receiver) = channel();
         let own = Self {
             queue,
             #[cfg(feature = "simulation")]
             bell: None,
         };
-        (own, errands)
+        (own, receiver)
     }
 
     /// Creates a queue for a task that `bell` wakes.
     #[cfg(feature = "simulation")]
     pub(crate) fn with_bell(bell: Arc<tokio::sync::Notify>) -> (Self, Receiver<T>) {
-        let (own, errands) = Self::new();
+        let (own, receiver) = Self::new();
         let own = Self {
             bell: Some(bell),
             ..own
         };
-        (own, errands)
+        (own, receiver)
     }
 
     /// Queues an item. Returns whether the receiver still exists.
-    pub(crate) fn send(&self, errand: T) -> bool {
-        let sent = self.queue.send(errand).is_ok();
+    pub(crate) fn send(&self, item: T) -> bool {
+        let sent = self.queue.send(item).is_ok();
         #[cfg(feature = "simulation")]
         if let Some(bell) = &self.bell {
             bell.notify_one();

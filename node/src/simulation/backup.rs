@@ -9,22 +9,22 @@ use ferrolite_wal::backend::FaultBackend;
 use tokio::time::Instant;
 
 use super::disk::SimDisk;
-use super::world::{EngineWorld, NodeClock, SeededRandom, SimClock};
+use super::world::{NodeClock, SeededRandom, SimClock, SimEngineEnvironment};
 use crate::backup::{Backup, Checked, Event};
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 
 /// More bytes than the databases of any simulation take.
-const PLENTY: u64 = 1 << 30;
+const DISK_BYTES: u64 = 1 << 30;
 
 /// The backup in the bucket of a simulated cluster.
 #[derive(Debug)]
 pub struct SimBackup(Backup);
 
 #[derive(Debug)]
-struct NoTime;
+struct StoppedClock;
 
-impl SimClock for NoTime {
+impl SimClock for StoppedClock {
     fn now_ms(&self) -> u64 {
         0
     }
@@ -99,14 +99,14 @@ impl SimBackup {
                 disk: Arc::new(SimDisk::new(
                     PathBuf::from("/restored"),
                     FaultBackend::new(),
-                    Arc::new(AtomicU64::new(PLENTY)),
+                    Arc::new(AtomicU64::new(DISK_BYTES)),
                 )),
-                clock: Arc::new(NodeClock(Arc::new(NoTime))),
+                clock: Arc::new(NodeClock(Arc::new(StoppedClock))),
                 random: Arc::clone(&random) as Arc<dyn Random>,
-                engine: Some(Engine(Arc::new(EngineWorld {
+                engine: Some(Engine(Arc::new(SimEngineEnvironment {
                     random: Arc::clone(&random),
                     start: Instant::now(),
-                    clock: Arc::new(NoTime),
+                    clock: Arc::new(StoppedClock),
                 }))),
                 workers: Workers::Caller,
             })

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use super::disk::SimDisk;
 use super::session::{Refused, Session as SimSession};
-use super::world::{EngineWorld, NodeClock, SeededRandom, SimClock};
+use super::world::{NodeClock, SeededRandom, SimClock, SimEngineEnvironment};
 use crate::backup::progress::Progress;
 use crate::backup::shipper::Shipper;
 use crate::databases::checkpoint::{Checkpointer, Job};
@@ -123,7 +123,7 @@ pub struct SimNode {
     id: NodeId,
     address: String,
     handle: Handle,
-    bells: Bells,
+    wakers: Wakers,
     log_writer: RefCell<LogWriter>,
     checkpointer: RefCell<Checkpointer>,
     backup: Option<Arc<Progress>>,
@@ -135,7 +135,7 @@ pub struct SimNode {
 }
 
 #[derive(Debug, Clone, Default)]
-struct Bells {
+struct Wakers {
     replica: Arc<Notify>,
     writes: Arc<Notify>,
     jobs: Arc<Notify>,
@@ -167,7 +167,7 @@ impl SimNode {
             seed,
             network,
             bucket,
-            bootstrap: founds,
+            bootstrap: bootstraps,
             leaves_role,
         } = setup;
         let random = Arc::new(SeededRandom::new(seed));
@@ -180,16 +180,16 @@ impl SimNode {
             )),
             clock: Arc::new(NodeClock(Arc::clone(&clock))),
             random: Arc::clone(&random) as Arc<dyn Random>,
-            engine: Some(Engine(Arc::new(EngineWorld {
+            engine: Some(Engine(Arc::new(SimEngineEnvironment {
                 random,
                 start: Instant::now(),
                 clock,
             }))),
             workers: Workers::Caller,
         };
-        let bells = Bells::default();
-        let (writes, to_write) = WorkQueue::with_bell(Arc::clone(&bells.writes));
-        let (jobs, to_do) = WorkQueue::with_bell(Arc::clone(&bells.jobs));
+        let wakers = Wakers::default();
+        let (writes, to_write) = WorkQueue::with_bell(Arc::clone(&wakers.writes));
+        let (jobs, to_do) = WorkQueue::with_bell(Arc::clone(&wakers.jobs));
         let NodeCore {
             handle,
             cluster,
@@ -199,8 +199,8 @@ impl SimNode {
             address: &address,
             options: &options,
             environment,
-            founds,
-            asks_first: false,
+            bootstraps,
+            discovers_first: false,
             writes,
             jobs,
         })?;
@@ -215,13 +215,15 @@ impl SimNode {
         let shipper = backup.map(|(config, bucket)| Shipper::new(handle.clone(), config, bucket));
         // Short, because few simulations run longer.
         handle.driver.rest_after(Duration::from_millis(300));
-        handle.driver.attend(Arc::clone(&bells.replica));
-        handle.driver.start(replica, Box::new(Posted(network)));
+        handle.driver.attend(Arc::clone(&wakers.replica));
+        handle
+            .driver
+            .start(replica, Box::new(SimTransport(network)));
         Ok(Self {
             id,
             address,
             handle,
-            bells,
+            wakers,
             log_writer: RefCell::new(log_writer),
             checkpointer: RefCell::new(checkpointer),
             backup: shipper.as_ref().map(Shipper::progress),
@@ -260,7 +262,7 @@ impl SimNode {
             };
             tokio::select! {
                 biased;
-                () = self.bells.replica.notified() => {}
+                () = self.wakers.replica.notified() => {}
                 () = tokio::time::sleep(due) => {}
             }
         }
@@ -269,9 +271,9 @@ impl SimNode {
     /// Runs the log writer. `takes` returns the duration of each batch.
     pub async fn run_log(&self, mut takes: impl FnMut() -> Duration) {
         loop {
-            self.bells.writes.notified().await;
+            self.wakers.writes.notified().await;
             tokio::time::sleep(takes()).await;
-            if !work_off(|| self.write_log()).await {
+            if !run_until_idle(|| self.write_log()).await {
                 return;
             }
         }
@@ -292,18 +294,18 @@ impl SimNode {
             let maintenance_due_in = self.checkpointer.borrow().maintenance_due_in();
             tokio::select! {
                 biased;
-                () = self.bells.jobs.notified() => {}
+                () = self.wakers.jobs.notified() => {}
                 () = tokio::time::sleep(maintenance_due_in.max(Duration::from_millis(1))) => {}
             }
             self.wake();
             while let Some(is_checkpoint) = self.next_job() {
                 tokio::time::sleep(takes(is_checkpoint)).await;
-                if !work_off(|| self.write_pages()).await {
+                if !run_until_idle(|| self.write_pages()).await {
                     return;
                 }
                 done(self);
             }
-            if !work_off(|| self.write_pages()).await {
+            if !run_until_idle(|| self.write_pages()).await {
                 return;
             }
         }
@@ -557,8 +559,8 @@ impl SimNode {
     }
 }
 
-/// [`Next::work_off`] for a task.
-async fn work_off(mut step: impl FnMut() -> Next) -> bool {
+/// [`Next::run_until_idle`] for a task.
+async fn run_until_idle(mut step: impl FnMut() -> Next) -> bool {
     loop {
         match step() {
             Next::Wait => return true,
@@ -569,9 +571,9 @@ async fn work_off(mut step: impl FnMut() -> Next) -> bool {
 }
 
 /// Adapts the simulated network to the replica's transport.
-struct Posted(Box<dyn Network>);
+struct SimTransport(Box<dyn Network>);
 
-impl Transport for Posted {
+impl Transport for SimTransport {
     fn send(&mut self, to: NodeId, message: &PeerMessage) {
         let (head, data) = message.encode();
         let mut frame = BytesMut::from(&head[..]);

@@ -20,7 +20,7 @@ use crate::sessions::interrupts::Interrupts;
 use crate::sessions::text::Text;
 
 /// Interval between checks whether a node is serving yet.
-const LOOK: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// A failure response, as a client receives it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl Session {
             if !leads || Instant::now() >= deadline {
                 return Err(Failure::not_leader().into());
             }
-            tokio::time::sleep(LOOK).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         let (opener, wanted) = (handle.clone(), name.to_owned());
         let open = move || ClientSession::new(&opener, &wanted, || false);

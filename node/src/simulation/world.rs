@@ -65,7 +65,7 @@ impl Random for SeededRandom {
 
 /// Time and random numbers for SQL.
 #[derive(Debug)]
-pub(super) struct EngineWorld {
+pub(super) struct SimEngineEnvironment {
     pub(super) random: Arc<SeededRandom>,
     pub(super) start: Instant,
     pub(super) clock: Arc<dyn SimClock>,
@@ -75,7 +75,7 @@ pub(super) struct EngineWorld {
 /// epoch.
 pub const BEGINNING: Duration = Duration::from_secs(1_767_225_600);
 
-impl Surroundings for EngineWorld {
+impl Surroundings for SimEngineEnvironment {
     fn monotonic(&self) -> Duration {
         self.start.elapsed()
     }

@@ -20,8 +20,8 @@ use crate::error::Error;
 const MAX_ENTRIES: u64 = 65_536;
 const MAX_BYTES: u64 = 32 << 20;
 /// A small log has more frequent anchors: at least this many in the retained part.
-const IN_THE_LOG: u64 = 2;
-const LEAST_BYTES: u64 = 64 << 10;
+const MIN_ANCHORS: u64 = 2;
+const MIN_BYTES: u64 = 64 << 10;
 
 /// Tracks how far back the deltas that a leader writes may refer.
 ///
@@ -42,7 +42,7 @@ pub(crate) struct Reach {
 impl Reach {
     /// Creates the tracker for a log that retains about `log_bytes`.
     pub(crate) fn new(log_bytes: u64) -> Self {
-        let max_bytes = (log_bytes / IN_THE_LOG).clamp(LEAST_BYTES, MAX_BYTES);
+        let max_bytes = (log_bytes / MIN_ANCHORS).clamp(MIN_BYTES, MAX_BYTES);
         Self::within(MAX_ENTRIES, max_bytes)
     }
 
@@ -152,7 +152,7 @@ mod tests {
     /// A leader's entries refer to earlier ones up to a bound in entries and in bytes, and never past an entry of
     /// another kind or term.
     #[test]
-    fn how_far_back() {
+    fn delta_reach_is_bounded() {
         let mut reach = Reach::new(1 << 30);
         assert_eq!(reach.back_to(1, 5), None);
         reach.proposed(1, 5, 100);
@@ -173,7 +173,7 @@ mod tests {
         assert_eq!(reach.back_to(2, next + 2), None);
         // A small log.
         let mut reach = Reach::new(1);
-        reach.proposed(1, 1, usize::try_from(LEAST_BYTES).unwrap());
+        reach.proposed(1, 1, usize::try_from(MIN_BYTES).unwrap());
         assert_eq!(reach.back_to(1, 2), None);
     }
 

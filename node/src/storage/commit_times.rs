@@ -25,11 +25,11 @@ const VERSION: u32 = 1;
 const HEAD_BYTES: usize = 16;
 const NOTE_BYTES: usize = 16;
 /// Maximum number of records in the file.
-const MOST_KEPT: usize = 1024;
+const MAX_PERSISTED: usize = 1024;
 
 /// Maximum number of records in memory. Beyond it, every second record of the older half is dropped, so that its
 /// entries count as committed slightly later.
-const MOST: usize = 1 << 16;
+const MAX_NOTES: usize = 1 << 16;
 
 /// Records that all entries up to an index were committed at a time.
 #[derive(Debug, Clone, Copy)]
@@ -78,8 +78,8 @@ impl CommitTimes {
             time,
             instant,
         });
-        if notes.len() > MOST {
-            let newer = notes.split_off(MOST / 2);
+        if notes.len() > MAX_NOTES {
+            let newer = notes.split_off(MAX_NOTES / 2);
             let mut is_kept = false;
             notes.retain(|_| {
                 is_kept = !is_kept;
@@ -131,7 +131,7 @@ impl CommitTimes {
         let times = Self::default();
         let read = || -> io::Result<Vec<u8>> {
             let file = directory.open(FILE, false)?;
-            let mut bytes = vec![0; HEAD_BYTES + MOST_KEPT * NOTE_BYTES + 4];
+            let mut bytes = vec![0; HEAD_BYTES + MAX_PERSISTED * NOTE_BYTES + 4];
             let len = file.read_at(0, &mut bytes)?;
             bytes.truncate(len);
             Ok(bytes)
@@ -147,7 +147,7 @@ impl CommitTimes {
     pub(crate) fn write(&self, directory: &dyn Backend) -> io::Result<()> {
         let bytes = {
             let notes = self.notes.lock();
-            let step = notes.len() / MOST_KEPT + 1;
+            let step = notes.len() / MAX_PERSISTED + 1;
             let kept = notes.iter().rev().step_by(step);
             let kept: Vec<_> = kept.map(|note| (note.index, note.time)).collect();
             encode(&kept)
@@ -173,7 +173,7 @@ fn decode(bytes: &[u8]) -> Option<Vec<(Index, u64)>> {
     let mut head = bytes.strip_prefix(MAGIC)?;
     let version = head.try_get_u32_le().ok()?;
     let count = usize::try_from(head.try_get_u32_le().ok()?).ok()?;
-    if version != VERSION || count > MOST_KEPT {
+    if version != VERSION || count > MAX_PERSISTED {
         return None;
     }
     let (covered, mut sum) = bytes.split_at_checked(HEAD_BYTES + count * NOTE_BYTES)?;
@@ -209,7 +209,7 @@ mod tests {
 
     /// Commit times survive a restart, and a corrupt file is ignored.
     #[test]
-    fn kept_over_a_start() {
+    fn times_survive_a_restart() {
         let (disk, times) = (MemBackend::new(), CommitTimes::default());
         times.write(&disk).unwrap();
         assert!(CommitTimes::read(&disk).notes.lock().is_empty());
@@ -275,12 +275,12 @@ mod tests {
     #[test]
     fn old_ones_are_thinned_out() {
         let times = CommitTimes::default();
-        let many = 3 * MOST as u64;
+        let many = 3 * MAX_NOTES as u64;
         for index in 1..=many {
             times.note(index, index * 10);
-            assert!(times.notes.lock().len() <= MOST);
+            assert!(times.notes.lock().len() <= MAX_NOTES);
         }
-        for index in many - MOST as u64 / 4..=many {
+        for index in many - MAX_NOTES as u64 / 4..=many {
             assert_eq!(times.of(index), Some(index * 10));
         }
         for index in 1..many {

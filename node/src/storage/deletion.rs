@@ -70,7 +70,7 @@ mod tests {
 
     /// Only a deletion is recognized as one, and it is a valid transaction for every version.
     #[test]
-    fn known_by_its_page() {
+    fn deletions_are_recognized() {
         for page_size in [512, 4096, 65536] {
             let deletion = entry("a", page_size, ID, Some("ada")).unwrap();
             assert!(is_deletion_entry(&deletion).unwrap());

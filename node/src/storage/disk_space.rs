@@ -33,13 +33,13 @@ use crate::error::Error;
 const STALE_AFTER: Duration = Duration::from_millis(100);
 /// The reserve is at most the file system's size divided by this. Deleting most rows of a database takes space of about
 /// a quarter of its size, in the log and beside it.
-const SMALLEST_SHARE: u64 = 4;
+const MAX_RESERVE_DIVISOR: u64 = 4;
 
 /// By this time the node has freed whatever it can, since it checks its disk once a second.
-const LETS_GO_WITHIN: Duration = Duration::from_secs(4);
+const RECLAIM_TIME: Duration = Duration::from_secs(4);
 
 /// The reserve divided by this is unavailable even to statements that free space.
-const LAST_SHARE: u64 = 4;
+const FINAL_RESERVE_DIVISOR: u64 = 4;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -54,7 +54,7 @@ pub(crate) struct DiskSpace {
 
 #[derive(Debug)]
 struct State {
-    looked_at: Option<Instant>,
+    checked_at: Option<Instant>,
     is_short: bool,
     /// Since when the disk is short of space.
     short_since: Option<Instant>,
@@ -67,7 +67,7 @@ struct State {
 
 /// The result of a check of the data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Look {
+pub(crate) enum DiskState {
     /// There is enough free space.
     Enough,
     /// The disk is nearly full.
@@ -89,7 +89,7 @@ impl DiskSpace {
     /// Monitors the file system of `disk`, on which `reserve_bytes` must stay free.
     pub(crate) fn new(disk: Arc<dyn Disk>, reserve_bytes: u64) -> Self {
         let state = State {
-            looked_at: None,
+            checked_at: None,
             is_short: false,
             short_since: None,
             is_unknown: false,
@@ -121,21 +121,21 @@ impl DiskSpace {
     }
 
     /// Checks the data directory and its disk. Returns `None` if the query fails.
-    pub(crate) fn look(&self) -> Option<Look> {
+    pub(crate) fn look(&self) -> Option<DiskState> {
         if !self.disk.exists() {
-            return Some(Look::Gone);
+            return Some(DiskState::Gone);
         }
         let mut state = self.state.lock();
         self.refresh(&mut state)?;
         Some(if state.is_short {
-            Look::Short
+            DiskState::Short
         } else {
-            Look::Enough
+            DiskState::Enough
         })
     }
 
     fn refresh(&self, state: &mut State) -> Option<()> {
-        state.looked_at = Some(Instant::now());
+        state.checked_at = Some(Instant::now());
         match self.disk.space() {
             Ok(space) => {
                 self.note(state, space);
@@ -154,7 +154,7 @@ impl DiskSpace {
     fn fresh_state(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock();
         let fresh = |at: Instant| at.elapsed() < STALE_AFTER;
-        if !state.looked_at.is_some_and(fresh) {
+        if !state.checked_at.is_some_and(fresh) {
             self.refresh(&mut state);
         }
         state
@@ -189,12 +189,12 @@ impl DiskSpace {
     }
 
     fn reserve(&self, space: Space) -> u64 {
-        self.reserve_bytes.min(space.total / SMALLEST_SHARE)
+        self.reserve_bytes.min(space.total / MAX_RESERVE_DIVISOR)
     }
 
-    /// Checks whether a write may start. On a nearly full disk, `makes_room` is called to decide whether the write
+    /// Checks whether a write may start. On a nearly full disk, `frees_space` is called to decide whether the write
     /// needs no additional space.
-    pub(crate) fn begin_write(&self, makes_room: impl FnOnce() -> bool) -> Result<(), Short> {
+    pub(crate) fn begin_write(&self, frees_space: impl FnOnce() -> bool) -> Result<(), Short> {
         let (short, has_last) = {
             let state = self.fresh_state();
             if !state.is_short {
@@ -202,7 +202,7 @@ impl DiskSpace {
             }
             (state.short(), state.free_bytes >= state.last_bytes)
         };
-        if has_last && !short.may_pass && makes_room() {
+        if has_last && !short.may_pass && frees_space() {
             Ok(())
         } else {
             Err(short)
@@ -235,7 +235,7 @@ impl DiskSpace {
         *self.seen.lock() = Some(space);
         state.is_unknown = false;
         state.free_bytes = space.free;
-        state.last_bytes = reserve / LAST_SHARE;
+        state.last_bytes = reserve / FINAL_RESERVE_DIVISOR;
         if state.is_short && !was_short {
             log::error!(
                 free_bytes = space.free,
@@ -251,7 +251,7 @@ impl DiskSpace {
 
 impl State {
     fn short(&self) -> Short {
-        let lately = |since: Instant| since.elapsed() < LETS_GO_WITHIN;
+        let lately = |since: Instant| since.elapsed() < RECLAIM_TIME;
         Short {
             free_bytes: self.free_bytes,
             may_pass: self.short_since.is_some_and(lately),
@@ -267,14 +267,14 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
 
-    fn room(directory: &tempfile::TempDir, reserve_bytes: u64) -> DiskSpace {
+    fn monitor(directory: &tempfile::TempDir, reserve_bytes: u64) -> DiskSpace {
         let environment = Environment::system(directory.path()).unwrap();
         DiskSpace::new(environment.disk, reserve_bytes)
     }
 
-    fn is_short(room: &DiskSpace, total: u64, free: u64) -> bool {
-        let mut state = room.state.lock();
-        room.note(&mut state, Space { total, free });
+    fn is_short(monitor: &DiskSpace, total: u64, free: u64) -> bool {
+        let mut state = monitor.state.lock();
+        monitor.note(&mut state, Space { total, free });
         state.is_short
     }
 
@@ -282,58 +282,58 @@ mod tests {
     #[test]
     fn the_reserve_stays_free() {
         let directory = tempfile::tempdir().unwrap();
-        let room = room(&directory, 32 * MIB);
-        assert!(!is_short(&room, 1000 * MIB, 32 * MIB));
-        assert!(is_short(&room, 1000 * MIB, 31 * MIB));
-        assert!(is_short(&room, 1000 * MIB, 33 * MIB));
-        assert!(!is_short(&room, 1000 * MIB, 40 * MIB));
+        let monitor = monitor(&directory, 32 * MIB);
+        assert!(!is_short(&monitor, 1000 * MIB, 32 * MIB));
+        assert!(is_short(&monitor, 1000 * MIB, 31 * MIB));
+        assert!(is_short(&monitor, 1000 * MIB, 33 * MIB));
+        assert!(!is_short(&monitor, 1000 * MIB, 40 * MIB));
     }
 
     /// Space is reserved for log data that has yet to be checkpointed.
     #[test]
-    fn what_is_owed_stays_free() {
+    fn checkpoint_space_is_reserved() {
         let directory = tempfile::tempdir().unwrap();
-        let room = room(&directory, 32 * MIB);
-        room.owe(20 * MIB);
-        assert!(is_short(&room, 1000 * MIB, 51 * MIB));
-        room.owe(0);
-        assert!(!is_short(&room, 1000 * MIB, 51 * MIB));
+        let monitor = monitor(&directory, 32 * MIB);
+        monitor.owe(20 * MIB);
+        assert!(is_short(&monitor, 1000 * MIB, 51 * MIB));
+        monitor.owe(0);
+        assert!(!is_short(&monitor, 1000 * MIB, 51 * MIB));
     }
 
     /// Writers wait only while the node may still free space.
     #[test]
     fn a_new_shortage_may_pass() {
         let directory = tempfile::tempdir().unwrap();
-        let room = room(&directory, 32 * MIB);
-        assert!(is_short(&room, 1000 * MIB, MIB));
-        assert!(room.shortage().may_pass);
+        let monitor = monitor(&directory, 32 * MIB);
+        assert!(is_short(&monitor, 1000 * MIB, MIB));
+        assert!(monitor.shortage().may_pass);
         {
-            let mut state = room.state.lock();
+            let mut state = monitor.state.lock();
             let since = state.short_since.unwrap();
-            state.short_since = since.checked_sub(LETS_GO_WITHIN);
+            state.short_since = since.checked_sub(RECLAIM_TIME);
         }
-        assert!(is_short(&room, 1000 * MIB, MIB));
-        assert!(!room.shortage().may_pass);
-        assert!(!is_short(&room, 1000 * MIB, 100 * MIB));
-        assert!(is_short(&room, 1000 * MIB, MIB));
-        assert!(room.shortage().may_pass);
+        assert!(is_short(&monitor, 1000 * MIB, MIB));
+        assert!(!monitor.shortage().may_pass);
+        assert!(!is_short(&monitor, 1000 * MIB, 100 * MIB));
+        assert!(is_short(&monitor, 1000 * MIB, MIB));
+        assert!(monitor.shortage().may_pass);
     }
 
     /// The reserve does not take up all of a small file system.
     #[test]
     fn small_disks_can_be_used() {
         let directory = tempfile::tempdir().unwrap();
-        let room = room(&directory, 32 * MIB);
-        assert!(!is_short(&room, 64 * MIB, 16 * MIB));
-        assert!(is_short(&room, 64 * MIB, 15 * MIB));
+        let monitor = monitor(&directory, 32 * MIB);
+        assert!(!is_short(&monitor, 64 * MIB, 16 * MIB));
+        assert!(is_short(&monitor, 64 * MIB, 15 * MIB));
     }
 
     /// A real file system is queried, and a write that exceeds it is rejected.
     #[test]
-    fn a_real_disk_is_asked() {
+    fn a_real_disk_is_queried() {
         let directory = tempfile::tempdir().unwrap();
-        let room = room(&directory, 0);
-        assert_eq!(room.check(0), Ok(()));
-        assert!(room.check(u64::MAX).is_err());
+        let monitor = monitor(&directory, 0);
+        assert_eq!(monitor.check(0), Ok(()));
+        assert!(monitor.check(u64::MAX).is_err());
     }
 }

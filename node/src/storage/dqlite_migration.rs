@@ -57,7 +57,7 @@ pub(crate) struct DqliteMigration {
 pub(crate) fn prepare(
     directory: &Path,
     (id, address): (u64, &str),
-    wish: &DqliteMigration,
+    migration: &DqliteMigration,
     joins: bool,
     options: &Options,
 ) -> Result<Option<Role>, Error> {
@@ -65,9 +65,9 @@ pub(crate) fn prepare(
     let successors = recovered_members::named(directory)?;
     let decided = successors.map(|members| recovered_members::is_founder(&members, id));
     if decided.unwrap_or(!joins) && !is_data_directory(directory) {
-        let from = wish.from.as_deref().unwrap_or(directory);
+        let from = migration.from.as_deref().unwrap_or(directory);
         if let Some(old) = left(from)? {
-            if old.members().len() > 1 && !wish.alone && decided.is_none() {
+            if old.members().len() > 1 && !migration.alone && decided.is_none() {
                 return Err(several(&old));
             }
             take_over(&old, directory, (id, address), options)?;
@@ -159,7 +159,7 @@ fn make(
     options: &Options,
 ) -> Result<Vec<String>, Error> {
     let (store, _) = storage::open(Environment::system(place)?, id, options)?;
-    store.found_cluster(id, address, bootstrap)?;
+    store.bootstrap_cluster(id, address, bootstrap)?;
     let files = place.join("dqlite");
     let unable = |error| Error::io(format!("making {}", files.display()), error);
     let created = crate::sys::fs::private_directory().create(&files);

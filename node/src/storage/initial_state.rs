@@ -33,7 +33,7 @@ impl InitialState {
 
 impl Store {
     /// Recovers the initial state from the log.
-    pub(super) fn past(&self, hard_state: HardState) -> Result<InitialState, Error> {
+    pub(super) fn initial_state(&self, hard_state: HardState) -> Result<InitialState, Error> {
         let (boundary_index, boundary_term) = self.log.base();
         let mut recovered = Recovered::empty();
         recovered.hard_state = hard_state;
@@ -76,7 +76,7 @@ impl Store {
     }
 
     /// Bootstraps a new cluster with this node as its only member.
-    pub(crate) fn found_cluster(
+    pub(crate) fn bootstrap_cluster(
         &self,
         id: u64,
         address: &str,

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use crate::error::Error;
 use crate::storage::snapshot::Install;
 use crate::storage::store::Store;
-use crate::storage::{Completions, FULL_PAUSE, Next};
+use crate::storage::{Completions, DISK_FULL_RETRY_DELAY, Next};
 
 /// Work for the log writer, done in order.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(crate) enum Work {
     /// Drop the entries before `first`, and leave none of their bytes on the disk.
     Erase { first: Index },
     /// Delete the files that are kept for reuse, because the disk is nearly full.
-    GiveBack,
+    DropSpares,
     /// Empty the log and continue after an installed snapshot. `token` comes from the Raft core.
     Reset { token: u64, install: Box<Install> },
 }
@@ -88,7 +88,7 @@ impl LogWriter {
     pub(crate) fn run(mut self, replica: &impl Completions<Stored>) {
         while let Ok(first) = self.work.recv() {
             self.batch.push_back(first);
-            if !Next::work_off(|| self.step(replica)) {
+            if !Next::run_until_idle(|| self.step(replica)) {
                 return;
             }
         }
@@ -117,7 +117,7 @@ impl LogWriter {
                     log::warn!("there is no room for the last entries of the log");
                     return Next::End;
                 }
-                Next::Retry(FULL_PAUSE)
+                Next::Retry(DISK_FULL_RETRY_DELAY)
             }
             Err(error) => {
                 log::error!(error:%; "the log cannot be written any more; this node takes no further part");
@@ -156,7 +156,7 @@ fn write(
                     Err(error) if error.is_full() => {
                         batch.push_front(Work::Append { seq, entries });
                         sync(&mut appended)?;
-                        if !make_room(store, batch, &report)? {
+                        if !free_space(store, batch, &report)? {
                             return Ok(Progress::Full);
                         }
                     }
@@ -197,7 +197,7 @@ fn write(
                     log::debug!(file, error:%; "cannot write an optional file");
                 }
             }
-            Work::GiveBack => store.log.drop_spares()?,
+            Work::DropSpares => store.log.drop_spares()?,
             Work::Reset { token, install } => {
                 sync(&mut appended)?;
                 match install.finish(store) {
@@ -217,7 +217,7 @@ fn write(
 }
 
 /// Runs the work that frees space ahead of the work that needs it. Returns whether there was any.
-fn make_room(
+fn free_space(
     store: &Store,
     batch: &mut VecDeque<Work>,
     report: &impl Fn(Stored),

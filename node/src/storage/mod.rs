@@ -36,7 +36,7 @@ use std::time::Duration;
 pub(crate) use self::open::open;
 
 /// Retry delay on a full disk.
-pub(crate) const FULL_PAUSE: Duration = Duration::from_millis(250);
+pub(crate) const DISK_FULL_RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// What a disk-writing thread, or its task in a simulation, does after a step of its loop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub(crate) enum Next {
 
 impl Next {
     /// Repeats `step`, sleeping between retries, until all work is done. Returns whether the thread continues.
-    pub(crate) fn work_off(mut step: impl FnMut() -> Self) -> bool {
+    pub(crate) fn run_until_idle(mut step: impl FnMut() -> Self) -> bool {
         loop {
             match step() {
                 Self::Wait => return true,

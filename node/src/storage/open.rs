@@ -25,8 +25,8 @@ pub(crate) fn open(
     store.redo_interrupted_checkpoint()?;
     // Detect unusable files now, and not when a client requests them.
     store.open_all()?;
-    let past = store.past(hard_state)?;
-    Ok((store, past))
+    let initial_state = store.initial_state(hard_state)?;
+    Ok((store, initial_state))
 }
 
 /// Opens the store of node 1 in this directory.

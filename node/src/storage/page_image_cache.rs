@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 const MAX_BYTES: usize = 2 << 20;
 /// Maximum number of additional pages of which only the position is kept. That many full pages fill as much log as
 /// deltas can refer back over.
-const MAX_PLACES: usize = 16_384;
+const MAX_POSITIONS: usize = 16_384;
 
 /// An image of a page, and its position in the log.
 #[derive(Debug, Clone)]
@@ -51,7 +51,7 @@ impl Logged {
 }
 
 #[derive(Debug)]
-struct Kept {
+struct CacheEntry {
     /// The image is empty if only the position is kept.
     logged: Logged,
     /// Its key in [`State::order`] or [`State::places`].
@@ -60,7 +60,7 @@ struct Kept {
 
 #[derive(Debug, Default)]
 struct State {
-    databases: HashMap<Arc<str>, HashMap<u32, Kept>>,
+    databases: HashMap<Arc<str>, HashMap<u32, CacheEntry>>,
     /// The pages with an image, ordered by their last write.
     order: BTreeMap<u64, (Arc<str>, u32)>,
     /// The same for pages of which only the position is kept.
@@ -97,7 +97,7 @@ impl State {
         self.order.insert(used, (Arc::clone(name), page_no));
         let pages = self.databases.entry(Arc::clone(name)).or_default();
         let index = logged.place.index;
-        if let Some(before) = pages.insert(page_no, Kept { logged, used }) {
+        if let Some(before) = pages.insert(page_no, CacheEntry { logged, used }) {
             debug_assert!(
                 before.logged.place.index <= index,
                 "an older image takes the place of a newer one"
@@ -124,7 +124,7 @@ impl State {
                 }
             }
         }
-        while self.places.len() > MAX_PLACES
+        while self.places.len() > MAX_POSITIONS
             && let Some((_, (name, page_no))) = self.places.pop_first()
         {
             self.forget(&name, page_no);
@@ -186,7 +186,7 @@ impl PageImageCache {
     }
 
     /// Records that entry `index` will be an anchor, and drops the pages of which only the position is kept.
-    pub(crate) fn begin_anew(&self, index: Index) {
+    pub(crate) fn note_anchor(&self, index: Index) {
         let mut state = self.state.lock();
         state.anchor = index;
         for (name, page_no) in std::mem::take(&mut state.places).into_values() {
@@ -271,7 +271,7 @@ mod tests {
         );
         assert!(images.last("many", fit + 2).is_some() && images.last("hot", 1).is_some());
         assert_eq!(images.state.lock().order.len(), MAX_BYTES / PAGE);
-        images.begin_anew(Index::MAX);
+        images.note_anchor(Index::MAX);
         assert_eq!(
             images.state.lock().databases.len(),
             2,
@@ -310,7 +310,7 @@ mod tests {
         assert_eq!(images.last("a", 2).unwrap().image, logged(9, 9).image);
 
         assert!(!images.state.lock().places.is_empty());
-        images.begin_anew(10);
+        images.note_anchor(10);
         images.recall("a", 3, |_| panic!("nothing reaches back to it"));
         let state = images.state.lock();
         assert_eq!((state.order.len(), state.bytes), (2, 2 * PAGE));
@@ -324,13 +324,13 @@ mod tests {
 
     /// The number of positions is bounded too.
     #[test]
-    fn places_are_bounded() {
+    fn positions_are_bounded() {
         let images = PageImageCache::within(PAGE);
         for page_no in 1..=20_000 {
             images.put("a", page_no, logged(page_no.into(), 1));
         }
         let state = images.state.lock();
-        assert_eq!(state.places.len(), MAX_PLACES);
-        assert_eq!(state.databases["a"].len(), MAX_PLACES + 1);
+        assert_eq!(state.places.len(), MAX_POSITIONS);
+        assert_eq!(state.databases["a"].len(), MAX_POSITIONS + 1);
     }
 }

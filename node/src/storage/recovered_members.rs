@@ -76,7 +76,7 @@ pub(super) fn is_founder(members: &Configuration, id: u64) -> bool {
 /// Removes the list of members and the pending promotions.
 pub(super) fn forget(directory: &Path) -> Result<(), Error> {
     remove(&directory.join(SUCCESSORS))?;
-    keep_promises(directory)
+    clear_promotions(directory)
 }
 
 /// The nodes that this node, their cluster's founder, still has to promote.
@@ -86,7 +86,7 @@ pub(crate) fn promised(directory: &Path) -> Result<Vec<NodeId>, Error> {
 }
 
 /// Records that all promotions are done.
-pub(crate) fn keep_promises(directory: &Path) -> Result<(), Error> {
+pub(crate) fn clear_promotions(directory: &Path) -> Result<(), Error> {
     remove(&directory.join(PROMISED))
 }
 
@@ -105,7 +105,7 @@ pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
     }
     if is_founder(&members, id) {
         let new = recovery::found(directory, &members)?;
-        keep_promises(directory)?;
+        clear_promotions(directory)?;
         let promised = std::fs::rename(directory.join(SUCCESSORS), directory.join(PROMISED));
         promised.map_err(|error| Error::io("noting who is to get a vote", error))?;
         log::info!(node = id, cluster:% = format_args!("{:032x}", new.cluster), index = new.last.0; "this node founds a new cluster with the data that it has");

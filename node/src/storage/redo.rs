@@ -24,7 +24,7 @@ use crate::storage::deletion;
 use crate::storage::store::Store;
 
 /// Maximum bytes of pages buffered in memory. Tests use a small limit, so that it is often exceeded.
-const MOST_BYTES: usize = if cfg!(test) { 20 << 10 } else { 4 << 20 };
+const MAX_BUFFERED_BYTES: usize = if cfg!(test) { 20 << 10 } else { 4 << 20 };
 
 impl Store {
     /// Finishes a checkpoint that was interrupted when the node stopped, up to the mark's target.
@@ -169,9 +169,9 @@ impl Redo<'_> {
         self.resize(&part, part.db_size())?;
         for index in committed.earlier {
             let earlier = Part::decode(self.store.log.entry(index)?.payload)?;
-            self.take_in(name, index, &earlier, entry.index)?;
+            self.buffer_part(name, index, &earlier, entry.index)?;
         }
-        self.take_in(name, entry.index, &part, entry.index)
+        self.buffer_part(name, entry.index, &part, entry.index)
     }
 
     /// Sets the database's size to that after the transaction that ends with this part.
@@ -206,7 +206,7 @@ impl Redo<'_> {
     }
 
     /// Buffers the pages of the part in entry `index`, of the transaction that entry `committed` commits.
-    fn take_in(
+    fn buffer_part(
         &mut self,
         name: &str,
         index: Index,
@@ -230,7 +230,7 @@ impl Redo<'_> {
             outcome.pages.insert(frame.page_no(), page);
             outcome.is_unwritten = true;
         }
-        if self.bytes > MOST_BYTES {
+        if self.bytes > MAX_BUFFERED_BYTES {
             self.write()?;
         }
         Ok(())

@@ -18,13 +18,13 @@ use crate::messages::{PageCopy, PageId};
 use crate::storage::store::Store;
 
 /// Maximum number of images of a page that are tried.
-const MOST_IMAGES: usize = 256;
+const MAX_IMAGES: usize = 256;
 
 /// Maximum number of images of a page that are sent to a peer from the log.
-const IMAGES_GIVEN: usize = 32;
+const MAX_IMAGES_SENT: usize = 32;
 
 /// Passes the images of a page in the retained entries up to `last` to `take`, with their indexes, until `take` returns
-/// true. Images come newest first, at most [`MOST_IMAGES`] of them.
+/// true. Images come newest first, at most [`MAX_IMAGES`] of them.
 fn images_in_log(
     store: &Store,
     name: &PageId,
@@ -44,7 +44,7 @@ fn images_in_log(
         // An image from an abandoned transaction is harmless, because its checksum will not match.
         let mut frames = part.frames();
         if let Some(frame) = frames.rfind(|frame| frame.page_no() == name.page_no) {
-            if found.len() == MOST_IMAGES {
+            if found.len() == MAX_IMAGES {
                 found.pop_front();
             }
             found.push_back((entry.index, frame.clone(), part.page_size()));
@@ -141,7 +141,7 @@ pub(crate) fn read(store: &Store, name: &PageId, applied: Index) -> Vec<PageCopy
             bytes: Bytes::from(bytes),
         });
         // The newest may belong to an abandoned transaction, or be newer than the peer knows.
-        Ok(given.len() == IMAGES_GIVEN)
+        Ok(given.len() == MAX_IMAGES_SENT)
     });
     if let Err(error) = newest {
         unable(&error);
@@ -171,9 +171,9 @@ pub(crate) fn from_peer(store: &Store, from: NodeId, given: &PageCopy) -> Result
         .find(|(database, _)| *database == name.database)
         .map(|(_, file)| file);
     // The page may have been repaired or rewritten since it was requested.
-    let is_rotten =
+    let is_corrupt =
         |file: &Arc<PageFile>| file.rotten().iter().any(|rot| rot.page_no == name.page_no);
-    let Some(file) = file.filter(is_rotten) else {
+    let Some(file) = file.filter(is_corrupt) else {
         return Ok(());
     };
     match file.repair(name.page_no, &given.bytes, given.index) {
@@ -263,7 +263,7 @@ mod tests {
 
     /// A page whose last image is a delta is repaired from the log, as long as the log has its base.
     #[test]
-    fn pages_come_back_from_differences() {
+    fn pages_are_repaired_from_deltas() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
         let images = PageImageCache::default();
@@ -289,7 +289,7 @@ mod tests {
     /// A corrupt entry hides the page in a later entry neither from this node nor from a peer, which also receives
     /// older images of the page.
     #[test]
-    fn damaged_entries_are_passed_over() {
+    fn corrupt_entries_are_skipped() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
         let images = PageImageCache::default();

@@ -15,16 +15,16 @@ use crate::storage::repair;
 use crate::storage::store::Store;
 
 /// Pages checked per step, and the interval between steps: 4 MiB per second with 4 KiB pages.
-const PAGES_AT_ONCE: u32 = 256;
-const STEP_PAUSE: Duration = Duration::from_millis(250);
+const PAGES_PER_STEP: u32 = 256;
+const STEP_INTERVAL: Duration = Duration::from_millis(250);
 /// The interval when the node is idle and nothing is left to check.
-const QUIET_PAUSE: Duration = Duration::from_secs(2);
+const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between two complete passes.
-const ROUND_PAUSE: Duration = Duration::from_secs(3600);
+const PASS_INTERVAL: Duration = Duration::from_secs(3600);
 /// Delay before a page that no peer had is requested again.
-const ASK_PAUSE: Duration = Duration::from_secs(2);
+const REQUEST_RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Maximum number of pages repaired in one step.
-const REPAIRS_AT_ONCE: usize = 64;
+const REPAIRS_PER_STEP: usize = 64;
 
 /// The scrubber's position, and the pages requested from peers.
 #[derive(Debug)]
@@ -40,7 +40,7 @@ impl Scrub {
         let now = Instant::now();
         Self {
             scrubber: Scrubber::new(),
-            due: now + STEP_PAUSE,
+            due: now + STEP_INTERVAL,
             next_round: now,
             asked: HashMap::new(),
         }
@@ -70,16 +70,17 @@ impl Scrub {
         let now = Instant::now();
         if now >= self.next_round {
             let next = |from: &str| store.files.first_from(from);
-            match self.scrubber.next_of(next, PAGES_AT_ONCE) {
-                Ok(found) if found.ends_round => self.next_round = now + ROUND_PAUSE,
+            match self.scrubber.next_of(next, PAGES_PER_STEP) {
+                Ok(found) if found.ends_round => self.next_round = now + PASS_INTERVAL,
                 Ok(_) => {}
                 Err(error) => log::error!(error:%; "a page cannot be looked at"),
             }
         }
         let (mut wanted, mut is_whole) = (Vec::new(), true);
-        self.asked.retain(|_, asked| *asked + ASK_PAUSE > now);
+        self.asked
+            .retain(|_, asked| *asked + REQUEST_RETRY_DELAY > now);
         for (database, file) in store.files.all_open() {
-            for rot in file.rotten().into_iter().take(REPAIRS_AT_ONCE) {
+            for rot in file.rotten().into_iter().take(REPAIRS_PER_STEP) {
                 is_whole = false;
                 let name = PageId {
                     database: database.clone(),
@@ -106,7 +107,12 @@ impl Scrub {
             }
         }
         let is_over = is_quiet && is_whole && now < self.next_round;
-        self.due = now + if is_over { QUIET_PAUSE } else { STEP_PAUSE };
+        self.due = now
+            + if is_over {
+                IDLE_INTERVAL
+            } else {
+                STEP_INTERVAL
+            };
         wanted
     }
 }

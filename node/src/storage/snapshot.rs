@@ -47,7 +47,7 @@ const TRAILER_BYTES: usize = 20;
 const MAX_SENDING: usize = 4;
 
 /// Delay before a snapshot is restarted on a full disk.
-const FULL_PAUSE: Duration = Duration::from_secs(1);
+const DISK_FULL_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// A request to read a chunk for a peer.
 #[derive(Debug)]
@@ -250,7 +250,7 @@ impl Snapshots {
                 log::error!(error:%; "there is no room for a snapshot; it starts over");
                 self.receiving = None;
                 if self.store.workers.may_wait() {
-                    std::thread::sleep(FULL_PAUSE);
+                    std::thread::sleep(DISK_FULL_RETRY_DELAY);
                 }
                 Ok(ChunkWritten::Refused { token })
             }

@@ -216,10 +216,11 @@ impl Store {
 
 /// The log is dropped in whole segments, so a small log needs small segments.
 fn log_options(options: &Options, salt: u64) -> LogOptions {
-    const LEAST: u64 = 64 << 10;
+    const MIN_SEGMENT_BYTES: u64 = 64 << 10;
     let mut log = LogOptions::default();
     log.salt = Some(salt);
-    let eighth = (options.log_bytes / 8).max(LEAST) / LEAST * LEAST;
+    let eighth =
+        (options.log_bytes / 8).max(MIN_SEGMENT_BYTES) / MIN_SEGMENT_BYTES * MIN_SEGMENT_BYTES;
     if let Ok(eighth) = u32::try_from(eighth) {
         log.segment_bytes = log.segment_bytes.min(eighth);
     }

@@ -13,11 +13,11 @@ use std::os::unix::net::UnixDatagram;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The reserve is the limit divided by this.
-const RESERVED_SHARE: u64 = 4;
+const RESERVE_DIVISOR: u64 = 4;
 /// The maximum size of the reserve.
-const MOST_RESERVED: u64 = 512;
+const MAX_RESERVED: u64 = 512;
 /// The limit to request if the system reports none. Some such systems still have one, and allow this value.
-const INSTEAD_OF_NO_LIMIT: u64 = 10_240;
+const FALLBACK_LIMIT: u64 = 10_240;
 
 /// Raises this process's limit on open files and connections to the *hard* limit of `ulimit -n`, from the 1024 that
 /// most programs start with. Returns the new limit.
@@ -29,7 +29,7 @@ const INSTEAD_OF_NO_LIMIT: u64 = 10_240;
 /// Returns the operating system's error, and leaves the limit unchanged.
 pub fn raise_descriptor_limit() -> io::Result<u64> {
     let limit = getrlimit(Resource::Nofile);
-    let most = limit.maximum.unwrap_or(INSTEAD_OF_NO_LIMIT);
+    let most = limit.maximum.unwrap_or(FALLBACK_LIMIT);
     match limit.current {
         Some(current) if current < most => {
             let raised = Rlimit {
@@ -79,7 +79,7 @@ fn number_of(open: &impl AsRawFd) -> u64 {
 }
 
 fn reserve(limit: u64) -> u64 {
-    (limit / RESERVED_SHARE).min(MOST_RESERVED)
+    (limit / RESERVE_DIVISOR).min(MAX_RESERVED)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! A [`Listener`] is bound before the node exists, possibly by another process, so a node's listen address is
 //! independent of its advertised address. TCP and Unix sockets differ only here: every accepted connection becomes
-//! [the same kind of stream](super::stream::enroll).
+//! [the same kind of stream](super::stream::register).
 
 use std::fs::Permissions;
 use std::io::{self, ErrorKind};
@@ -16,7 +16,7 @@ use listenfd::ListenFd;
 use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
-use super::stream::{enroll, hurry};
+use super::stream::{register, set_nodelay};
 use crate::error::Error;
 
 /// The listen backlog. The system caps it at its own maximum.
@@ -138,7 +138,7 @@ impl Listener {
         let name = socket.local_addr()?;
         let address = match name.as_socket() {
             Some(address) => address.to_string(),
-            None if name.is_unix() => written(&name),
+            None if name.is_unix() => format_address(&name),
             None => return Err(invalid("it is neither a TCP nor a Unix socket")),
         };
         socket.set_cloexec(true)?;
@@ -223,7 +223,7 @@ impl Acceptor {
         match &self.accepting {
             Accepting::Tcp(socket) => {
                 let (stream, _) = socket.accept().await?;
-                hurry(&stream);
+                set_nodelay(&stream);
                 Ok(stream)
             }
             Accepting::Unix {
@@ -232,7 +232,7 @@ impl Acceptor {
             } => loop {
                 let (stream, _) = socket.accept().await?;
                 if !own_process_only || is_of_this_process(&stream)? {
-                    return enroll(stream.into_std()?.into());
+                    return register(stream.into_std()?.into());
                 }
                 log::debug!("a connection of another process is closed");
             },
@@ -274,7 +274,7 @@ fn bind_name(name: &str) -> io::Result<Socket> {
 fn bind_file(path: &Path) -> io::Result<(Socket, SocketFile)> {
     let address = SockAddr::unix(path)?;
     let socket = match bind_unix(&address) {
-        Err(error) if error.kind() == ErrorKind::AddrInUse && is_left_over(path, &address)? => {
+        Err(error) if error.kind() == ErrorKind::AddrInUse && is_stale(path, &address)? => {
             std::fs::remove_file(path)?;
             bind_unix(&address)?
         }
@@ -288,7 +288,7 @@ fn bind_file(path: &Path) -> io::Result<(Socket, SocketFile)> {
 }
 
 /// Whether a socket file no longer has a listener.
-fn is_left_over(path: &Path, address: &SockAddr) -> io::Result<bool> {
+fn is_stale(path: &Path, address: &SockAddr) -> io::Result<bool> {
     if !path.symlink_metadata()?.file_type().is_socket() {
         return Err(io::Error::other("there is a file that is no socket"));
     }
@@ -330,7 +330,7 @@ impl Drop for SocketFile {
 }
 
 /// Formats the address of a Unix socket as [`Listener::bind`] takes it.
-fn written(address: &SockAddr) -> String {
+fn format_address(address: &SockAddr) -> String {
     match address.as_abstract_namespace() {
         Some(name) => format!("@{}", String::from_utf8_lossy(name)),
         None => format!(
@@ -348,7 +348,7 @@ mod tests {
     /// A socket file is accessible to its owner and group, exists as long as its listener, and is never taken from
     /// another owner.
     #[test]
-    fn a_file_for_as_long_as_it_is_of_use() {
+    fn a_socket_file_lives_as_long_as_its_listener() {
         let root = tempfile::tempdir().unwrap();
         let path = root.path().join("node.sock");
         let on = format!("unix:{}", path.display());
@@ -390,7 +390,7 @@ mod tests {
 
     /// An adopted socket reports its address in the form that `bind` accepts.
     #[test]
-    fn given_sockets() {
+    fn adopted_sockets() {
         let tcp = std::net::TcpListener::bind("[::1]:0")
             .or_else(|_| std::net::TcpListener::bind("127.0.0.1:0"))
             .unwrap();

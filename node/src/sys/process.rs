@@ -53,7 +53,7 @@ mod tests {
 
     /// The files are parsed in the kernel's format, whatever the program is called.
     #[test]
-    fn as_the_kernel_writes() {
+    fn proc_files_are_parsed() {
         let stat = "7 (a) b) S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0 9 0 100 1 2";
         assert_eq!(processor(stat), Some(2.0));
         assert_eq!(

@@ -20,18 +20,18 @@ pub(crate) fn adopt(socket: OwnedFd) -> io::Result<TcpStream> {
     }
     socket.set_cloexec(true)?;
     socket.set_nonblocking(true)?;
-    enroll(socket.into())
+    register(socket.into())
 }
 
 /// Like [`adopt`], for a socket created here, which is already non-blocking and close-on-exec.
-pub(crate) fn enroll(socket: OwnedFd) -> io::Result<TcpStream> {
+pub(crate) fn register(socket: OwnedFd) -> io::Result<TcpStream> {
     let stream = TcpStream::from_std(socket.into())?;
-    hurry(&stream);
+    set_nodelay(&stream);
     Ok(stream)
 }
 
 /// Disables Nagle's algorithm, so that small messages are sent immediately.
-pub(crate) fn hurry(stream: &TcpStream) {
+pub(crate) fn set_nodelay(stream: &TcpStream) {
     // A Unix socket has no such option, and never delays messages.
     drop(stream.set_nodelay(true));
 }

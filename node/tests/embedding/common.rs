@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use ferrolite_wire::{Progress, Request, Response, Version, decode_response, take_message};
 
 /// The timeout for any operation.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const ALONE: &str = "FERROLITE_TEST_ALONE";
 
 /// Polls `look` until it returns a value.
@@ -20,7 +20,7 @@ pub fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = look() {
             return found;
         }
-        assert!(begun.elapsed() < PATIENCE, "not in time: {what}");
+        assert!(begun.elapsed() < TIMEOUT, "not in time: {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -59,7 +59,7 @@ impl Wire {
     /// Connects to `@NAME`, and sends the protocol version.
     pub fn open(address: &str) -> Self {
         let mut stream = connect(address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream.write_all(&Version::One.encode()).unwrap();
         Self {
             stream,

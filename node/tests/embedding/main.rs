@@ -31,7 +31,7 @@ fn single(directory: &std::path::Path) -> (Node, String) {
 }
 
 /// The descriptor count, thread count and resident KiB of this process.
-fn belongings() -> (usize, usize, u64) {
+fn resource_usage() -> (usize, usize, u64) {
     let count = |path| std::fs::read_dir(path).unwrap().count();
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let mut lines = status.lines();
@@ -51,7 +51,7 @@ fn a_closed_node_leaves_nothing_behind() {
     let root = tempfile::tempdir().unwrap();
     // The first runtime of a process creates two permanent sockets for signals.
     drop(tokio::runtime::Runtime::new().unwrap());
-    let (descriptors, threads, _) = belongings();
+    let (descriptors, threads, _) = resource_usage();
     let mut warm = 0;
     for round in 0..ROUNDS {
         let (node, address) = single(&root.path().join((round % 2).to_string()));
@@ -64,21 +64,21 @@ fn a_closed_node_leaves_nothing_behind() {
         node.close(true).unwrap();
         drop(client);
         eventually("descriptors and threads as before", || {
-            let now = belongings();
+            let now = resource_usage();
             ((now.0, now.1) == (descriptors, threads)).then_some(())
         });
         if round == WARM {
-            warm = belongings().2;
+            warm = resource_usage().2;
         }
     }
-    let (_, _, memory) = belongings();
+    let (_, _, memory) = resource_usage();
     // A leaked node would take several MiB.
     let grown = memory.saturating_sub(warm);
     assert!(grown < 16 << 10, "{warm} KiB have become {memory}");
 }
 
 /// Forwards data from one stream to the other until it ends.
-fn carry(from: &UnixStream, to: &UnixStream) {
+fn forward(from: &UnixStream, to: &UnixStream) {
     let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
     std::thread::spawn(move || {
         io::copy(&mut from, &mut to).ok();
@@ -111,8 +111,8 @@ fn members_are_reached_through_tunnels_of_the_host() {
             let place = known.lock().unwrap().get(name).cloned();
             let far = connect(&place.ok_or(io::ErrorKind::NotFound)?)?;
             let (near, inner) = UnixStream::pair()?;
-            carry(&inner, &far);
-            carry(&far, &inner);
+            forward(&inner, &far);
+            forward(&far, &inner);
             Ok(near.into())
         };
         let directory = root.path().join(name);
@@ -195,7 +195,7 @@ fn a_node_closes_while_its_host_connects() {
 /// Starting a second node on the same port or directory fails without affecting the first. Both are free once the first
 /// is closed.
 #[test]
-fn a_place_that_is_taken() {
+fn a_used_port_or_directory_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     let (one, two) = (root.path().join("1"), root.path().join("2"));
     let node = Node::builder(1, "127.0.0.1:0", &one).bootstrap();
@@ -324,12 +324,12 @@ fn a_failed_disk_stops_one_node_only() {
 fn a_node_is_launched_before_the_cluster_that_it_joins() {
     let root = tempfile::tempdir().unwrap();
     // A connection to this listener gets no response until the node starts.
-    let door = Listener::bind("127.0.0.1:0").unwrap();
-    let address = door.address().to_owned();
+    let listener = Listener::bind("127.0.0.1:0").unwrap();
+    let address = listener.address().to_owned();
     let second = Node::builder(2, "127.0.0.1:0", root.path().join("2")).join([&address]);
     let second = second.launch().unwrap();
     assert!(!second.is_member());
-    let first = Node::builder(1, &address, root.path().join("1")).listen([door]);
+    let first = Node::builder(1, &address, root.path().join("1")).listen([listener]);
     let first = first.bootstrap().launch().unwrap();
     eventually("the second node is a member", || {
         second.is_member().then_some(())

@@ -49,7 +49,7 @@ fn files(directory: &Path) -> BTreeMap<std::ffi::OsString, Vec<u8>> {
 /// A node that replaces a server in the same directory keeps its rows, leaves the old files unchanged, and persists its
 /// own writes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_server_is_taken_over() {
+async fn a_server_is_migrated() {
     let root = tempfile::tempdir().unwrap();
     let directory = server(root.path(), 1).await;
     let old = files(&directory);
@@ -70,7 +70,7 @@ async fn a_server_is_taken_over() {
 /// A server with several members is not migrated by default, since each would create a cluster, and a corrupt one is
 /// not partly migrated.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_cannot_go_on_is_left_alone() {
+async fn ambiguous_or_corrupt_data_is_not_migrated() {
     let root = tempfile::tempdir().unwrap();
     let directory = server(root.path(), 3).await;
     let old = files(&directory);
@@ -97,7 +97,7 @@ async fn what_cannot_go_on_is_left_alone() {
 
 /// A migration resumes if it was interrupted while the complete staging directory was being moved into place.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_interrupted_takeover_goes_on() {
+async fn an_interrupted_migration_resumes() {
     let root = tempfile::tempdir().unwrap();
     let directory = server(root.path(), 1).await;
     let complete = directory.join("takeover");

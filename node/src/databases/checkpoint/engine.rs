@@ -11,10 +11,10 @@ use crate::error::Error;
 use crate::storage::store::Store;
 
 /// A log view with more frames than this is restarted, which briefly blocks writers.
-const MANY_FRAMES: u64 = 16_384;
+const RESTART_FRAMES: u64 = 16_384;
 
 /// Timeout for acquiring the write lock, and then for the submitted transactions to commit.
-const START_OVER_PATIENCE: Duration = Duration::from_millis(100);
+const RESTART_TIMEOUT: Duration = Duration::from_millis(100);
 const SETTLE_PAUSE: Duration = Duration::from_micros(200);
 
 /// Makes the engines copy committed pages into the files, as far as their readers allow, and advances the mark. The
@@ -63,7 +63,7 @@ pub(crate) fn checkpoint<'a>(
             // A reader that started while the log view was empty blocks the checkpoint. The pages stay in the log.
             Err(error) if error.is_busy() => (database.needed_from(), true),
             // A page that the engine must read is corrupt. The pages stay in the log until it is repaired.
-            Err(_) if has_rotten(store, database) => (database.needed_from(), true),
+            Err(_) if has_corrupt_pages(store, database) => (database.needed_from(), true),
             // The database was closed concurrently. Its pages stay in the log for now.
             Err(error) if error.is_closed() => return Ok(store.mark.done()),
             Err(error) => return Err(error.into()),
@@ -80,7 +80,7 @@ pub(crate) fn checkpoint<'a>(
                 database.revoke_snapshots();
             }
         }
-        if !was_busy && database.sql.view().frame_count() > MANY_FRAMES {
+        if !was_busy && database.sql.view().frame_count() > RESTART_FRAMES {
             start_over(store, database)?;
         }
     }
@@ -90,22 +90,22 @@ pub(crate) fn checkpoint<'a>(
     Ok(store.mark.done())
 }
 
-fn has_rotten(store: &Store, database: &LiveDatabase) -> bool {
+fn has_corrupt_pages(store: &Store, database: &LiveDatabase) -> bool {
     let file = store.file(&database.name);
     file.is_ok_and(|file| !file.rotten().is_empty())
 }
 
 /// Restarts a database's log view if that is possible now. Otherwise the next checkpoint tries again.
 fn start_over(store: &Store, database: &LiveDatabase) -> Result<(), Error> {
-    let patience = if store.workers.may_wait() {
-        START_OVER_PATIENCE
+    let timeout = if store.workers.may_wait() {
+        RESTART_TIMEOUT
     } else {
         Duration::ZERO
     };
-    let Some(lock) = database.sql.write_queue().wait(patience) else {
+    let Some(lock) = database.sql.write_queue().wait(timeout) else {
         return Ok(());
     };
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     while !database.is_settled() || !database.is_bound() {
         if Instant::now() >= deadline {
             return Ok(());
@@ -189,7 +189,7 @@ mod tests {
     /// After a VACUUM the file is truncated to the size in the database header. That matches the nodes that wrote the
     /// pages from the log, and stock SQLite expects it.
     #[test]
-    fn a_checkpoint_cuts_the_file() {
+    fn a_checkpoint_truncates_the_file() {
         let directory = tempfile::tempdir().unwrap();
         let store = open_for_test(directory.path(), &Options::default());
         let engine = store.open_engine("a").unwrap();

@@ -269,7 +269,7 @@ fn feed(
                 note(database, feed);
             }
             Err(reason) => {
-                tell(database, &reason);
+                log_failure(database, &reason);
                 following.close(database);
                 feeds.remove(header.database.as_str());
             }
@@ -295,7 +295,7 @@ fn note(database: &FollowedDatabase, feed: &Feed) {
     });
 }
 
-fn tell(database: &FollowedDatabase, reason: &FeedError) {
+fn log_failure(database: &FollowedDatabase, reason: &FeedError) {
     let name = &database.live.name;
     match reason {
         _ if database.live.sql.is_closed() => {}

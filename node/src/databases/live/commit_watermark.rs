@@ -10,13 +10,13 @@ use tokio::sync::oneshot;
 /// The number of committed transactions of one database, and the tasks that wait for it to advance.
 #[derive(Debug, Default)]
 pub(crate) struct CommitWatermark {
-    state: Mutex<LineState>,
+    state: Mutex<State>,
     /// The watermark, kept outside the mutex so that the common check needs no lock.
     committed: AtomicU64,
 }
 
 #[derive(Debug, Default)]
-struct LineState {
+struct State {
     /// Transactions from this number onward will never be known to be committed.
     lost_from: Option<u64>,
     /// Transactions from this number onward were never proposed, so they certainly had no effect.
@@ -119,7 +119,7 @@ impl CommitWatermark {
         self.drop_waiting(|state| &mut state.refused_from, number);
     }
 
-    fn drop_waiting(&self, bound: impl FnOnce(&mut LineState) -> &mut Option<u64>, number: u64) {
+    fn drop_waiting(&self, bound: impl FnOnce(&mut State) -> &mut Option<u64>, number: u64) {
         let lost = {
             let mut state = self.state.lock();
             let bound = bound(&mut state);
@@ -136,7 +136,7 @@ impl CommitWatermark {
     }
 }
 
-impl LineState {
+impl State {
     fn lost(&self, number: u64) -> Option<Lost> {
         let reached = |bound: Option<u64>| bound.is_some_and(|bound| bound <= number);
         if reached(self.refused_from) {
@@ -161,35 +161,35 @@ mod tests {
     /// No waiter completes before a quorum has its transaction.
     #[test]
     fn waits_for_the_commit() {
-        let line = CommitWatermark::default();
-        let mut first = Box::pin(line.wait(1));
-        let mut third = Box::pin(line.wait(3));
+        let watermark = CommitWatermark::default();
+        let mut first = Box::pin(watermark.wait(1));
+        let mut third = Box::pin(watermark.wait(3));
         assert!(poll(&mut first).is_pending());
         assert!(poll(&mut third).is_pending());
-        line.advance(2);
+        watermark.advance(2);
         assert_eq!(poll(&mut first), Poll::Ready(Ok(())));
         assert!(poll(&mut third).is_pending());
-        line.advance(3);
+        watermark.advance(3);
         assert_eq!(poll(&mut third), Poll::Ready(Ok(())));
-        assert_eq!(poll(&mut Box::pin(line.wait(2))), Poll::Ready(Ok(())));
+        assert_eq!(poll(&mut Box::pin(watermark.wait(2))), Poll::Ready(Ok(())));
     }
 
     /// A transaction that could not be proposed is lost; those before it are not.
     #[test]
     fn lost_from_some_number_on() {
-        let line = CommitWatermark::default();
-        let mut kept = Box::pin(line.wait(1));
-        let mut lost = Box::pin(line.wait(2));
+        let watermark = CommitWatermark::default();
+        let mut kept = Box::pin(watermark.wait(1));
+        let mut lost = Box::pin(watermark.wait(2));
         assert!(poll(&mut kept).is_pending());
         assert!(poll(&mut lost).is_pending());
-        line.refuse_from(2);
+        watermark.refuse_from(2);
         assert_eq!(poll(&mut lost), Poll::Ready(Err(Lost::Refused)));
         assert!(poll(&mut kept).is_pending());
-        line.advance(1);
+        watermark.advance(1);
         assert_eq!(poll(&mut kept), Poll::Ready(Ok(())));
-        line.lose_from(0);
+        watermark.lose_from(0);
         assert_eq!(
-            poll(&mut Box::pin(line.wait(3))),
+            poll(&mut Box::pin(watermark.wait(3))),
             Poll::Ready(Err(Lost::Refused))
         );
     }
@@ -197,17 +197,17 @@ mod tests {
     /// When leadership is lost, current and later waiters fail.
     #[test]
     fn leadership_lost() {
-        let line = CommitWatermark::default();
-        let mut waiting = Box::pin(line.wait(1));
+        let watermark = CommitWatermark::default();
+        let mut waiting = Box::pin(watermark.wait(1));
         assert!(poll(&mut waiting).is_pending());
-        line.lose_from(0);
+        watermark.lose_from(0);
         assert_eq!(poll(&mut waiting), Poll::Ready(Err(Lost::Unknown)));
         assert_eq!(
-            poll(&mut Box::pin(line.wait(1))),
+            poll(&mut Box::pin(watermark.wait(1))),
             Poll::Ready(Err(Lost::Unknown))
         );
         assert_eq!(
-            poll(&mut Box::pin(line.wait(0))),
+            poll(&mut Box::pin(watermark.wait(0))),
             Poll::Ready(Ok(())),
             "nothing to wait for"
         );

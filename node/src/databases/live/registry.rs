@@ -175,11 +175,11 @@ impl Registry {
         open.has(database) && open.databases.remove(&database.name).is_some()
     }
 
-    /// Blocks while the database `name` is [suspended](Self::suspend), at most for `patience`.
-    pub(crate) fn wait_for_reopening(&self, name: &str, patience: Duration) {
+    /// Blocks while the database `name` is [suspended](Self::suspend), at most for `timeout`.
+    pub(crate) fn wait_for_reopening(&self, name: &str, timeout: Duration) {
         let is_suspended = |open: &mut Open| open.suspended.contains(name);
         self.released
-            .wait_while_for(&mut self.open.lock(), is_suspended, patience);
+            .wait_while_for(&mut self.open.lock(), is_suspended, timeout);
     }
 
     /// Unblocks a database whose file is complete again, or removed.

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 /// writers.
 const CREDIT: u8 = 8;
 /// Minimum number of first queries that are remembered. The maximum is twice that.
-const REMEMBERED: usize = 512;
+const GENERATION_SIZE: usize = 512;
 
 /// The hash of a transaction's first query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,7 +64,7 @@ impl WritePredictor {
             None => 0,
         };
         known.recent.insert(opening, credit);
-        if known.recent.len() >= REMEMBERED {
+        if known.recent.len() >= GENERATION_SIZE {
             known.older = std::mem::take(&mut known.recent);
         }
     }
@@ -76,7 +76,7 @@ mod tests {
 
     /// Read-then-write transactions get the lock early, and read-only transactions eventually stop waiting for it.
     #[test]
-    fn what_wrote_is_expected_to_write_again() {
+    fn a_writer_is_expected_to_write_again() {
         let write_predictor = WritePredictor::default();
         let (counts, lists) = (
             Opening::of("SELECT max(id) FROM t"),
@@ -95,15 +95,15 @@ mod tests {
 
     /// Memory stays bounded when clients inline every value into their SQL.
     #[test]
-    fn what_is_old_is_forgotten() {
+    fn old_queries_are_evicted() {
         let write_predictor = WritePredictor::default();
         let opening = |number: usize| Opening::of(&format!("SELECT {number}"));
-        for number in 0..10 * REMEMBERED {
+        for number in 0..10 * GENERATION_SIZE {
             write_predictor.learn(opening(number), true);
         }
         assert_eq!(write_predictor.expect(opening(0)), None);
         assert_eq!(
-            write_predictor.expect(opening(10 * REMEMBERED - 1)),
+            write_predictor.expect(opening(10 * GENERATION_SIZE - 1)),
             Some(true)
         );
     }

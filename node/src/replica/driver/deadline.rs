@@ -22,17 +22,17 @@ impl Replica {
     pub(in crate::replica) fn due_at(&self, now: u64) -> u64 {
         let retry = now.saturating_add(RETRY_MS);
         let is_retried =
-            !self.requests.changes.is_empty() || !self.requests.wanted_transfers.is_empty();
-        let own = [
+            !self.requests.changes.is_empty() || !self.requests.queued_transfers.is_empty();
+        let timer = [
             is_retried.then_some(retry),
             self.roles_due_at(),
             self.disk_due_at(),
             self.connections.due_at(),
-            self.erasure.due_at(),
+            self.pending_purge.due_at(),
         ];
-        let own = own.into_iter().flatten().min().map(|due| due.max(retry));
+        let timer = timer.into_iter().flatten().min().map(|due| due.max(retry));
         // A halted node has no timers of its own.
-        let own = own.filter(|_| self.halted.is_none());
-        self.raft.deadline().min(own.unwrap_or(u64::MAX))
+        let timer = timer.filter(|_| self.halted.is_none());
+        self.raft.deadline().min(timer.unwrap_or(u64::MAX))
     }
 }

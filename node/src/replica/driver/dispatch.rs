@@ -51,7 +51,7 @@ impl Replica {
             Event::Drained => {}
             Event::Weight(weight) => self.set_weight(weight),
             Event::Evict => self.send_job(Job::Evict),
-            Event::Disk(look) => self.looked_at_disk(now, look),
+            Event::Disk(look) => self.disk_checked(now, look),
             Event::Stored(stored) => self.stored(now, stored),
             Event::Checkpointed(outcome) => self.checkpointed(now, outcome),
             Event::EngineFailed { database, reason } => self.engine_failed(database, &reason),
@@ -99,7 +99,7 @@ impl Replica {
                 self.drop_configurations(first);
                 self.step(now, Input::LogPurged { first });
             }
-            Stored::Erased { first } => self.erasure.erased(now, first),
+            Stored::Erased { first } => self.pending_purge.erased(now, first),
             Stored::Reset { token } => {
                 self.files.log_reset_after = None;
                 self.node.journal.applied(self.applied);
@@ -115,7 +115,7 @@ impl Replica {
             Outcome::TakenOver { term } => self.taken_over(now, term),
             Outcome::Redone { done, keep } | Outcome::Checkpointed { done, keep } => {
                 self.files.checkpoint_ended();
-                self.tell_peers(&PageMessage::Progress(done));
+                self.broadcast(&PageMessage::Progress(done));
                 self.purge(now, done, keep);
                 // The next checkpoint may have become due in the meantime.
                 self.checkpoint_if_due();
@@ -125,7 +125,7 @@ impl Replica {
                 self.node.registry.release(&name);
                 let leadership = self.leadership.as_mut();
                 // If leadership was lost, the request has already been answered.
-                if let Some(answer) = leadership.and_then(|own| own.imports.remove(&token)) {
+                if let Some(answer) = leadership.and_then(|timer| timer.imports.remove(&token)) {
                     reply(answer, Ok(()));
                 }
             }
@@ -153,7 +153,7 @@ impl Replica {
                 }
                 self.step(now, Input::SnapshotUnavailable { token });
             }
-            Outcome::Wanted(page) => self.tell_peers(&PageMessage::Question(page)),
+            Outcome::Wanted(page) => self.broadcast(&PageMessage::Question(page)),
             Outcome::Given { to, pages } => {
                 let answers = pages.into_iter().map(PageMessage::Answer);
                 self.messages
@@ -173,15 +173,15 @@ impl Replica {
     }
 
     /// Sends a message to all other members that hold data.
-    fn tell_peers(&mut self, message: &PageMessage) {
+    fn broadcast(&mut self, message: &PageMessage) {
         let Some(configuration) = self.raft.configuration() else {
             return;
         };
-        let own = self.node.id;
+        let timer = self.node.id;
         let others = configuration
             .replicating()
             .map(|member| member.id)
-            .filter(|id| *id != own);
+            .filter(|id| *id != timer);
         self.messages
             .extend(others.map(|id| (id, PeerMessage::Page(message.clone()))));
     }

@@ -57,15 +57,15 @@ mod tests {
 
     /// A statement is noticed whether it comes before or after the thread parks, and wakes the thread once.
     #[test]
-    fn nobody_is_missed() {
-        let rest = IdleTracker::default();
-        assert_eq!(rest.quiet_ms(700), 700);
-        assert!(!rest.note_activity(), "nobody sleeps");
-        assert!(!rest.try_park());
-        assert_eq!(rest.quiet_ms(800), 0);
-        assert_eq!(rest.quiet_ms(900), 100);
-        assert!(rest.try_park());
-        assert!(rest.note_activity() && !rest.note_activity());
-        assert_eq!(rest.quiet_ms(1000), 0);
+    fn no_wakeup_is_lost() {
+        let idle = IdleTracker::default();
+        assert_eq!(idle.quiet_ms(700), 700);
+        assert!(!idle.note_activity(), "nobody sleeps");
+        assert!(!idle.try_park());
+        assert_eq!(idle.quiet_ms(800), 0);
+        assert_eq!(idle.quiet_ms(900), 100);
+        assert!(idle.try_park());
+        assert!(idle.note_activity() && !idle.note_activity());
+        assert_eq!(idle.quiet_ms(1000), 0);
     }
 }

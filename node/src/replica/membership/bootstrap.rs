@@ -43,7 +43,7 @@ impl Replica {
     fn create_cluster(&mut self, now: u64) -> Result<(), Error> {
         // A node without a cluster has given the log writer no work.
         let store = &self.node.store;
-        let past = store.found_cluster(self.node.id, &self.address, bootstrap)?;
+        let past = store.bootstrap_cluster(self.node.id, &self.address, bootstrap)?;
         self.cluster.send_replace(past.cluster());
         self.files
             .configurations

@@ -62,7 +62,7 @@ impl PendingChange {
     }
 
     /// Whether the subsequent change `later` makes this one obsolete.
-    fn is_overtaken_by(&self, later: &Change) -> bool {
+    fn is_superseded_by(&self, later: &Change) -> bool {
         match (&self.goal, later) {
             (
                 Change::SetRole { id, .. } | Change::SetAddress { id, .. },
@@ -100,7 +100,7 @@ impl Replica {
             draining_since: None,
         };
         for known in std::mem::take(&mut self.requests.changes) {
-            if known.is_overtaken_by(&change.goal) {
+            if known.is_superseded_by(&change.goal) {
                 let why = "the node was removed, or something else was asked for it, meanwhile";
                 known.end(Err(Refusal::InvalidChange(why).into()));
             } else {
@@ -144,7 +144,7 @@ impl Replica {
     }
 
     /// Makes the next steps of all changes, as far as Raft accepts them now.
-    pub(in crate::replica) fn pursue_changes(&mut self, now: u64) {
+    pub(in crate::replica) fn advance_changes(&mut self, now: u64) {
         if !self.raft.is_leader() {
             self.fail_changes();
             return;
@@ -152,7 +152,7 @@ impl Replica {
         let mut at = 0;
         while self.is_settled() {
             let Some(change) = self.requests.changes.get(at) else {
-                self.pursue_roles(now);
+                self.advance_roles(now);
                 return;
             };
             if change.is_abandoned() {
@@ -222,7 +222,7 @@ impl Replica {
 
     /// How long a member may be silent before it is considered failed: it is not promoted, and its role is given to
     /// another member.
-    pub(in crate::replica) fn patience_ms(&self) -> u64 {
+    pub(in crate::replica) fn failure_timeout_ms(&self) -> u64 {
         let timeout_ms = self.raft.options().election_timeout_max_ms;
         timeout_ms.saturating_mul(2).max(self.roles.absence_ms)
     }
@@ -234,7 +234,7 @@ impl Replica {
         };
         let peer = self.raft.peers().find(|peer| peer.id == *id)?;
         let address = &self.raft.configuration()?.member(*id)?.address;
-        (now > peer.contact_at.saturating_add(self.patience_ms())).then(|| Error::Silent {
+        (now > peer.contact_at.saturating_add(self.failure_timeout_ms())).then(|| Error::Silent {
             id: *id,
             address: address.clone(),
         })

@@ -10,7 +10,7 @@ use crate::replica::{Answer, Replica, reply};
 
 /// A leadership transfer that has not begun.
 #[derive(Debug)]
-pub(in crate::replica) struct WantedTransfer {
+pub(in crate::replica) struct QueuedTransfer {
     target: Option<NodeId>,
     answer: Answer,
     deadline_ms: u64,
@@ -28,15 +28,15 @@ impl Replica {
         target: Option<NodeId>,
         answer: Answer,
     ) {
-        let wanted = WantedTransfer {
+        let wanted = QueuedTransfer {
             is_planned: true,
             ..self.urgent_transfer(now, target, answer)
         };
-        self.requests.wanted_transfers.push(wanted);
+        self.requests.queued_transfers.push(wanted);
     }
 
-    fn urgent_transfer(&self, now: u64, target: Option<NodeId>, answer: Answer) -> WantedTransfer {
-        WantedTransfer {
+    fn urgent_transfer(&self, now: u64, target: Option<NodeId>, answer: Answer) -> QueuedTransfer {
+        QueuedTransfer {
             target,
             answer,
             deadline_ms: now.saturating_add(self.raft.options().transfer_timeout_ms),
@@ -47,11 +47,11 @@ impl Replica {
 
     /// Transfers leadership to another node, if possible, because this node cannot do all of a leader's work.
     pub(in crate::replica) fn hand_over(&mut self, now: u64) {
-        if self.requests.wanted_transfers.is_empty() && self.requests.transfers.is_empty() {
+        if self.requests.queued_transfers.is_empty() && self.requests.transfers.is_empty() {
             // No client waits for it; the outcome is logged.
             let (answer, _) = oneshot::channel();
             let wanted = self.urgent_transfer(now, None, answer);
-            self.requests.wanted_transfers.push(wanted);
+            self.requests.queued_transfers.push(wanted);
         }
     }
 
@@ -66,13 +66,13 @@ impl Replica {
         })
     }
 
-    pub(in crate::replica) fn pursue_transfers(&mut self, now: u64) {
-        for mut wanted in std::mem::take(&mut self.requests.wanted_transfers) {
+    pub(in crate::replica) fn advance_transfers(&mut self, now: u64) {
+        for mut wanted in std::mem::take(&mut self.requests.queued_transfers) {
             if wanted.is_planned
                 && self.has_successor(now, wanted.target)
                 && !self.drain(now, *wanted.draining_since.get_or_insert(now))
             {
-                self.requests.wanted_transfers.push(wanted);
+                self.requests.queued_transfers.push(wanted);
                 continue;
             }
             match self.raft.transfer(now, wanted.target) {
@@ -91,7 +91,7 @@ impl Replica {
                     let later =
                         refusal.is_retryable() || matches!(refusal, Refusal::InvalidTarget(_));
                     if known && later && now < wanted.deadline_ms {
-                        self.requests.wanted_transfers.push(wanted);
+                        self.requests.queued_transfers.push(wanted);
                     } else {
                         reply(wanted.answer, Err(refusal.into()));
                     }

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolite_consensus::{Change, Configuration, Incarnation, Member, NodeId, Role};
 
-use self::rule::{Known, wanted};
+use self::rule::{MemberView, wanted};
 use crate::messages::{FreshnessMessage, PageMessage, PeerMessage};
 use crate::options::Options;
 use crate::replica::Replica;
@@ -28,13 +28,13 @@ use crate::replica::Replica;
 /// A standby must have been responsive for this long before it replaces a healthy voter.
 const STEADY_MS: u64 = 30_000;
 /// Interval between checks whether a member should have another role.
-const LOOK_MS: u64 = 100;
+const CHECK_INTERVAL_MS: u64 = 100;
 /// The maximum interval between two checks. Usually a check comes with a heartbeat.
-const LONGEST_LOOK_MS: u64 = 250;
+const MAX_CHECK_INTERVAL_MS: u64 = 250;
 /// Interval between introductions: by a node that hears from no leader, and by a leader to silent spares.
-const INTRODUCTION_MS: u64 = 1000;
+const INTRODUCTION_INTERVAL_MS: u64 = 1000;
 /// Interval between queries for a member's failure domain, until it responds.
-const QUESTION_MS: u64 = 1000;
+const DOMAIN_QUERY_INTERVAL_MS: u64 = 1000;
 
 /// The numbers of voters and standbys that a leader maintains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +69,7 @@ struct Introduced {
 /// The failure domain of a member.
 #[derive(Debug, Default)]
 struct Domain {
-    said: Option<u64>,
+    announced: Option<u64>,
     /// The earliest time for the next query. The domain may change with each new connection.
     ask_at: u64,
 }
@@ -87,8 +87,8 @@ pub(in crate::replica) struct Roles {
     /// The nodes to which this node introduces itself, besides the known voters.
     to_meet: BTreeSet<NodeId>,
     introduce_at: u64,
-    look_at: u64,
-    looked_at: u64,
+    check_at: u64,
+    checked_at: u64,
     /// Since when this leader has run checks without a long pause. While it was stalled, it could not hear from any
     /// member.
     awake_since: u64,
@@ -117,8 +117,8 @@ impl Roles {
     /// Whether the rule may give this member another role.
     fn leaves_role(&self, member: &Member) -> bool {
         match self.introduced.get(&member.id) {
-            Some(said) => {
-                said.leaves_role && (member.role == Role::Voter || member.incarnation == 0)
+            Some(announced) => {
+                announced.leaves_role && (member.role == Role::Voter || member.incarnation == 0)
             }
             // It failed before this node started. Replacing it is better than leaving the vacancy.
             None => member.role == Role::Voter,
@@ -128,7 +128,7 @@ impl Roles {
     /// Records the failure domain that a member has reported.
     pub(in crate::replica) fn note_domain(&mut self, id: NodeId, domain: u64) {
         let domain = Domain {
-            said: Some(domain),
+            announced: Some(domain),
             ask_at: u64::MAX,
         };
         self.domains.insert(id, domain);
@@ -141,8 +141,8 @@ impl Roles {
 
     /// Records that a member without data, which receives no messages, has reported that it is alive.
     pub(in crate::replica) fn note_heard(&mut self, now: u64, id: NodeId) {
-        if let Some(said) = self.introduced.get_mut(&id) {
-            said.heard_at = now;
+        if let Some(announced) = self.introduced.get_mut(&id) {
+            announced.heard_at = now;
         }
     }
 
@@ -152,18 +152,18 @@ impl Roles {
     }
 
     /// Records a check of the members. A gap longer than `pause` means that this leader was stalled.
-    fn note_look(&mut self, now: u64, pause: u64) {
-        if now > self.looked_at.saturating_add(pause) {
+    fn note_check(&mut self, now: u64, pause: u64) {
+        if now > self.checked_at.saturating_add(pause) {
             self.awake_since = now;
         }
-        self.looked_at = now;
-        self.look_at = now.saturating_add(LOOK_MS);
+        self.checked_at = now;
+        self.check_at = now.saturating_add(CHECK_INTERVAL_MS);
     }
 
     /// Updates which members count as steadily alive.
-    fn note_steady(&mut self, now: u64, members: &mut [Known]) {
+    fn note_steady(&mut self, now: u64, members: &mut [MemberView]) {
         for member in members {
-            if member.lives {
+            if member.is_alive {
                 let since = *self.steady_since.entry(member.id).or_insert(now);
                 member.is_steady = now >= since.saturating_add(STEADY_MS);
             } else {
@@ -194,7 +194,7 @@ impl Replica {
         };
         self.roles.domains.entry(id).or_default().ask_at = 0;
         self.roles.introduced.insert(id, introduced);
-        self.roles.look_at = 0;
+        self.roles.check_at = 0;
         self.readdress(now, id, incarnation, address);
     }
 
@@ -205,13 +205,15 @@ impl Replica {
         let Some(members) = self.raft.configuration() else {
             return;
         };
-        let is_news = |(id, said): &(&NodeId, &Introduced)| {
+        let is_news = |(id, announced): &(&NodeId, &Introduced)| {
             let known = members.member(**id).map(|member| &member.address);
-            known.is_some() && known == said.known.as_ref() && known != Some(&said.address)
+            known.is_some()
+                && known == announced.known.as_ref()
+                && known != Some(&announced.address)
         };
         let moved = self.roles.introduced.iter().filter(is_news);
         let moved: Vec<_> = moved
-            .map(|(id, said)| (*id, said.incarnation, said.address.clone()))
+            .map(|(id, announced)| (*id, announced.incarnation, announced.address.clone()))
             .collect();
         for (id, incarnation, address) in moved {
             self.readdress(now, id, incarnation, address);
@@ -219,11 +221,11 @@ impl Replica {
     }
 
     /// Changes a member's role if the rule requires it. No other membership change is in progress.
-    pub(in crate::replica) fn pursue_roles(&mut self, now: u64) {
-        let Some(targets) = self.roles.targets.filter(|_| now >= self.roles.look_at) else {
+    pub(in crate::replica) fn advance_roles(&mut self, now: u64) {
+        let Some(targets) = self.roles.targets.filter(|_| now >= self.roles.check_at) else {
             return;
         };
-        self.roles.note_look(now, self.patience_ms() / 2);
+        self.roles.note_check(now, self.failure_timeout_ms() / 2);
         let members = self.raft.configuration().map(Configuration::members);
         let members = members.unwrap_or_default();
         // An id that is added again may be another node.
@@ -233,11 +235,14 @@ impl Replica {
         self.roles.steady_since.retain(|id, _| is_member(id));
         self.roles.replaced.retain(is_member);
         let mut members = self.known_members(now);
-        if !members.iter().any(|member| member.is_free && !member.leads) {
+        if !members
+            .iter()
+            .any(|member| member.is_automatic && !member.leads)
+        {
             return;
         }
         self.ask_domains(now);
-        self.look_for_spares(now, &members);
+        self.contact_spares(now, &members);
         self.roles.note_steady(now, &mut members);
         let mut steps = wanted(targets, &members);
         if let Some(&id) = self.roles.replaced.first() {
@@ -251,13 +256,13 @@ impl Replica {
             log::info!(step:?; "nodes get the roles that the cluster needs");
             self.note_replaced(&members, &step);
             // A replaced voter still has its incarnation recorded, as if its role were manual. Check again immediately.
-            self.roles.look_at = now;
+            self.roles.check_at = now;
         }
     }
 
     /// The members, as input for the rule.
-    fn known_members(&self, now: u64) -> Vec<Known> {
-        let patience = self.patience_ms();
+    fn known_members(&self, now: u64) -> Vec<MemberView> {
+        let timeout_ms = self.failure_timeout_ms();
         let members = self.raft.configuration().map(Configuration::members);
         let members = members.unwrap_or_default().iter();
         let known = members.map(|member| {
@@ -267,14 +272,22 @@ impl Replica {
             let heard_at = match &peer {
                 Some(peer) => Some(peer.contact_at.max(self.roles.awake_since)),
                 // A spare receives no messages, so it reports by itself that it is alive.
-                None => self.roles.introduced.get(&id).map(|said| said.heard_at),
+                None => self
+                    .roles
+                    .introduced
+                    .get(&id)
+                    .map(|announced| announced.heard_at),
             };
-            let domain = self.roles.domains.get(&id).and_then(|domain| domain.said);
-            Known {
+            let domain = self
+                .roles
+                .domains
+                .get(&id)
+                .and_then(|domain| domain.announced);
+            MemberView {
                 id,
                 role: member.role,
-                is_free: self.roles.leaves_role(member),
-                lives: leads || heard_at.is_some_and(|at| now <= at.saturating_add(patience)),
+                is_automatic: self.roles.leaves_role(member),
+                is_alive: leads || heard_at.is_some_and(|at| now <= at.saturating_add(timeout_ms)),
                 is_steady: false,
                 leads,
                 domain: if leads {
@@ -293,7 +306,7 @@ impl Replica {
         for peer in self.raft.peers() {
             let domain = self.roles.domains.entry(peer.id).or_default();
             if now >= domain.ask_at && self.node.freshness.can_ask(peer.id) {
-                domain.ask_at = now.saturating_add(QUESTION_MS);
+                domain.ask_at = now.saturating_add(DOMAIN_QUERY_INTERVAL_MS);
                 let question = PeerMessage::Freshness(FreshnessMessage::WhichDomain);
                 self.messages.push((peer.id, question));
             }
@@ -301,11 +314,12 @@ impl Replica {
     }
 
     /// Records the members whose role was not assigned manually, although the configuration has their incarnation.
-    fn note_replaced(&mut self, members: &[Known], step: &[Change]) {
+    fn note_replaced(&mut self, members: &[MemberView], step: &[Change]) {
         for change in step {
             match change {
                 Change::SetRole { id, role } if *role != Role::Voter => {
-                    let had_vote = |member: &Known| member.id == *id && member.role == Role::Voter;
+                    let had_vote =
+                        |member: &MemberView| member.id == *id && member.role == Role::Voter;
                     if members.iter().any(had_vote) {
                         self.roles.replaced.insert(*id);
                     }
@@ -333,8 +347,8 @@ impl Replica {
     /// When the members must be checked again, or this node must introduce itself.
     pub(in crate::replica) fn roles_due_at(&self) -> Option<u64> {
         if self.raft.is_leader() {
-            let looked_at = self.roles.targets.map(|_| self.roles.looked_at);
-            return looked_at.map(|at| at.saturating_add(LONGEST_LOOK_MS));
+            let checked_at = self.roles.targets.map(|_| self.roles.checked_at);
+            return checked_at.map(|at| at.saturating_add(MAX_CHECK_INTERVAL_MS));
         }
         self.leader.is_none().then_some(self.roles.introduce_at)
     }
@@ -352,24 +366,24 @@ impl Replica {
             .iter()
             .chain(self.roles.introduced.keys());
         let others: BTreeSet<NodeId> = voters.chain(heard).copied().collect();
-        self.speak_to(now, others);
+        self.contact(now, others);
     }
 
     /// Contacts silent spares. They may know none of the current voters, and they introduce themselves to any node that
     /// has contacted them.
-    fn look_for_spares(&mut self, now: u64, members: &[Known]) {
+    fn contact_spares(&mut self, now: u64, members: &[MemberView]) {
         if now < self.roles.introduce_at {
             return;
         }
         let silent = members
             .iter()
-            .filter(|member| member.role == Role::Spare && !member.lives);
-        self.speak_to(now, silent.map(|member| member.id).collect());
+            .filter(|member| member.role == Role::Spare && !member.is_alive);
+        self.contact(now, silent.map(|member| member.id).collect());
     }
 
     /// Sends a message to each node, from which it learns this node's identity and address.
-    fn speak_to(&mut self, now: u64, others: BTreeSet<NodeId>) {
-        self.roles.introduce_at = now.saturating_add(INTRODUCTION_MS);
+    fn contact(&mut self, now: u64, others: BTreeSet<NodeId>) {
+        self.roles.introduce_at = now.saturating_add(INTRODUCTION_INTERVAL_MS);
         let word = PeerMessage::Page(PageMessage::Progress(self.node.store.mark.done()));
         let others = others.into_iter().filter(|id| *id != self.node.id);
         self.messages.extend(others.map(|id| (id, word.clone())));
@@ -383,8 +397,8 @@ mod tests {
 
     /// Manually assigned roles are kept, as are those of manually added nodes that never requested a role.
     #[test]
-    fn what_is_assigned_stays() {
-        let said = |leaves_role| Introduced {
+    fn manual_roles_are_kept() {
+        let announced = |leaves_role| Introduced {
             incarnation: 7,
             leaves_role,
             address: "n".to_owned(),
@@ -392,7 +406,7 @@ mod tests {
             heard_at: 0,
         };
         let mut roles = Roles::new(&Options::default());
-        roles.introduced = BTreeMap::from([(1, said(true)), (2, said(false))]);
+        roles.introduced = BTreeMap::from([(1, announced(true)), (2, announced(false))]);
         let leaves = |id, role, incarnation| {
             roles.leaves_role(&Member::new(id, role, "n").with_incarnation(incarnation))
         };
@@ -414,20 +428,20 @@ mod tests {
     /// A dead voter is detected. Only a leader that was stalled gives the others extra time to respond; repeated
     /// introductions by members do not have that effect.
     #[test]
-    fn standing_still() {
+    fn only_a_stalled_leader_extends_timeouts() {
         let mut roles = Roles::default();
         for now in (0..60_000).step_by(1000) {
-            roles.look_at = 0;
-            roles.note_look(now, 2500);
+            roles.check_at = 0;
+            roles.note_check(now, 2500);
         }
         assert_eq!(roles.awake_since, 0);
-        roles.note_look(62_000, 2500);
+        roles.note_check(62_000, 2500);
         assert_eq!(roles.awake_since, 62_000);
     }
 
     /// Programs that assign roles themselves can turn automatic assignment off.
     #[test]
-    fn roles_may_be_the_clients_matter() {
+    fn role_management_can_be_disabled() {
         let mut options = Options::default();
         let defaults = Targets {
             voters: 3,

@@ -99,7 +99,7 @@ impl Expected {
 }
 
 /// An open large transaction: its writer, the number of parts so far, and its pages.
-type Making = (PartWriter, u32, Vec<(u32, Bytes)>);
+type OpenTransaction = (PartWriter, u32, Vec<(u32, Bytes)>);
 
 struct Model {
     directory: tempfile::TempDir,
@@ -109,7 +109,7 @@ struct Model {
     reach: Reach,
     images: PageImageCache,
     next_id: u64,
-    making: [Option<Making>; 2],
+    making: [Option<OpenTransaction>; 2],
     databases: [Expected; 2],
     open: Assembler,
     /// First entry of the open transaction of each database.
@@ -199,7 +199,7 @@ impl Model {
         let (name, index) = (NAMES[database], self.index + 1);
         let reach = self.reach.back_to(self.term, index);
         if reach.is_none() {
-            self.images.begin_anew(index);
+            self.images.note_anchor(index);
         }
         for page in &small.pages {
             self.images.recall(name, page.page_no, |place| {
@@ -452,7 +452,7 @@ proptest! {
 /// When very many transactions each change one page slightly, delta chains stay bounded, the log stays small, and any
 /// node can start at an anchor.
 #[test]
-fn one_page_again_and_again() {
+fn delta_chains_are_bounded() {
     let mut model = Model::new(Reach::within(150, u64::MAX));
     model.run(&Step::NewLeader);
     for nth in 0..500_u32 {
@@ -513,7 +513,7 @@ fn more_pages_than_fit_into_memory() {
 
 /// A delta whose base is missing from the log is an error, and nothing is written.
 #[test]
-fn without_its_base_a_difference_is_an_error() {
+fn a_delta_without_its_base_is_an_error() {
     let mut model = Model::new(Reach::within(100, 1 << 20));
     model.run(&Step::NewLeader);
     for nth in 0..10 {

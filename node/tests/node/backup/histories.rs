@@ -150,9 +150,11 @@ async fn a_clone_gets_its_own_history() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_disk_leaves_the_old_history_alone() {
     let machine = Machine::new().await;
-    let lost = machine.run("original", hasty(&machine.bucket), 30).await;
+    let lost = machine
+        .run("original", frequent_snapshots(&machine.bucket), 30)
+        .await;
     let before = archive(&machine.bucket).await.unwrap().everything();
-    let mut forgetful = hasty(&machine.bucket);
+    let mut forgetful = frequent_snapshots(&machine.bucket);
     forgetful.keep = Some(Duration::from_nanos(1));
     let (node, client) = machine.start_with("copy", forgetful).await;
     let mut first = None;

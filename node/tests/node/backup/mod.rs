@@ -72,7 +72,7 @@ fn pages(rebuilt: &Rebuilt, database: &str) -> Vec<u8> {
 /// After every kind of write, the database at that time is restored byte for byte, also across a restart of the node
 /// and intervening snapshots.
 #[tokio::test(flavor = "multi_thread")]
-async fn any_moment_comes_back() {
+async fn any_point_in_time_is_restored() {
     let root = tempfile::tempdir().unwrap();
     let (directory, bucket) = (root.path().join("node"), root.path().join("bucket"));
     let mut history = Vec::new();
@@ -128,7 +128,7 @@ struct Moment {
 }
 
 /// Settings under which incremental snapshots follow each other quickly.
-fn hasty(bucket: &Path) -> Config {
+fn frequent_snapshots(bucket: &Path) -> Config {
     let mut config = config(bucket);
     config.delay = Duration::from_millis(10);
     config.snapshot_log_bytes = 1;
@@ -144,7 +144,7 @@ async fn archive(bucket: &Path) -> Option<Archive> {
 /// Writes to the databases in turn, until restoring the last state needs a full snapshot and three incremental ones.
 /// Returns the state after each write.
 async fn live(directory: &Path, bucket: &Path) -> Vec<Moment> {
-    let node = start(&builder(directory, hasty(bucket))).await;
+    let node = start(&builder(directory, frequent_snapshots(bucket))).await;
     let client = Client::connect([node.address()]).await.unwrap();
     let mut files = [Vec::new(), Vec::new()];
     for (name, file) in DATABASES.iter().zip(&mut files) {
@@ -180,7 +180,7 @@ async fn live(directory: &Path, bucket: &Path) -> Vec<Moment> {
 /// A full snapshot and the incremental ones on top of it restore the database byte for byte, also when only one of the
 /// databases in them is requested.
 #[tokio::test(flavor = "multi_thread")]
-async fn snapshots_stand_on_others() {
+async fn incremental_snapshots_are_restored() {
     let root = tempfile::tempdir().unwrap();
     let bucket = root.path().join("bucket");
     let past = live(&root.path().join("node"), &bucket).await;
@@ -204,7 +204,7 @@ async fn snapshots_stand_on_others() {
 
 /// `--keep` deletes older objects, and every later point is still restorable. The last state is kept however old it is.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_too_old_goes() {
+async fn expired_objects_are_deleted() {
     let root = tempfile::tempdir().unwrap();
     let (directory, bucket) = (root.path().join("node"), root.path().join("bucket"));
     let past = live(&directory, &bucket).await;
@@ -230,7 +230,7 @@ async fn what_is_too_old_goes() {
     // A node for which all objects have expired.
     let late = now().await;
     assert!(!all.obsolete(late, None).is_empty());
-    let mut config = hasty(&bucket);
+    let mut config = frequent_snapshots(&bucket);
     config.keep = Some(Duration::from_nanos(1));
     let node = start(&builder(&directory, config)).await;
     eventually("order", async || {
@@ -251,7 +251,7 @@ async fn what_is_too_old_goes() {
 /// Objects that a bucket's lifecycle rule deletes, such as the only full snapshot of an idle cluster, are uploaded
 /// again. The backup of a decommissioned cluster can be deleted.
 #[tokio::test(flavor = "multi_thread")]
-async fn what_others_have_removed_is_shipped_again() {
+async fn missing_objects_are_uploaded_again() {
     let root = tempfile::tempdir().unwrap();
     let (directory, bucket) = (root.path().join("node"), root.path().join("bucket"));
     let mut often = config(&bucket);

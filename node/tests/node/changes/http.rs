@@ -97,7 +97,7 @@ async fn run(client: &Client, sql: &str) {
 
 /// A browser's reconnection, and the query parameters.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn as_asked() {
+async fn query_parameters_and_reconnection() {
     let root = tempfile::tempdir().unwrap();
     let node = start(&builder(1, root.path(), Options::default()).bootstrap()).await;
     let writer = client(node.address()).await;
@@ -213,7 +213,7 @@ async fn at_a_node_that_came_late() {
 
 /// Readers may subscribe, writers may enable or disable capture, and other users learn nothing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn for_those_who_may() {
+async fn permissions_are_enforced() {
     let root = tempfile::tempdir().unwrap();
     let node = start(&builder(1, root.path(), Options::default()).bootstrap()).await;
     let founder = client(node.address()).await;

@@ -253,7 +253,7 @@ async fn positions_outlive_the_node() {
 
 /// Retention is bounded, and a request for discarded changes fails with that reason.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_oldest_go() {
+async fn retention_drops_the_oldest() {
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
     options.changes_bytes = 512 << 10;
@@ -301,7 +301,7 @@ async fn the_oldest_go() {
 /// A journal that cannot be written does not block writes. Its readers get an error, and it restarts once it is
 /// writable.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_go_on_without_a_journal() {
+async fn writes_continue_without_a_journal() {
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
     options.checkpoint_bytes = 16 << 10;
@@ -350,7 +350,7 @@ async fn writes_go_on_without_a_journal() {
 
 /// Deleting, recreating and importing a database is reported as changes to its tables, and a copy can follow them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_database_that_is_another_one() {
+async fn deletion_and_import_are_reported() {
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
     options.checkpoint_bytes = 16 << 10;

@@ -110,7 +110,7 @@ async fn write(ada: &Client, bob: &Client) {
 /// Two users write concurrently, over every protocol. The leader and the followers report the same users, also after a
 /// change of leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_by_their_name() {
+async fn rows_name_their_users() {
     const ROWS: usize = 2 * (4 * 12 + 3);
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
@@ -250,7 +250,7 @@ async fn greet(node: &Node, address: &str, abilities: u16) -> TcpStream {
 
 /// No user is recorded while a member runs an earlier release, which would reject a log that names users.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn not_beside_an_earlier_release() {
+async fn users_are_not_logged_with_an_older_member() {
     const BEFORE: u16 = 5;
     const KNOWS_USERS: u16 = 8;
     let root = tempfile::tempdir().unwrap();

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolite_client::{Client, params};
-use ferrolite_node::{Certificates, Node, Options, Posts};
+use ferrolite_node::{Certificates, Node, Options, WebhookConfig};
 use ferrolite_users::schema::{DATABASE, TABLES};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -75,11 +75,11 @@ const USERS: &str = "CREATE TABLE users(id INTEGER PRIMARY KEY, name)";
 
 /// Each committed transaction is delivered in order, and repeated until the receiver accepts it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn until_they_are_taken() {
+async fn requests_are_retried_until_accepted() {
     let (url, mut taken) = receiver().await;
     let root = tempfile::tempdir().unwrap();
     let builder = builder(1, root.path(), Options::default()).bootstrap();
-    let node = start(&builder.post_changes(Posts::read(&url).unwrap())).await;
+    let node = start(&builder.post_changes(WebhookConfig::read(&url).unwrap())).await;
     let writer = client(node.address()).await.with_database("default");
     writer.execute(USERS, params![]).await.unwrap();
     // Nothing is missing, from the first row on.
@@ -111,7 +111,7 @@ async fn over_a_dead_leader() {
         "transmit_min_backoff": 10_000_000,
     });
     std::fs::write(&file, config.to_string()).unwrap();
-    let posts = Posts::read(file.to_str().unwrap()).unwrap();
+    let posts = WebhookConfig::read(file.to_str().unwrap()).unwrap();
     let builder = |id| builder(id, root.path(), Options::default()).post_changes(posts.clone());
     let mut nodes = three(builder).await;
     let writer = Client::builder()
@@ -177,7 +177,7 @@ async fn over_a_dead_leader() {
 struct Gated {
     is_open: Arc<AtomicBool>,
     accepted: UnboundedReceiver<Value>,
-    posts: Posts,
+    posts: WebhookConfig,
 }
 
 impl Gated {
@@ -215,7 +215,7 @@ impl Gated {
         Self {
             is_open,
             accepted,
-            posts: Posts::read(file.to_str().unwrap()).unwrap(),
+            posts: WebhookConfig::read(file.to_str().unwrap()).unwrap(),
         }
     }
 

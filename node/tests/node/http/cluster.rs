@@ -53,7 +53,7 @@ async fn without_a_leader() {
 /// Every node accepts writes and lists all members. A leadership transfer is invisible to the clients of the other
 /// nodes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_goes() {
+async fn leader_shutdown_is_transparent() {
     let (_root, mut nodes) = three().await;
     let at: Vec<String> = nodes.iter().map(|node| node.address().to_owned()).collect();
     post(&at[1], "/shop/db/execute", &json!(["CREATE TABLE t(a)"])).await;

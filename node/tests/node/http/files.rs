@@ -7,7 +7,7 @@ use super::{alone, three};
 
 /// A backup can be loaded at any node, and loading an invalid file keeps the old database.
 #[tokio::test(flavor = "multi_thread")]
-async fn out_and_in() {
+async fn backup_and_load() {
     let (_root, nodes) = three().await;
     let at = nodes[1].address();
     let fill = json!([

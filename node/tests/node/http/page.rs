@@ -9,7 +9,7 @@ use crate::support::eventually;
 
 /// Any node reports the state of all nodes, and work is counted on the node that did it.
 #[tokio::test(flavor = "multi_thread")]
-async fn all_nodes_are_told_of() {
+async fn all_nodes_are_reported() {
     let (_root, nodes) = three().await;
     let (leader, follower) = (nodes[0].address(), nodes[2].address());
     let statements = json!([

@@ -50,7 +50,7 @@ async fn transactions_over_requests() {
 
 /// A client that abandons its transaction blocks writers only briefly, and its baton reports why the stream expired.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stream_that_is_left() {
+async fn an_abandoned_stream_expires() {
     let root = tempfile::tempdir().unwrap();
     let mut options = Options::default();
     options.idle_writer = Duration::from_millis(200);
@@ -82,7 +82,7 @@ async fn a_stream_that_is_left() {
 
 /// A response in progress completes when the node stops.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_graceful_end() {
+async fn shutdown_completes_responses() {
     let (_root, node) = alone().await;
     // More than the socket buffers hold.
     let query = "WITH RECURSIVE n(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM n WHERE x < 20000) SELECT x, hex(zeroblob(500)) FROM n";
@@ -98,7 +98,7 @@ async fn a_graceful_end() {
 
 /// A stopping node ends idle streams without waiting for them.
 #[tokio::test(flavor = "multi_thread")]
-async fn the_end_of_a_node() {
+async fn shutdown_ends_idle_streams() {
     let (_root, node) = alone().await;
     let at = node.address().to_owned();
     let begun = pipeline(&at, &Value::Null, &[execute("BEGIN IMMEDIATE")]).await;

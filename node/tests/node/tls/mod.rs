@@ -22,7 +22,7 @@ use ferrolite_users::{Token, TokenHash};
 use ferrolite_wire::{Request, Version};
 
 /// The timeout for a node's response.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// A certificate authority, and the files that it has issued.
@@ -146,7 +146,7 @@ async fn a_cluster_with_certificates() {
 
 /// A client certificate does not let its holder become a member, which would receive all data.
 #[tokio::test]
-async fn clients_are_no_nodes() {
+async fn a_client_certificate_is_not_a_node() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
     let builder = node(1, root.path()).certificates(issuer.node());
     let node = builder.bootstrap().start().await.unwrap();
@@ -176,7 +176,7 @@ async fn clients_are_no_nodes() {
 
 /// A malformed TLS handshake gets an alert and is closed. A stalled one costs only a socket, and only briefly.
 #[tokio::test]
-async fn handshakes_that_are_none() {
+async fn malformed_handshakes() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
     let builder = node(1, root.path()).certificates(issuer.node());
     let node = builder.bootstrap().start().await.unwrap();
@@ -197,7 +197,7 @@ async fn handshakes_that_are_none() {
     let mut alerts = 0;
     for said in strange {
         let mut stream = TcpStream::connect(node.address()).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         // The node may close the connection before everything is written.
         drop(stream.write_all(&said));
         let mut answer = Vec::new();
@@ -247,7 +247,7 @@ async fn probes_need_no_tls() {
     let waiting = secure(2).start().await.unwrap();
     let ask = |node: &Node, request: &str| {
         let mut stream = TcpStream::connect(node.address()).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         write!(stream, "{request} HTTP/1.1\r\nHost: pod\r\n\r\n").unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
@@ -279,7 +279,7 @@ async fn probes_need_no_tls() {
 /// A node with an unusable certificate fails at startup, and a TLS client of a node without certificates fails
 /// immediately. Both get the reason.
 #[tokio::test]
-async fn nothing_to_speak_tls_with() {
+async fn missing_or_unusable_certificates() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
     let expired = issuer.issue(&["localhost"], Purpose::Node, Duration::ZERO);
     let expired = node(1, root.path()).certificates(expired).bootstrap();
@@ -348,7 +348,7 @@ async fn users_log_in() {
 
 /// An established connection is closed when its certificate is no longer trusted. Other connections stay open.
 #[tokio::test]
-async fn trust_is_taken_back() {
+async fn distrusted_connections_are_closed() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
     let (own, others) = (issuer.node(), Issuer::new());
     let both = [&*issuer.certificate, &others.certificate].concat();
@@ -379,7 +379,7 @@ async fn trust_is_taken_back() {
 
 /// A running cluster switches to TLS node by node, under continuous writes.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_running_cluster_changes_over() {
+async fn a_running_cluster_switches_to_tls() {
     let (issuer, root) = (Issuer::new(), tempfile::tempdir().unwrap());
     let first = node(1, root.path()).bootstrap().start().await.unwrap();
     let seed = first.address().to_owned();

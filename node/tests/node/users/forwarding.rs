@@ -10,7 +10,7 @@ use ferrolite_users::schema::DATABASE;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
-use super::revocation::patient;
+use super::revocation::without_timeouts;
 use super::web::{pipeline, response, soon};
 use super::{Wire, found, stop};
 
@@ -58,7 +58,7 @@ async fn streams_follow_the_forwarded_user() {
     };
     let own = issue("localhost", Purpose::Node);
     let [ann, bob] = ["ann", "bob"].map(|name| issue(name, Purpose::Client));
-    let builder = |id| patient(root.path(), id).certificates(own.clone());
+    let builder = |id| without_timeouts(root.path(), id).certificates(own.clone());
     let leader = builder(1).bootstrap().start().await.unwrap();
     let follower = builder(2).join([leader.address()]).start().await.unwrap();
     let as_node = async || Wire::over(connect(&leader, &own).await).await;

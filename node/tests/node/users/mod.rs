@@ -181,7 +181,7 @@ async fn stop(nodes: Vec<Node>) {
 
 /// An unauthenticated client can discover the cluster and do nothing else. Each user has exactly the granted rights.
 #[tokio::test(flavor = "multi_thread")]
-async fn each_what_they_may() {
+async fn permissions_are_enforced() {
     let root = tempfile::tempdir().unwrap();
     let nodes = cluster(root.path()).await;
     let leader = &nodes[0];

@@ -5,7 +5,7 @@ use ferrolite_node::Node;
 use ferrolite_users::schema::{DATABASE, TABLES};
 use ferrolite_wire::{ErrorCode, Request};
 
-use super::revocation::patient_cluster;
+use super::revocation::cluster_without_timeouts;
 use super::web::{ask, post, read_until, response, send};
 use super::{Wire, stop};
 
@@ -21,7 +21,7 @@ async fn export(leader: &Node, name: &str) -> Vec<u8> {
 #[tokio::test(flavor = "multi_thread")]
 async fn neither_dropped_nor_ruined() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let (leader, follower) = (&nodes[0], &nodes[1]);
     let mut feed = send(leader, "root", "GET /app/db/changes", "").await;
     read_until(&mut feed, "retry").await;

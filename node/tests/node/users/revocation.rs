@@ -21,7 +21,7 @@ const DEMOTE_ANN: &str = "UPDATE allowed SET level = 'read' WHERE user = 'ann'";
 const PROMOTE_ANN: &str = "UPDATE allowed SET level = 'write' WHERE user = 'ann'";
 
 /// A node on which no timeout ends a transaction or a wait during a test.
-pub fn patient(root: &Path, id: u64) -> NodeBuilder {
+pub fn without_timeouts(root: &Path, id: u64) -> NodeBuilder {
     let mut options = Options::default();
     options.idle_transaction = Duration::from_secs(3600);
     options.idle_writer = options.idle_transaction;
@@ -32,8 +32,8 @@ pub fn patient(root: &Path, id: u64) -> NodeBuilder {
 }
 
 /// Starts a leader and a follower without timeouts, with the usual users and the table `app.t`.
-pub async fn patient_cluster(root: &Path) -> Vec<Node> {
-    let builder = |id| patient(root, id);
+pub async fn cluster_without_timeouts(root: &Path) -> Vec<Node> {
+    let builder = |id| without_timeouts(root, id);
     let leader = builder(1).bootstrap().start().await.unwrap();
     let follower = builder(2).join([leader.address()]).start().await.unwrap();
     let mut anybody = Wire::connect(&leader).await;
@@ -124,7 +124,7 @@ fn follow() -> Request {
 #[tokio::test(flavor = "multi_thread")]
 async fn running_queries_end() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let (leader, follower) = (&nodes[0], &nodes[1]);
     let silent = format!("{COUNTING} SELECT count(*) FROM c");
     let endless = format!("{COUNTING} SELECT x, hex(zeroblob(5000)) FROM c");
@@ -178,7 +178,7 @@ async fn running_queries_end() {
 #[tokio::test(flavor = "multi_thread")]
 async fn feeds_end() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let (leader, follower) = (&nodes[0], &nodes[1]);
     let mut bystander = send(leader, "root", "GET /app/db/changes", "").await;
     read_until(&mut bystander, "retry").await;
@@ -229,7 +229,7 @@ async fn feeds_end() {
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_transactions_roll_back() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     let begin = ["BEGIN", "INSERT INTO t VALUES (1)"];
 
@@ -258,7 +258,7 @@ async fn idle_transactions_roll_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tokens_expire() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     add_token(leader, "a token", Value::Null).await;
     let mut program = Wire::connect(leader).await;
@@ -284,7 +284,7 @@ async fn tokens_expire() {
 #[tokio::test(flavor = "multi_thread")]
 async fn batons_belong_to_their_users() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let (leader, follower) = (&nodes[0], &nodes[1]);
     let begin = ["BEGIN", "INSERT INTO t VALUES (1)"];
     let (_, begun) = hrana(follower, "ann", "app", NO_BATON, &begin).await;
@@ -303,7 +303,7 @@ async fn batons_belong_to_their_users() {
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_writes_are_discarded() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     let mut blocker = Wire::open(leader, "root", "app").await;
     assert_eq!(blocker.runs("BEGIN IMMEDIATE", vec![]).await, None);
@@ -346,7 +346,7 @@ async fn transfers_end() {
     // More than sockets and queues can hold.
     const BYTES: usize = 40 << 20;
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     let fill = format!("{COUNTING} INSERT INTO t SELECT zeroblob(1 << 20) FROM c LIMIT 40");
     let mut ann = Wire::open(leader, "ann", "app").await;
@@ -391,7 +391,7 @@ async fn transfers_end() {
 #[tokio::test(flavor = "multi_thread")]
 async fn own_revocation_is_acknowledged() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     administer(leader, "UPDATE allowed SET database = '*', level = 'admin'").await;
     let remove = ["DELETE FROM user WHERE name = 'ann'"];

@@ -5,7 +5,7 @@ use std::path::Path;
 use ferrolite_wire::{ErrorCode, Request};
 use serde_json::{Value, json};
 
-use super::revocation::{administer, patient_cluster};
+use super::revocation::{administer, cluster_without_timeouts};
 use super::web::{ask, hrana, post};
 use super::{Wire, stop};
 
@@ -27,7 +27,7 @@ fn first_value(response: &Value, nth: usize) -> &Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn reads_create_no_files() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     administer(leader, "UPDATE allowed SET database = '*'").await;
     super::eventually("the follower knows the rights", async || {
@@ -73,7 +73,7 @@ async fn reads_create_no_files() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_first_write_creates_the_database() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let run = async |name: &str, baton: &Value, statements: &[&str]| {
         hrana(&nodes[0], "root", name, baton, statements).await.1
     };
@@ -105,7 +105,7 @@ async fn the_first_write_creates_the_database() {
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_keep_nothing() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     let close = async |user: &str, request: Value| {
         let body = json!({ "requests": [request, { "type": "close" }] }).to_string();

@@ -7,7 +7,7 @@ use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 
-use super::revocation::{add_token, administer, patient_cluster};
+use super::revocation::{add_token, administer, cluster_without_timeouts};
 use super::web::{announce, ask, post, response, rest, soon};
 use super::{Wire, stop};
 
@@ -19,7 +19,7 @@ fn large_statement() -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_small() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     let login = |name: &str, secret: String| Request::Login {
         name: name.to_owned(),
@@ -79,7 +79,7 @@ async fn requests_are_small() {
 #[tokio::test(flavor = "multi_thread")]
 async fn logins_have_a_deadline() {
     let root = tempfile::tempdir().unwrap();
-    let nodes = patient_cluster(root.path()).await;
+    let nodes = cluster_without_timeouts(root.path()).await;
     let leader = &nodes[0];
     let open = Node::builder(1, "127.0.0.1:0", root.path().join("open"));
     let open = open.bootstrap().start().await.unwrap();

@@ -105,7 +105,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         edits: &[
             expression(
                 "node/src/databases/checkpoint/engine.rs",
-                "database.sql.view().frame_count() > MANY_FRAMES",
+                "database.sql.view().frame_count() > RESTART_FRAMES",
                 "database.sql.view().frame_count() > 64",
             ),
             expression(

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::{LiveDatabase, Open, Registry, references};
 
 /// Maximum wait for an eviction, in case the checkpointer is busy with a long job.
-const PATIENCE: Duration = Duration::from_secs(5);
+const EVICTION_TIMEOUT: Duration = Duration::from_secs(5);
 /// After this many passes in a row that closed nothing, the open databases count as being in use.
 const FRUITLESS_PASSES: u32 = 3;
 /// Time for sessions to release databases between two such passes.
@@ -73,7 +73,7 @@ impl Registry {
 
     /// Locks the registry once there is capacity for the database `name`, or waiting is useless.
     pub(super) fn admit(&self, name: &str, admission: &Admission<'_>) -> MutexGuard<'_, Open> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + EVICTION_TIMEOUT;
         let mut open = self.open.lock();
         let arrived = open.passes.ended;
         while open.would_add(name) {

@@ -19,13 +19,13 @@ use super::Targets;
 
 /// A member, as the leader knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Known {
+pub(super) struct MemberView {
     pub(super) id: NodeId,
     pub(super) role: Role,
     /// Whether its role may be assigned automatically.
-    pub(super) is_free: bool,
+    pub(super) is_automatic: bool,
     /// Whether it has responded recently.
-    pub(super) lives: bool,
+    pub(super) is_alive: bool,
     /// Whether it has been responsive for a while, and is therefore expected to stay.
     pub(super) is_steady: bool,
     pub(super) leads: bool,
@@ -35,25 +35,32 @@ pub(super) struct Known {
 }
 
 /// The changes that the cluster needs, in order of priority. Each inner list is applied atomically.
-pub(super) fn wanted(targets: Targets, members: &[Known]) -> Vec<Vec<Change>> {
+pub(super) fn wanted(targets: Targets, members: &[MemberView]) -> Vec<Vec<Change>> {
     let of = |role| members.iter().filter(move |member| member.role == role);
-    let free = |role| of(role).filter(|member| member.is_free);
+    let free = |role| of(role).filter(|member| member.is_automatic);
     let (voters, standbys) = (of(Role::Voter).count(), of(Role::Standby).count());
-    let gone = free(Role::Voter).find(|member| !member.lives);
+    let gone = free(Role::Voter).find(|member| !member.is_alive);
     let needs_voter = voters < targets.voters || gone.is_some();
 
     // The number of other live voters in a member's failure domain.
-    let company = |member: &Known| {
-        let living = of(Role::Voter).filter(|other| other.lives && other.id != member.id);
+    let voters_in_domain = |member: &MemberView| {
+        let living = of(Role::Voter).filter(|other| other.is_alive && other.id != member.id);
         living.filter(|other| other.domain == member.domain).count()
     };
-    let ranked = |role| -> Vec<&Known> {
-        let mut candidates: Vec<&Known> = free(role).filter(|member| member.lives).collect();
-        candidates
-            .sort_by_key(|member| (company(member), !member.is_steady, member.weight, member.id));
+    let ranked = |role| -> Vec<&MemberView> {
+        let mut candidates: Vec<&MemberView> =
+            free(role).filter(|member| member.is_alive).collect();
+        candidates.sort_by_key(|member| {
+            (
+                voters_in_domain(member),
+                !member.is_steady,
+                member.weight,
+                member.id,
+            )
+        });
         candidates
     };
-    let set = |member: &Known, role| Change::SetRole {
+    let set = |member: &MemberView, role| Change::SetRole {
         id: member.id,
         role,
     };
@@ -69,14 +76,14 @@ pub(super) fn wanted(targets: Targets, members: &[Known]) -> Vec<Vec<Change>> {
     if voters < targets.voters {
         wanted.extend(successors.iter().map(|next| vec![set(next, Role::Voter)]));
     } else if let Some(gone) = gone {
-        let instead = |next: &&Known| vec![set(gone, retired), set(next, Role::Voter)];
+        let instead = |next: &&MemberView| vec![set(gone, retired), set(next, Role::Voter)];
         wanted.extend(successors.iter().map(instead));
     }
-    let living = of(Role::Standby).filter(|member| member.lives).count();
+    let living = of(Role::Standby).filter(|member| member.is_alive).count();
     if living < targets.standbys || (needs_voter && successors.is_empty()) {
-        let gone = free(Role::Standby).find(|member| !member.lives);
+        let gone = free(Role::Standby).find(|member| !member.is_alive);
         let gone = gone.filter(|_| standbys >= targets.standbys);
-        let instead = |next: &Known| {
+        let instead = |next: &MemberView| {
             let leaves = gone.map(|gone| set(gone, Role::Spare));
             let comes = set(next, Role::Standby);
             leaves.into_iter().chain([comes]).collect()
@@ -87,7 +94,7 @@ pub(super) fn wanted(targets: Targets, members: &[Known]) -> Vec<Vec<Change>> {
         return wanted;
     }
     wanted.extend(
-        spread(members, &successors, company)
+        spread(members, &successors, voters_in_domain)
             .map(|(leaves, comes)| vec![set(leaves, Role::Standby), set(comes, Role::Voter)]),
     );
     if living > targets.standbys {
@@ -99,10 +106,10 @@ pub(super) fn wanted(targets: Targets, members: &[Known]) -> Vec<Vec<Change>> {
 
 /// The voter and the standby that should swap roles so that fewer voters share a failure domain.
 fn spread<'a>(
-    members: &'a [Known],
-    successors: &[&'a Known],
-    company: impl Fn(&Known) -> usize,
-) -> Option<(&'a Known, &'a Known)> {
+    members: &'a [MemberView],
+    successors: &[&'a MemberView],
+    voters_in_domain: impl Fn(&MemberView) -> usize,
+) -> Option<(&'a MemberView, &'a MemberView)> {
     let voters = || members.iter().filter(|member| member.role == Role::Voter);
     if voters().any(|voter| voter.domain.is_none()) {
         return None;
@@ -110,10 +117,10 @@ fn spread<'a>(
     let comes = successors
         .iter()
         .find(|next| next.is_steady && next.domain.is_some())?;
-    let may_leave = voters().filter(|voter| voter.is_free && !voter.leads);
-    let leaves = may_leave.max_by_key(|voter| (company(voter), voter.weight, voter.id))?;
+    let may_leave = voters().filter(|voter| voter.is_automatic && !voter.leads);
+    let leaves = may_leave.max_by_key(|voter| (voters_in_domain(voter), voter.weight, voter.id))?;
     // With a smaller difference, the swap would only reverse the imbalance.
-    (company(leaves) > company(comes)).then_some((leaves, comes))
+    (voters_in_domain(leaves) > voters_in_domain(comes)).then_some((leaves, comes))
 }
 
 #[cfg(test)]
@@ -129,12 +136,12 @@ mod tests {
     };
 
     /// Members with ids from 1, of which the first is the leader. All are healthy and in one failure domain.
-    fn members(roles: &[Role]) -> Vec<Known> {
-        let member = |(id, role): (u64, &Role)| Known {
+    fn members(roles: &[Role]) -> Vec<MemberView> {
+        let member = |(id, role): (u64, &Role)| MemberView {
             id,
             role: *role,
-            is_free: true,
-            lives: true,
+            is_automatic: true,
+            is_alive: true,
             is_steady: true,
             leads: id == 1,
             domain: Some(0),
@@ -144,18 +151,18 @@ mod tests {
     }
 
     /// The same members, with `change` applied to those in `ids`.
-    fn but(roles: &[Role], ids: &[NodeId], change: impl Fn(&mut Known)) -> Vec<Known> {
+    fn but(roles: &[Role], ids: &[NodeId], change: impl Fn(&mut MemberView)) -> Vec<MemberView> {
         let mut members = members(roles);
         let chosen = members.iter_mut().filter(|member| ids.contains(&member.id));
         chosen.for_each(change);
         members
     }
 
-    fn without(roles: &[Role], dead: &[NodeId]) -> Vec<Known> {
-        but(roles, dead, |member| member.lives = false)
+    fn without(roles: &[Role], dead: &[NodeId]) -> Vec<MemberView> {
+        but(roles, dead, |member| member.is_alive = false)
     }
 
-    fn in_domains(roles: &[Role], domains: &[u64]) -> Vec<Known> {
+    fn in_domains(roles: &[Role], domains: &[u64]) -> Vec<MemberView> {
         let mut members = members(roles);
         for (member, domain) in members.iter_mut().zip(domains) {
             member.domain = Some(*domain);
@@ -163,7 +170,7 @@ mod tests {
         members
     }
 
-    fn rule_for(targets: Targets, members: &[Known]) -> Vec<Vec<(NodeId, Role)>> {
+    fn rule_for(targets: Targets, members: &[MemberView]) -> Vec<Vec<(NodeId, Role)>> {
         let role = |change| match change {
             Change::SetRole { id, role } => (id, role),
             other => panic!("{other:?}"),
@@ -174,7 +181,7 @@ mod tests {
             .collect()
     }
 
-    fn rule(members: &[Known]) -> Vec<Vec<(NodeId, Role)>> {
+    fn rule(members: &[MemberView]) -> Vec<Vec<(NodeId, Role)>> {
         rule_for(TARGETS, members)
     }
 
@@ -199,7 +206,7 @@ mod tests {
         // Additional voters were assigned deliberately.
         assert_eq!(rule(&members(&[Voter; 5])), NOTHING);
         let by_hand = [Voter, Standby, Standby, Standby, Spare];
-        let by_hand = but(&by_hand, &[2, 3, 4], |member| member.is_free = false);
+        let by_hand = but(&by_hand, &[2, 3, 4], |member| member.is_automatic = false);
         assert_eq!(rule(&by_hand), [[(5, Standby)]]);
 
         let targets = Targets {
@@ -219,7 +226,7 @@ mod tests {
         assert_eq!(rule(&without(&four, &[4])), NOTHING, "only the standby");
         assert_eq!(rule(&without(&four, &[2, 4])), NOTHING, "both");
         let mut by_hand = without(&four, &[2]);
-        by_hand[1].is_free = false;
+        by_hand[1].is_automatic = false;
         assert_eq!(rule(&by_hand), NOTHING);
         // The voter is also replaced when there are five.
         let six = [Voter, Voter, Voter, Voter, Voter, Standby];
@@ -274,7 +281,7 @@ mod tests {
         let chosen = rule(&in_domains(&five, &[1, 2, 1, 2, 3]));
         assert_eq!(chosen, [[(5, Voter)], [(3, Voter)], [(4, Voter)]]);
         let mut dead = in_domains(&[Voter, Voter, Voter, Standby, Standby], &[1, 2, 3, 1, 3]);
-        dead[2].lives = false;
+        dead[2].is_alive = false;
         let chosen = [[(3, Standby), (5, Voter)], [(3, Standby), (4, Voter)]];
         assert_eq!(rule(&dead), chosen);
 
@@ -312,7 +319,7 @@ mod tests {
 
     /// A flapping node is the last choice for a voter.
     #[test]
-    fn who_was_away_comes_last() {
+    fn flapping_nodes_come_last() {
         let five = [Voter, Voter, Standby, Standby, Standby];
         let restless = but(&five, &[3, 4], |member| member.is_steady = false);
         assert_eq!(rule(&restless), [[(5, Voter)], [(3, Voter)], [(4, Voter)]]);
@@ -321,28 +328,28 @@ mod tests {
     /// For any members, and whichever changes fail, the roles converge after a few steps. The targets are then met as
     /// far as there are enough members.
     #[test]
-    fn roles_come_to_rest() {
+    fn roles_converge() {
         let mut dice = 1_u64;
         let mut roll = |sides: u64| {
             dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             (dice >> 33) % sides
         };
         for _ in 0..20_000 {
-            let mut members: Vec<Known> = (1..=2 + roll(7))
-                .map(|id| Known {
+            let mut members: Vec<MemberView> = (1..=2 + roll(7))
+                .map(|id| MemberView {
                     id,
                     role: [Voter, Standby, Spare][roll(3) as usize],
-                    is_free: roll(5) > 0,
-                    lives: roll(4) > 0,
+                    is_automatic: roll(5) > 0,
+                    is_alive: roll(4) > 0,
                     is_steady: roll(4) > 0,
                     leads: false,
                     domain: (roll(9) > 0).then(|| roll(3)),
                     weight: roll(3) as u32,
                 })
                 .collect();
-            members[0] = Known {
+            members[0] = MemberView {
                 role: Voter,
-                lives: true,
+                is_alive: true,
                 leads: true,
                 ..members[0]
             };
@@ -350,7 +357,7 @@ mod tests {
                 voters: 1 + roll(5) as usize,
                 standbys: roll(4) as usize,
             };
-            let voters = |members: &[Known]| {
+            let voters = |members: &[MemberView]| {
                 let voters = members.iter().filter(|member| member.role == Voter);
                 voters.count()
             };
@@ -367,22 +374,23 @@ mod tests {
                         panic!("{change:?}");
                     };
                     let member = &mut members[id as usize - 1];
-                    assert!(member.is_free && !member.leads, "{begin:?}");
-                    assert!(role != Voter || (member.role == Standby && member.lives));
+                    assert!(member.is_automatic && !member.leads, "{begin:?}");
+                    assert!(role != Voter || (member.role == Standby && member.is_alive));
                     member.role = role;
                 }
                 assert!(voters(&members) >= before, "{begin:?}");
                 steps += 1;
                 assert!(steps < 30, "{targets:?} {begin:?} {members:?}");
             }
-            let count = |role, lives| {
-                let free = members.iter().filter(|member| member.is_free);
-                let found = free.filter(|member| member.role == role && member.lives == lives);
+            let count = |role, is_alive| {
+                let free = members.iter().filter(|member| member.is_automatic);
+                let found =
+                    free.filter(|member| member.role == role && member.is_alive == is_alive);
                 found.count()
             };
             let data = members
                 .iter()
-                .filter(|member| member.role == Standby && member.lives);
+                .filter(|member| member.role == Standby && member.is_alive);
             let lacks_voter = count(Voter, false) > 0 || voters(&members) < targets.voters;
             let lacks_standby = data.count() < targets.standbys;
             assert!(!lacks_voter || count(Standby, true) + count(Spare, true) == 0);
