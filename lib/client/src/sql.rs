@@ -3,6 +3,8 @@
 //! This is a conservative heuristic, not a parser. If in doubt, it classifies a statement as a write and a string as a
 //! script, which may prevent a retry but never affects correctness.
 
+use ferrolite_sql_text::lexer::{Lexeme, LexemeKind, Scanner};
+
 /// The possible effect of an SQL string, which determines whether it can be retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
@@ -21,8 +23,8 @@ pub(crate) fn effect(sql: &str) -> Effect {
     if !is_single(sql) {
         return Effect::Script;
     }
-    let keyword = first_keyword(sql).to_ascii_uppercase();
-    match keyword.as_str() {
+    let first = Scanner::new(sql).next().map_or("", |token| token.text);
+    match first.to_ascii_uppercase().as_str() {
         "SELECT" | "VALUES" | "WITH" if changes_sequence(sql) => Effect::Write,
         "SELECT" | "VALUES" | "EXPLAIN" => Effect::Read,
         "WITH" if !may_write(sql) => Effect::Read,
@@ -31,10 +33,11 @@ pub(crate) fn effect(sql: &str) -> Effect {
     }
 }
 
-/// Whether only whitespace and semicolons follow the first semicolon. A semicolon inside a string literal also counts.
+/// Whether no token but semicolons follows the first semicolon.
 fn is_single(sql: &str) -> bool {
-    sql.split_once(';')
-        .is_none_or(|(_, rest)| rest.trim_matches([' ', '\t', '\r', '\n', ';']).is_empty())
+    let is_semicolon = |token: &Lexeme<'_>| token.kind == LexemeKind::Semicolon;
+    let mut rest = Scanner::new(sql).skip_while(|token| !is_semicolon(token));
+    !sql.contains(';') || rest.all(|token| is_semicolon(&token))
 }
 
 /// Whether the SQL contains any of the keywords that a writing WITH statement requires.
@@ -51,26 +54,6 @@ fn changes_sequence(sql: &str) -> bool {
     lower.contains("nextval") || lower.contains("setval")
 }
 
-/// Returns the first word, skipping whitespace and comments.
-fn first_keyword(sql: &str) -> &str {
-    let mut rest = sql;
-    loop {
-        rest = rest.trim_start();
-        let comment = |open: &str, close: &str| {
-            rest.strip_prefix(open)
-                .map(|r| r.split_once(close).map_or("", |(_, r)| r))
-        };
-        match comment("--", "\n").or_else(|| comment("/*", "*/")) {
-            Some(after) => rest = after,
-            None => break,
-        }
-    }
-    let end = rest
-        .find(|c: char| !c.is_ascii_alphabetic())
-        .unwrap_or(rest.len());
-    rest.get(..end).unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -80,7 +63,10 @@ mod tests {
     fn only_certain_reads_are_reads() {
         for (sql, expected) in [
             ("SELECT 1", Effect::Read),
-            ("  -- x; y\n select 1 ;; \n", Effect::Script),
+            ("  -- x; y\n select 1 ;; \n", Effect::Read),
+            ("SELECT 'a;b' AS [c;d]; -- e", Effect::Read),
+            ("SELECT 'a'';'; DELETE FROM t", Effect::Script),
+            ("SELECT $a('); DELETE FROM t --'", Effect::Script),
             ("  -- x\n /* y */ select 1 ;; \n", Effect::Read),
             ("VALUES (1)", Effect::Read),
             ("EXPLAIN QUERY PLAN DELETE FROM t", Effect::Read),
@@ -93,7 +79,7 @@ mod tests {
             ("SELECT NextVal('ids')", Effect::Write),
             ("PRAGMA user_version = 3", Effect::Write),
             ("SELECT 1; DELETE FROM t", Effect::Script),
-            ("INSERT INTO t VALUES (';x')", Effect::Script),
+            ("INSERT INTO t VALUES (';x')", Effect::Write),
             ("begin immediate", Effect::Transaction),
             ("END", Effect::Transaction),
             ("BEGIN; INSERT INTO t VALUES (1); COMMIT", Effect::Script),
