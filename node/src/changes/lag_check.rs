@@ -12,7 +12,7 @@ use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
 
 /// How long a node may be without a leader.
-const LEADERLESS: Duration = Duration::from_secs(5);
+const MAX_LEADERLESS: Duration = Duration::from_secs(5);
 /// How often a follower asks the leader for its commit index.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How long a follower may take to apply the log up to that index.
@@ -20,14 +20,14 @@ const MAX_LAG: Duration = Duration::from_secs(15);
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(super) struct Currency {
+pub(super) struct LagCheck {
     /// When this node last had a leader.
     led: Instant,
     /// The node has to apply what was committed by this moment.
     due: Instant,
 }
 
-impl Currency {
+impl LagCheck {
     pub(super) fn new() -> Self {
         let now = Instant::now();
         Self {
@@ -45,7 +45,7 @@ impl Currency {
         };
         if has_leader {
             self.led = now;
-        } else if now - self.led >= LEADERLESS {
+        } else if now - self.led >= MAX_LEADERLESS {
             return Err(leaderless());
         }
         if leads || handle.freshness.as_of(applied) >= Some(self.due) {

@@ -24,17 +24,17 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 pub(crate) use self::filter::Filter;
-use self::lag_check::Currency;
-use crate::journal::{Cursor, FOLLOWED, SWITCH, Stored, Unread};
+use self::lag_check::LagCheck;
+use crate::journal::{Cursor, FOLLOWED, ReadError, SWITCH, Stored};
 use crate::replica::handle::Handle;
 use crate::sessions::client_database::{ClientDatabase, OpenOptions};
-use crate::sessions::export::off;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
 /// How often a reader hears from a feed that has nothing to tell.
-const QUIET: Duration = Duration::from_secs(1);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the journal may take to hear that changes are to be kept, and a node to come as far as another.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What somebody wants to be told.
 #[derive(Debug, Clone)]
@@ -48,7 +48,7 @@ pub(crate) struct Subscription {
     pub(crate) until_now: bool,
     pub(crate) filter: Filter,
     /// Whether changes may be kept from now on that are not so far.
-    pub(crate) may_switch: bool,
+    pub(crate) may_enable: bool,
 }
 
 /// What changes in a database, for one reader. See the [module](self).
@@ -65,8 +65,8 @@ pub(crate) struct Feed {
     /// The feed begins with the oldest change that is retained when it first reads.
     is_from_first: bool,
     /// When the reader last received something.
-    told: Instant,
-    currency: Currency,
+    last_sent: Instant,
+    lag_check: LagCheck,
     /// The last message without changes, and its index.
     heartbeat: Option<(Index, Batch)>,
 }
@@ -89,19 +89,22 @@ pub(crate) struct FeedItem {
 }
 
 impl Feed {
-    pub(crate) async fn begin(handle: &Handle, wish: Subscription) -> Result<Self, Failure> {
-        let Subscription { name, from, .. } = wish;
+    pub(crate) async fn begin(
+        handle: &Handle,
+        subscription: Subscription,
+    ) -> Result<Self, Failure> {
+        let Subscription { name, from, .. } = subscription;
         let progress = handle.journal.progress();
         // Whoever has told it knew that changes are kept. A node that has come as far knows, too.
         if let ChangesFrom::After(position) = from {
-            let history = wish.history;
+            let history = subscription.history;
             resume::check(handle, FullPosition { position, history }).await?;
         }
         if first(handle, &name).await?.is_none() {
             match from {
-                ChangesFrom::After(_) => return Err(unread(&name, &Unread::Off)),
+                ChangesFrom::After(_) => return Err(unread(&name, &ReadError::Off)),
                 ChangesFrom::Now | ChangesFrom::First => {
-                    keep(handle, &name, wish.may_switch).await?;
+                    keep(handle, &name, subscription.may_enable).await?;
                 }
             }
         }
@@ -113,20 +116,20 @@ impl Feed {
             ChangesFrom::After(position) => position,
         };
         // A leader that has been replaced may not know of the last commits.
-        if wish.until_now && leads {
+        if subscription.until_now && leads {
             handle.confirm().await?;
         }
         Ok(Self {
-            until: wish.until_now.then(|| handle.committed()),
+            until: subscription.until_now.then(|| handle.committed()),
             handle: handle.clone(),
             name,
             cursor: Cursor::new(position),
-            filter: wish.filter,
+            filter: subscription.filter,
             progress,
             is_new: true,
             is_from_first: from == ChangesFrom::First,
-            told: Instant::now(),
-            currency: Currency::new(),
+            last_sent: Instant::now(),
+            lag_check: LagCheck::new(),
             heartbeat: None,
         })
     }
@@ -154,20 +157,20 @@ impl Feed {
             }
             let position = self.cursor.position;
             let is_last = self.until.is_some_and(|until| position.whole() >= until);
-            let is_quiet = self.is_new || self.told.elapsed() >= QUIET;
+            let is_quiet = self.is_new || self.last_sent.elapsed() >= HEARTBEAT_INTERVAL;
             if is_last || (is_quiet && changes.is_empty()) {
                 changes.push(self.heartbeat(position.whole()).await?);
             }
             if !changes.is_empty() {
                 self.is_new = false;
-                self.told = Instant::now();
+                self.last_sent = Instant::now();
                 return Ok(FeedItem { changes, is_last });
             }
             if !has_read {
                 // Either way it is looked what there is.
-                let rest = QUIET.saturating_sub(self.told.elapsed());
+                let rest = HEARTBEAT_INTERVAL.saturating_sub(self.last_sent.elapsed());
                 let _ = tokio::time::timeout(rest, self.progress.changed()).await;
-                self.currency.check(&self.handle)?;
+                self.lag_check.check(&self.handle)?;
             }
         }
     }
@@ -180,14 +183,16 @@ impl Feed {
             handle.journal.catch_up(&handle.store);
             loop {
                 match handle.journal.read(&name, &mut cursor) {
-                    Err(Unread::Gone(first)) if may_advance && first > cursor.position.whole() => {
+                    Err(ReadError::Gone(first))
+                        if may_advance && first > cursor.position.whole() =>
+                    {
                         cursor = Cursor::new(Position::after(first));
                     }
                     read => return (cursor, read),
                 }
             }
         };
-        let (cursor, read) = off(read).await?;
+        let (cursor, read) = run_blocking(read).await?;
         self.cursor = cursor;
         read.map_err(|reason| unread(&self.name, &reason))
     }
@@ -216,15 +221,15 @@ fn leaderless() -> Failure {
     Failure::new(ErrorCode::BUSY, message)
 }
 
-fn unread(name: &str, reason: &Unread) -> Failure {
+fn unread(name: &str, reason: &ReadError) -> Failure {
     let message = match reason {
-        Unread::Off => format!(
+        ReadError::Off => format!(
             "the changes of {name:?} are not kept here: they are from now on if you begin without a position"
         ),
-        Unread::Gone(first) => format!(
+        ReadError::Gone(first) => format!(
             "this node no longer keeps all changes of {name:?} since that position; export the database again, or resume from the oldest available position, {first}"
         ),
-        Unread::Failed(error) => {
+        ReadError::Failed(error) => {
             log::error!(database = name, error:%; "the journal of changes cannot be read");
             format!("the changes of {name:?} cannot be read here: {error}")
         }
@@ -242,7 +247,7 @@ async fn first(handle: &Handle, name: &str) -> Result<Option<Index>, Failure> {
         handle.journal.catch_up(&handle.store);
         handle.journal.first(&name)
     };
-    off(look).await
+    run_blocking(look).await
 }
 
 /// Has the changes of a database kept on all nodes from now on.
@@ -259,7 +264,7 @@ async fn keep(handle: &Handle, name: &str, may: bool) -> Result<(), Failure> {
         ));
     }
     let (looker, wanted) = (handle.clone(), name.to_owned());
-    if !off(move || looker.has_database(&wanted)).await?? {
+    if !run_blocking(move || looker.has_database(&wanted)).await?? {
         handle.confirm().await?;
         return Err(Failure::no_database(name));
     }
@@ -287,7 +292,7 @@ async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
         }
         Ok(())
     };
-    tokio::time::timeout(PATIENCE, begun)
+    tokio::time::timeout(WAIT_TIMEOUT, begun)
         .await
         .unwrap_or_else(|_| {
             let message = "this node cannot keep changes now; its log says why";
@@ -298,7 +303,7 @@ async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
 /// Has the changes of a database no longer kept.
 pub(crate) async fn end(handle: &Handle, name: &str) -> Result<(), Failure> {
     let looker = handle.clone();
-    let is_known = off(move || looker.has_database(SWITCH)).await??;
+    let is_known = run_blocking(move || looker.has_database(SWITCH)).await??;
     if !is_known {
         handle.confirm().await?;
         return Ok(());
@@ -318,7 +323,7 @@ fn switch(handle: &Handle) -> ClientDatabase {
         name: SWITCH,
         level: Level::Write,
         staleness: None,
-        busy_timeout: PATIENCE,
+        busy_timeout: WAIT_TIMEOUT,
         interrupts: Arc::default(),
     };
     ClientDatabase::lazy(handle, options)

@@ -27,7 +27,7 @@ use crate::sessions::failure::Failure;
 
 const MARKER: &str = "changes of ";
 /// An idle feed sends a message every second. A connection that carries nothing for this long is given up.
-const SILENCE: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REQUEST_BYTES: u64 = 4 << 10;
 /// A message holds at least one row, before and after.
 const MAX_RESPONSE_BYTES: u64 = 4 << 30;
@@ -65,7 +65,7 @@ async fn receive(
             Progress::Message(header, body) => return Ok((header, body)),
             Progress::Partial { reserve_bytes } => received.reserve(reserve_bytes.max(4 << 10)),
         }
-        let read = timeout(SILENCE, stream.read_buf(received)).await;
+        let read = timeout(READ_TIMEOUT, stream.read_buf(received)).await;
         if read.map_err(|_| broken("timed out"))?.map_err(broken)? == 0 {
             return Err(broken("the connection was closed"));
         }
@@ -78,7 +78,7 @@ impl Remote {
         handle: &Handle,
         members: &Members,
         member: NodeId,
-        wish: Subscription,
+        subscription: Subscription,
     ) -> Result<Self, Failure> {
         let status = handle.status();
         let known = status
@@ -89,7 +89,7 @@ impl Remote {
             .addresses
             .find(member, known.map(|it| it.address.as_str()));
         let address = address.ok_or_else(|| broken("its address is unknown"))?;
-        let opened = timeout(SILENCE, members.calls.open_watched(&address)).await;
+        let opened = timeout(READ_TIMEOUT, members.calls.open_watched(&address)).await;
         let mut remote = Self {
             stream: opened.map_err(|_| broken("timed out"))?.map_err(broken)?,
             received: BytesMut::new(),
@@ -101,11 +101,14 @@ impl Remote {
         if remote.has_history {
             let (id, address) = (handle.id, marker(handle));
             Request::Connect { id, address }.encode(&mut out)?;
-            Request::History { from: wish.history }.encode(&mut out)?;
+            Request::History {
+                from: subscription.history,
+            }
+            .encode(&mut out)?;
         }
         let changes = Request::Changes {
-            name: wish.name,
-            from: wish.from,
+            name: subscription.name,
+            from: subscription.from,
             until_now: false,
             with_users: true,
             tables: Vec::new(),
@@ -181,7 +184,7 @@ async fn send_feed(
             "expected HISTORY and CHANGES",
         ));
     };
-    let mut feed = Feed::begin(handle, wish(name, *from, *history)).await?;
+    let mut feed = Feed::begin(handle, subscription(name, *from, *history)).await?;
     loop {
         for batch in feed.next().await?.changes {
             let changes = History::prepend(batch.history, &batch.changes);
@@ -201,13 +204,17 @@ async fn send(socket: &Socket, response: &Response) -> Result<(), Failure> {
 }
 
 /// The request for all changes of a database that are kept already.
-pub(super) fn wish(name: &str, from: ChangesFrom, history: Option<History>) -> Subscription {
+pub(super) fn subscription(
+    name: &str,
+    from: ChangesFrom,
+    history: Option<History>,
+) -> Subscription {
     Subscription {
         name: name.to_owned(),
         from,
         history,
         until_now: false,
         filter: Filter::default(),
-        may_switch: false,
+        may_enable: false,
     }
 }

@@ -4,10 +4,10 @@ use ferrolite_consensus::{Index, Role};
 use ferrolite_wire::ErrorCode;
 use ferrolite_wire::changes::{FullPosition, Position};
 
-use super::{PATIENCE, leaderless};
+use super::{WAIT_TIMEOUT, leaderless};
 use crate::journal::history::UNKNOWN;
 use crate::replica::handle::Handle;
-use crate::sessions::export::off;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
 /// Waits until this node has reached the position, and refuses one of another cluster, another history or the future.
@@ -57,13 +57,13 @@ pub(super) async fn check(handle: &Handle, from: FullPosition) -> Result<(), Fai
 async fn reach(handle: &Handle, index: Index) -> bool {
     let mut progress = handle.journal.progress();
     let reached = progress.wait_for(|applied| *applied >= index);
-    tokio::time::timeout(PATIENCE, reached).await.is_ok()
+    tokio::time::timeout(WAIT_TIMEOUT, reached).await.is_ok()
 }
 
 /// The fingerprint at an index that is applied.
 async fn fingerprint(handle: &Handle, index: Index) -> Result<u32, Failure> {
     let handle = handle.clone();
-    off(move || handle.journal.fingerprint(&handle.store, index)).await
+    run_blocking(move || handle.journal.fingerprint(&handle.store, index)).await
 }
 
 /// The position at the end of a committed entry.

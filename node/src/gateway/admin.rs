@@ -8,21 +8,21 @@ use std::time::Duration;
 
 use ferrolite_consensus::{Change, Member, Role};
 use ferrolite_users::password::HashError;
-use ferrolite_users::{Claim, Level, password, schema};
+use ferrolite_users::{Credentials, Level, password, schema};
 use ferrolite_wire::{ErrorCode, NodeInfo, NodesFormat, Request, Response, Secret, Value, Version};
 
-use super::export::off;
 use super::{Connection, find};
 use crate::replica::event::Event;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
 use crate::users::Need;
 
 /// How often it is looked whether a client still waits that has to.
-const CLIENT_LOOK: Duration = Duration::from_millis(100);
+const DISCONNECT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Of a node's state, whoever may ask who leads is told this much. Nodes find each other by it.
-const FOR_EVERYBODY: [&str; 6] = ["id", "role", "leads", "serves", "term", "leader"];
+const PUBLIC_FIELDS: [&str; 6] = ["id", "role", "leads", "serves", "term", "leader"];
 /// The error messages in a node's state. They can name any database.
 const ERROR_TEXTS: [&str; 4] = [
     "/halted",
@@ -31,7 +31,7 @@ const ERROR_TEXTS: [&str; 4] = [
     "/webhook/last_gap",
 ];
 /// How long a leader may take to find out whether it still leads, before it tells who the members are all the same.
-const CONFIRMATION: Duration = Duration::from_secs(1);
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Connection {
     pub(super) async fn administer(&mut self, request: Request) -> Result<Response, Failure> {
@@ -111,7 +111,7 @@ impl Connection {
     async fn change(&self, change: Change) -> Result<(), Failure> {
         tokio::select! {
             changed = self.context.handle.change(change) => Ok(changed?),
-            () = left(&self.interrupts) => Err(Failure::new(
+            () = client_cancelled(&self.interrupts) => Err(Failure::new(
                 ErrorCode::INTERRUPT,
                 "interrupted; what was begun of the change stays",
             )),
@@ -123,7 +123,7 @@ impl Connection {
     async fn cluster(&self, format: NodesFormat) -> Response {
         let handle = &self.context.handle;
         if handle.status().leads {
-            let confirmed = tokio::time::timeout(CONFIRMATION, handle.confirm()).await;
+            let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, handle.confirm()).await;
             if !matches!(confirmed, Ok(Ok(()))) {
                 log::debug!(confirmed:?; "the members are told by a node that may not lead any more");
             }
@@ -203,7 +203,7 @@ impl Connection {
             }
         }
         if let Some(state) = state.as_object_mut().filter(|_| !rights.status) {
-            state.retain(|name, _| FOR_EVERYBODY.contains(&name.as_str()));
+            state.retain(|name, _| PUBLIC_FIELDS.contains(&name.as_str()));
         }
         state.to_string()
     }
@@ -250,7 +250,7 @@ impl Connection {
         written: &str,
         needed: Level,
     ) -> Result<(), Failure> {
-        let name = self.meant(request, written).await?;
+        let name = self.resolve_name(request, written).await?;
         let level = self.access.rights(name).await.database;
         if level < needed && name == schema::DATABASE && self.access.is_own_password(request) {
             return Ok(());
@@ -264,7 +264,7 @@ impl Connection {
             let what = format!("{what} the database {name:?}");
             return Err(self.access.refusal(&what));
         }
-        if level < Level::Write && makes(request) {
+        if level < Level::Write && creates_database(request) {
             self.wait_until_serving().await?;
             if !self.has_database(name).await? {
                 return Err(Failure::no_database(name));
@@ -275,7 +275,7 @@ impl Connection {
 
     /// The database that a request names: what stands behind a `?` is no part of a name, unless a database that is to be copied has
     /// all of it for its name.
-    pub(super) async fn meant<'n>(
+    pub(super) async fn resolve_name<'n>(
         &self,
         request: &Request,
         written: &'n str,
@@ -293,7 +293,7 @@ impl Connection {
 
     async fn has_database(&self, name: &str) -> Result<bool, Failure> {
         let (handle, name) = (self.context.handle.clone(), name.to_owned());
-        Ok(off(move || handle.has_database(&name)).await??)
+        Ok(run_blocking(move || handle.has_database(&name)).await??)
     }
 
     /// The client says who it is.
@@ -303,16 +303,16 @@ impl Connection {
         secret: Secret,
     ) -> Result<Response, Failure> {
         let Secret(secret) = secret;
-        let claim = match name.as_str() {
-            "" => Claim::Token(secret),
-            _ => Claim::Password {
+        let credentials = match name.as_str() {
+            "" => Credentials::Token(secret),
+            _ => Credentials::Password {
                 name,
                 password: secret,
             },
         };
         let logged_in = tokio::select! {
-            logged_in = self.access.log_in(&claim) => logged_in,
-            () = left(&self.interrupts) => Err(Failure::new(ErrorCode::INTERRUPT, "interrupted")),
+            logged_in = self.access.log_in(&credentials) => logged_in,
+            () = client_cancelled(&self.interrupts) => Err(Failure::new(ErrorCode::INTERRUPT, "interrupted")),
         };
         self.restrict().await?;
         logged_in?;
@@ -362,7 +362,7 @@ fn check_new_password(request: &Request) -> Result<(), Failure> {
 }
 
 /// Whether the request makes a database if there is none of that name.
-fn makes(request: &Request) -> bool {
+fn creates_database(request: &Request) -> bool {
     let Request::Open { name, vfs, .. } = request else {
         return false;
     };
@@ -371,9 +371,9 @@ fn makes(request: &Request) -> bool {
 }
 
 /// Waits until nobody waits for the answer any more.
-pub(super) async fn left(interrupts: &Interrupts) {
+pub(super) async fn client_cancelled(interrupts: &Interrupts) {
     while !interrupts.pending() {
-        tokio::time::sleep(CLIENT_LOOK).await;
+        tokio::time::sleep(DISCONNECT_POLL_INTERVAL).await;
     }
 }
 

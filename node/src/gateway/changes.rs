@@ -5,7 +5,7 @@ use ferrolite_wire::changes::{FullPosition, History};
 use ferrolite_wire::{Request, Response};
 
 use super::Connection;
-use super::admin::left;
+use super::admin::client_cancelled;
 use super::output::gone;
 use crate::changes::{self, Feed, Filter, Subscription};
 use crate::sessions::failure::Failure;
@@ -31,7 +31,7 @@ impl Positions {
 
 impl Connection {
     /// Answers CHANGES, until the client has gone or sends an INTERRUPT.
-    pub(super) async fn tell_changes(&mut self, request: Request) -> Result<(), Failure> {
+    pub(super) async fn stream_changes(&mut self, request: Request) -> Result<(), Failure> {
         let Request::Changes {
             name,
             from,
@@ -45,9 +45,9 @@ impl Connection {
         };
         let filter = Filter::new(tables, columns);
         let with_history = std::mem::take(&mut self.positions.with_history);
-        let wish = Subscription {
+        let subscription = Subscription {
             history: self.positions.from.take(),
-            may_switch: self.access.rights(&name).await.database >= Level::Write,
+            may_enable: self.access.rights(&name).await.database >= Level::Write,
             name: name.clone(),
             from,
             until_now,
@@ -57,27 +57,27 @@ impl Connection {
             },
         };
         let handle = self.context.handle.clone();
-        let mut feed = Feed::begin(&handle, wish).await?;
+        let mut feed = Feed::begin(&handle, subscription).await?;
         loop {
-            let told = tokio::select! {
-                told = feed.next() => told?,
-                () = left(&self.interrupts) => return Err(ferrolite_sql::Error::Interrupted.into()),
+            let item = tokio::select! {
+                item = feed.next() => item?,
+                () = client_cancelled(&self.interrupts) => return Err(ferrolite_sql::Error::Interrupted.into()),
             };
             // These changes may have been committed after a revocation that has not cancelled the request yet.
             if self.access.rights(&name).await.database < Level::Read {
                 return Err(Self::revocation(&name, Level::Read));
             }
-            let count = told.changes.len();
-            for (nth, batch) in (1..).zip(told.changes) {
+            let count = item.changes.len();
+            for (nth, batch) in (1..).zip(item.changes) {
                 let changes = match with_history {
                     true => History::prepend(batch.history, &batch.changes),
                     false => batch.changes,
                 };
-                let more = nth < count || !told.is_last;
+                let more = nth < count || !item.is_last;
                 self.out.push(&Response::Changes { more, changes })?;
             }
             self.out.flush().await.map_err(|error| gone(&error))?;
-            if told.is_last {
+            if item.is_last {
                 return Ok(());
             }
         }

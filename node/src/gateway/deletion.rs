@@ -16,7 +16,7 @@
 use ferrolite_wire::{ErrorCode, Request, Response};
 
 use super::Connection;
-use super::export::off;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 use crate::sessions::import::check_droppable;
 
@@ -25,7 +25,7 @@ impl Connection {
         check_droppable(&name)?;
         self.wait_until_serving().await?;
         let (handle, wanted) = (self.context.handle.clone(), name.clone());
-        if !off(move || handle.has_database(&wanted)).await?? {
+        if !run_blocking(move || handle.has_database(&wanted)).await?? {
             self.context.handle.confirm().await?;
             return Err(Failure::no_database(&name));
         }

@@ -16,7 +16,7 @@ use crate::users::{LOGIN_TIMEOUT, Need};
 
 impl Connection {
     /// The next message, or none if the connection ends. Rights are enforced while the client is silent.
-    pub(super) async fn next_in_good_standing(
+    pub(super) async fn next_authorized(
         &mut self,
         inbox: &mut Inbox,
         watch: &mut Watch,
@@ -28,7 +28,7 @@ impl Connection {
             inbox.admit(self.login_deadline.is_none());
             tokio::select! {
                 biased;
-                message = self.next_of(inbox) => return message,
+                message = self.next_message(inbox) => return message,
                 () = watch.fires() => {}
             }
             self.reassess(watch).await;
@@ -100,14 +100,16 @@ impl Connection {
     ) -> Result<Option<Dependency>, Failure> {
         Ok(match Need::of(request) {
             _ if matches!(request, Request::Open { .. }) => None,
-            Need::Named(name, level) => Some((self.meant(request, name).await?.to_owned(), level)),
+            Need::Named(name, level) => {
+                Some((self.resolve_name(request, name).await?.to_owned(), level))
+            }
             Need::Cluster => Some((schema::DATABASE.to_owned(), Level::Admin)),
             Need::Nothing | Need::Status | Need::Opened(_) | Need::Import => None,
         })
     }
 
     /// Carries out an allowed request, unless access is revoked first.
-    pub(super) async fn carry_out_until_revoked(
+    pub(super) async fn execute_until_revoked(
         &mut self,
         request: Request,
         watch: &mut Watch,
@@ -117,12 +119,12 @@ impl Connection {
             // In this order a busy request cannot use up the task's budget before the watch is polled.
             biased;
             lost = watch.revoked() => lost,
-            done = self.carry_out(request) => return done,
+            done = self.execute(request) => return done,
         };
         let database = database.and_then(|db| self.database(db).ok());
         // An error would claim that nothing was written. A lost connection means that the outcome is unknown.
         let may_commit = commits || database.is_some_and(|database| database.may_commit());
-        self.hangs_up = may_commit || !self.out.is_between_messages();
+        self.closes_silently = may_commit || !self.out.is_between_messages();
         self.abandon();
         Err(Self::revocation(&name, level))
     }

@@ -9,17 +9,17 @@ use ferrolite_wire::{DatabaseFile, DatabaseInfo, Response};
 
 use super::Connection;
 use crate::changes::resume::position_after;
-pub(super) use crate::sessions::export::off;
-use crate::sessions::export::{Copied, Pages, TakesPages};
+use crate::sessions::export::run_blocking;
+use crate::sessions::export::{Export, PageSink, Pages};
 use crate::sessions::failure::Failure;
 use crate::sessions::staleness::Staleness;
 
 /// An export on its way to a client.
-struct Export<'c> {
+struct ExportSink<'c> {
     connection: &'c mut Connection,
 }
 
-impl TakesPages for Export<'_> {
+impl PageSink for ExportSink<'_> {
     async fn take(&mut self, pages: Pages) -> Result<(), Failure> {
         let out = &mut self.connection.out;
         out.push(&Response::ExportPages {
@@ -40,22 +40,22 @@ impl Connection {
     async fn read_name<'n>(&self, name: &'n str) -> Result<(&'n str, Option<Staleness>), Failure> {
         if name.contains('?') {
             let (handle, whole) = (self.context.handle.clone(), name.to_owned());
-            if off(move || handle.has_database(&whole)).await?? {
+            if run_blocking(move || handle.has_database(&whole)).await?? {
                 return Ok((name, None));
             }
         }
         Staleness::of_name(name)
     }
 
-    async fn copy(&self, name: &str, staleness: Option<Staleness>) -> Result<Copied, Failure> {
+    async fn copy(&self, name: &str, staleness: Option<Staleness>) -> Result<Export, Failure> {
         let context = &self.context;
         if let Some(staleness) = staleness {
             let interrupts = Arc::clone(&self.interrupts);
             let (handle, busy_timeout) = (&context.handle, context.busy_timeout);
-            return Copied::stale(handle, name, staleness, busy_timeout, interrupts).await;
+            return Export::stale(handle, name, staleness, busy_timeout, interrupts).await;
         }
         self.wait_until_serving().await?;
-        Copied::newest(&context.handle, name).await
+        Export::newest(&context.handle, name).await
     }
 
     pub(super) async fn export(&mut self, name: String) -> Result<(), Failure> {
@@ -63,7 +63,7 @@ impl Connection {
         self.positions.exported = None;
         let copied = self.copy(name, staleness).await?;
         let position = position_after(&self.context.handle, copied.index).await?;
-        copied.send(&mut Export { connection: self }).await?;
+        copied.send(&mut ExportSink { connection: self }).await?;
         self.positions.exported = Some(position);
         Ok(())
     }
@@ -75,7 +75,7 @@ impl Connection {
         let staleness = staleness.or(follows.then_some(Staleness::Unlimited));
         let copied = match self.copy(name, staleness).await {
             // It leads no more, because no quorum is left. What it has it can still give.
-            Err(failure) if staleness.is_none() && failure.is_of_leadership() => {
+            Err(failure) if staleness.is_none() && failure.is_leadership_error() => {
                 self.copy(name, Some(Staleness::Unlimited)).await?
             }
             copied => copied?,
@@ -95,7 +95,7 @@ impl Connection {
             self.wait_until_serving().await?;
             handle.confirm().await?;
         }
-        let list = off(move || handle.databases())
+        let list = run_blocking(move || handle.databases())
             .await??
             .into_iter()
             .map(|(name, size_bytes)| DatabaseInfo { name, size_bytes });

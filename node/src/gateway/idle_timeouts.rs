@@ -13,14 +13,14 @@ use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::snapshots;
 
 /// A client that has sent nothing for this long keeps no pages in memory.
-const REST_AFTER: Duration = Duration::from_secs(10);
+const TRIM_AFTER: Duration = Duration::from_secs(10);
 /// A client that has sent nothing for this long releases its database if the node requests that.
 const RELEASE_AFTER: Duration = Duration::from_millis(250);
 
 impl Connection {
     /// The next message; none when there will be no more, or none came for too long while others may be waiting for what
     /// this client keeps from them.
-    pub(super) async fn next_of(&mut self, inbox: &mut Inbox) -> Option<Received> {
+    pub(super) async fn next_message(&mut self, inbox: &mut Inbox) -> Option<Received> {
         // A busy client with many databases must not keep them all open.
         if self.databases.len() > 1 {
             self.release_databases();
@@ -37,26 +37,28 @@ impl Connection {
             tokio::select! {
                 biased;
                 message = self.next_in_time(inbox) => return message,
-                () = snapshots::any_given_up(held) => {}
+                () = snapshots::any_revoked(held) => {}
             }
-            self.databases.iter_mut().for_each(ClientDatabase::let_go);
+            self.databases
+                .iter_mut()
+                .for_each(ClientDatabase::end_if_revoked);
         }
     }
 
     async fn next_in_time(&mut self, inbox: &mut Inbox) -> Option<Received> {
-        if !self.holds_up_others() {
+        if !self.blocks_others() {
             return self.next_of_idle(inbox).await;
         }
         tokio::select! {
             biased;
             () = self.interrupts.ended() => None,
             message = inbox.next_soon() => message,
-            () = self.outstays() => None,
+            () = self.idle_timeout_expires() => None,
         }
     }
 
     /// Waits until the client has been silent for longer than it may, in the middle of what it has begun.
-    async fn outstays(&self) {
+    async fn idle_timeout_expires(&self) {
         let (limit, for_writers) = (self.context.idle_transaction, self.context.idle_writer);
         if !for_writers.is_zero() && (limit.is_zero() || for_writers < limit) {
             // One after the other: in the ordinary case the client goes on at once, and none of it is needed.
@@ -70,10 +72,10 @@ impl Connection {
                     );
                     return;
                 }
-                () = passes(limit.saturating_sub(for_writers)) => {}
+                () = sleep_unless_zero(limit.saturating_sub(for_writers)) => {}
             }
         } else {
-            passes(limit).await;
+            sleep_unless_zero(limit).await;
         }
         log::warn!(
             limit_ms = limit.as_millis();
@@ -118,7 +120,7 @@ impl Connection {
                 }
             }
         }
-        if let Ok(message) = self.next_within(REST_AFTER, inbox).await {
+        if let Ok(message) = self.next_within(TRIM_AFTER, inbox).await {
             return message;
         }
         for database in &mut self.databases {
@@ -165,7 +167,7 @@ impl Connection {
     }
 
     /// Whether a transaction is open, or an import under way.
-    fn holds_up_others(&self) -> bool {
+    fn blocks_others(&self) -> bool {
         self.import.is_some()
             || self.preparing.is_some()
             || self.databases.iter().any(ClientDatabase::in_transaction)
@@ -173,7 +175,7 @@ impl Connection {
 }
 
 /// Waits for the time `limit`; for ever if that is zero.
-async fn passes(limit: Duration) {
+async fn sleep_unless_zero(limit: Duration) {
     if limit.is_zero() {
         pending().await
     } else {

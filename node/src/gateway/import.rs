@@ -1,15 +1,15 @@
 //! Requests that bring whole databases, page by page.
 
 use bytes::Bytes;
-use ferrolite_sql::convert::Concessions;
+use ferrolite_sql::convert::ConversionOptions;
 use ferrolite_wire::{ErrorCode, Response};
 
 use super::Connection;
 use crate::sessions::failure::Failure;
-use crate::sessions::import::Announced;
-pub(super) use crate::sessions::import::{Import, Preparing};
+use crate::sessions::import::FileInfo;
+pub(super) use crate::sessions::import::{Import, ImportPreparation};
 
-fn none_under_way() -> Failure {
+fn no_import() -> Failure {
     Failure::new(ErrorCode::MISUSE, "no import is under way")
 }
 
@@ -24,7 +24,7 @@ impl Connection {
         self.import = None;
         self.preparing = None;
         self.wait_until_serving().await?;
-        let announced = Announced {
+        let announced = FileInfo {
             page_size,
             pages,
             replaces: replace,
@@ -40,7 +40,7 @@ impl Connection {
         pages: &Bytes,
     ) -> Result<Response, Failure> {
         // Taken out: whatever fails below drops it, and that abandons the import.
-        let mut import = self.import.take().ok_or_else(none_under_way)?;
+        let mut import = self.import.take().ok_or_else(no_import)?;
         import.take(first_page, pages).await?;
         self.import = Some(import);
         Ok(Response::Empty)
@@ -54,7 +54,10 @@ impl Connection {
         without: Vec<String>,
     ) -> Result<Response, Failure> {
         if let Some(import) = self.import.take_if(|import| !import.is_ready()) {
-            self.preparing = Some(Preparing::begin(import, Concessions { lossy, without })?);
+            self.preparing = Some(ImportPreparation::begin(
+                import,
+                ConversionOptions { lossy, without },
+            )?);
         }
         let (mut done, mut total) = (1, 1);
         if let Some(mut preparing) = self.preparing.take() {
@@ -66,7 +69,7 @@ impl Connection {
                 }
             }
         } else if self.import.is_none() {
-            return Err(none_under_way());
+            return Err(no_import());
         }
         Ok(Response::Result {
             last_insert_id: total,
@@ -78,7 +81,7 @@ impl Connection {
         let import = match (self.import.take(), self.preparing.take()) {
             (Some(import), _) => import,
             (None, Some(preparing)) => preparing.end().await?,
-            (None, None) => return Err(none_under_way()),
+            (None, None) => return Err(no_import()),
         };
         import.commit(self.access.name().await).await?;
         Ok(Response::Empty)

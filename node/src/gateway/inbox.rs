@@ -27,7 +27,7 @@ use crate::users::LOGIN_BYTES;
 /// A connection that says nothing keeps no more memory than this for its next request, nor for its next answer.
 pub(super) const KEPT_BYTES: usize = 4 << 10;
 /// Room for the next request, most of which are smaller: a read that fills all of its room has to be followed by another.
-const ROOM_BYTES: usize = 512;
+const MIN_READ_BYTES: usize = 512;
 /// Requests that a client may send ahead of the answers.
 const QUEUED_REQUESTS: usize = 64;
 /// The largest message other than LOGIN from a client that is not admitted.
@@ -105,8 +105,8 @@ impl Inbox {
 
     /// Reads on while a request is being answered, for as long as the caller likes.
     pub(super) async fn watch(&mut self) -> Infallible {
-        let most = if self.is_admitted { QUEUED_REQUESTS } else { 1 };
-        while !self.ended && self.waiting.len() < most {
+        let limit = if self.is_admitted { QUEUED_REQUESTS } else { 1 };
+        while !self.ended && self.waiting.len() < limit {
             // The request that is being answered may be the login that makes this message acceptable.
             if self.read().await.is_err() {
                 break;
@@ -143,7 +143,7 @@ impl Inbox {
                         self.buffer = BytesMut::from(&*self.buffer);
                     }
                     if header.kind == Request::INTERRUPT {
-                        self.interrupts.ask();
+                        self.interrupts.request();
                     }
                     break Ok((header, body));
                 }
@@ -151,7 +151,7 @@ impl Inbox {
                     if !self.buffer.is_empty() {
                         self.heartbeats.note_progress();
                     }
-                    self.buffer.reserve(reserve_bytes.max(ROOM_BYTES));
+                    self.buffer.reserve(reserve_bytes.max(MIN_READ_BYTES));
                     match self.socket.read(&mut self.buffer).await {
                         Ok(1..) => {}
                         // The end, orderly or not: nobody waits for an answer any more.

@@ -33,7 +33,7 @@ use ferrolite_socket::Socket;
 use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, decode_request, heartbeat};
 use tokio::time::Instant;
 
-use self::import::{Import, Preparing};
+use self::import::{Import, ImportPreparation};
 use self::inbox::{Inbox, Received};
 use self::output::Output;
 use self::rows::Messages;
@@ -50,7 +50,7 @@ use crate::users::{Access, Caller};
 /// Databases that one connection may have open.
 const MAX_OPEN_DATABASES: usize = 256;
 /// How long a client that is being turned away may say nothing.
-const TURNED_AWAY_PAUSE: Duration = Duration::from_secs(1);
+const REJECTED_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Serves a client whose handshake was `version`; `received` is what came after it already.
 pub(crate) async fn serve(
@@ -65,10 +65,7 @@ pub(crate) async fn serve(
     let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
     let mut watch = connection.watch(None);
     let (heartbeats, mut timer) = (inbox.heartbeats(), None);
-    while let Some(message) = connection
-        .next_in_good_standing(&mut inbox, &mut watch)
-        .await
-    {
+    while let Some(message) = connection.next_authorized(&mut inbox, &mut watch).await {
         if matches!(&message, Ok((header, body)) if heartbeat::is_request(*header, body)) {
             heartbeats.send();
         }
@@ -97,11 +94,11 @@ pub(crate) async fn turn_away(
 ) {
     let caller = Caller::default();
     let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
-    connection.no_place = Some(reason);
+    connection.rejection = Some(reason);
     let mut watch = connection.watch(None);
     loop {
-        let next = connection.next_in_good_standing(&mut inbox, &mut watch);
-        let Ok(Some(message)) = tokio::time::timeout(TURNED_AWAY_PAUSE, next).await else {
+        let next = connection.next_authorized(&mut inbox, &mut watch);
+        let Ok(Some(message)) = tokio::time::timeout(REJECTED_IDLE_TIMEOUT, next).await else {
             break;
         };
         if let Err(reason) = connection.answer(message, &mut watch).await {
@@ -121,15 +118,15 @@ struct Connection {
     import: Option<Import>,
     /// The database that is imported.
     importing: Option<String>,
-    preparing: Option<Preparing>,
+    preparing: Option<ImportPreparation>,
     /// Why this client can have no database, if it cannot.
-    no_place: Option<String>,
+    rejection: Option<String>,
     /// When the connection closes unless the client logs in.
     login_deadline: Option<Instant>,
     /// The answer to the next request, if work was rolled back while the client was silent.
     revoked: Option<Failure>,
     /// The present request was cancelled and gets no answer.
-    hangs_up: bool,
+    closes_silently: bool,
     positions: changes::Positions,
 }
 
@@ -153,10 +150,10 @@ impl Connection {
             import: None,
             importing: None,
             preparing: None,
-            no_place: None,
+            rejection: None,
             login_deadline: None,
             revoked: None,
-            hangs_up: false,
+            closes_silently: false,
             positions: changes::Positions::default(),
         };
         (connection, inbox)
@@ -177,7 +174,7 @@ impl Connection {
         let mut end = None;
         if let Err(failure) = answered {
             let failure = self.explain(database, failure);
-            if self.hangs_up {
+            if self.closes_silently {
                 return Err(failure.message);
             }
             if let Err(error) = self.out.push(&failure.response()) {
@@ -208,8 +205,8 @@ impl Connection {
 
     /// Checks that the client may make a request, and carries it out.
     async fn handle(&mut self, request: Request, watch: &mut Watch) -> Result<(), Failure> {
-        if let Some(reason) = &self.no_place
-            && wants_a_database(&request)
+        if let Some(reason) = &self.rejection
+            && needs_database(&request)
         {
             return Err(Failure::new(ErrorCode::CANTOPEN, reason.clone()).closing());
         }
@@ -223,10 +220,10 @@ impl Connection {
         if let Some(dependency) = self.dependency_of(&request).await? {
             *watch = self.watch(Some(dependency));
         }
-        self.carry_out_until_revoked(request, watch).await
+        self.execute_until_revoked(request, watch).await
     }
 
-    async fn carry_out(&mut self, request: Request) -> Result<(), Failure> {
+    async fn execute(&mut self, request: Request) -> Result<(), Failure> {
         let response = match request {
             Request::Open { name, vfs, .. } => self.open(&name, &vfs).await?,
             Request::Prepare { db, sql, with_tail } => self.prepare(db, sql, with_tail).await?,
@@ -270,7 +267,7 @@ impl Connection {
             }
             Request::ImportCommit => self.commit_import().await?,
             Request::Export { name } => return self.export(name).await,
-            request @ Request::Changes { .. } => return self.tell_changes(request).await,
+            request @ Request::Changes { .. } => return self.stream_changes(request).await,
             Request::History { from } => self.positions.use_history(from),
             Request::ExportPosition => Response::Position(self.positions.exported),
             Request::EndChanges { name } => self.end_changes(&name).await?,
@@ -365,7 +362,7 @@ fn find(databases: &mut [ClientDatabase], db: u64) -> Result<&mut ClientDatabase
         })
 }
 
-fn wants_a_database(request: &Request) -> bool {
+fn needs_database(request: &Request) -> bool {
     matches!(
         request,
         Request::Open { .. }

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
 use crate::sessions::params::LARGE_BYTES;
-use crate::sessions::result_set::Done;
+use crate::sessions::result_set::ExecSummary;
 use crate::sessions::statements::CachedStatement;
 use crate::sessions::streaming::{Client, RowFormat, Sink};
 
@@ -84,7 +84,7 @@ impl RowFormat for Messages {
         Ok(Batch::Whole(encoder.finish()?))
     }
 
-    fn of_write(done: Done) -> Result<Batch, Failure> {
+    fn of_write(done: ExecSummary) -> Result<Batch, Failure> {
         Self::of_setting(None, done.end)
     }
 

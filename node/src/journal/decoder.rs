@@ -7,14 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ferrolite_consensus::{Entry, EntryKind, Index};
 use ferrolite_sql::ValueRef;
-use ferrolite_sql::rows::{self, Deed, Event, Reader, State, Transaction};
+use ferrolite_sql::rows::{self, Event, Operation, Reader, State, Transaction};
 use ferrolite_wal::frames::{Assembler, Committed, Part, PartHeader};
 use ferrolite_wire::Value;
 use ferrolite_wire::changes::{
     Change, ChangedColumn, ChangedRow, ChangedTable, Changes, Definition, RowChange,
 };
 
-use super::pages::{ATTEMPTS, Changed, Nothing, Tracked};
+use super::pages::{ATTEMPTS, Changed, EmptyDatabase, Tracked};
 use super::segment::{Kind, put};
 use super::segment_set::SegmentSet;
 use super::{Journal, SWITCH, history, unwritten};
@@ -67,10 +67,10 @@ impl fmt::Debug for Decoder {
 impl Decoder {
     /// Goes on where the journal ends, or anew if that lacks something.
     pub(super) fn begin(journal: &Journal, store: &Store) -> Result<Self, Error> {
-        let shelf = &journal.shelf;
+        let segment_set = &journal.segment_set;
         let target = store.mark.target();
-        let kept = shelf.kept().filter(|(_, through)| *through >= target);
-        let mut work = Self {
+        let kept = segment_set.kept().filter(|(_, through)| *through >= target);
+        let mut decoder = Self {
             seen: 0,
             loaded: 0,
             through: kept.as_ref().map_or(target, |(_, through)| *through),
@@ -83,21 +83,21 @@ impl Decoder {
             records: Vec::new(),
             is_short: false,
         };
-        let switch = Tracked::load(store, SWITCH, work.through)?;
-        work.fingerprint = journal.fingerprint(store, work.through);
+        let switch = Tracked::load(store, SWITCH, decoder.through)?;
+        decoder.fingerprint = journal.fingerprint(store, decoder.through);
         // The first scan of the log loads those of the databases that it has transactions of.
         match kept {
-            Some((names, _)) => work.followed.extend(names),
+            Some((names, _)) => decoder.followed.extend(names),
             None => {
-                shelf.clear(target).map_err(unwritten)?;
+                segment_set.clear(target).map_err(unwritten)?;
                 let followed = followed(&switch.before(store))?;
-                work.follow(shelf, followed, target);
+                decoder.follow(segment_set, followed, target);
             }
         }
-        shelf.note_fingerprint(work.through, work.fingerprint);
-        work.tracked.insert(SWITCH.to_owned(), switch);
-        work.loaded = work.through.min(store.log.last_index());
-        Ok(work)
+        segment_set.note_fingerprint(decoder.through, decoder.fingerprint);
+        decoder.tracked.insert(SWITCH.to_owned(), switch);
+        decoder.loaded = decoder.through.min(store.log.last_index());
+        Ok(decoder)
     }
 
     /// Whether nobody wants any changes.
@@ -114,7 +114,7 @@ impl Decoder {
     ) -> Result<(), Error> {
         let done = store.mark.done();
         self.tracked.retain(|name, tracked| {
-            tracked.see_mark(done);
+            tracked.note_checkpoint(done);
             name == SWITCH || !tracked.is_in_file() || self.cached.contains(name)
         });
         self.is_short = store.space.look() == Some(DiskState::Short);
@@ -134,7 +134,7 @@ impl Decoder {
                 self.seen = index;
                 self.through = self.through.max(index);
                 if self.records.len() + self.fingerprints.len() >= WRITE_BYTES {
-                    self.write(&journal.shelf, self.through, false)?;
+                    self.write(&journal.segment_set, self.through, false)?;
                 }
                 Ok(())
             });
@@ -146,28 +146,33 @@ impl Decoder {
                 scanned => break scanned?,
             }
         }
-        self.write(&journal.shelf, self.through, false)
+        self.write(&journal.segment_set, self.through, false)
     }
 
     /// Notes durably that all is here up to where it is.
-    pub(super) fn see(&mut self, shelf: &SegmentSet, store: &Store) -> Result<(), Error> {
+    pub(super) fn see(&mut self, segment_set: &SegmentSet, store: &Store) -> Result<(), Error> {
         // Without a checkpoint in between nothing would be gained by another record.
         if self.through > store.mark.target() {
             put(&mut self.records, Kind::Seen, self.through, "", b"");
-            self.write(shelf, self.through, false)?;
-            shelf.sync().map_err(unwritten)?;
+            self.write(segment_set, self.through, false)?;
+            segment_set.sync().map_err(unwritten)?;
         }
         Ok(())
     }
 
-    fn write(&mut self, shelf: &SegmentSet, through: Index, is_within: bool) -> Result<(), Error> {
+    fn write(
+        &mut self,
+        segment_set: &SegmentSet,
+        through: Index,
+        is_within: bool,
+    ) -> Result<(), Error> {
         if !is_within {
             self.put_fingerprints(through);
         }
-        let appended = shelf.append(&mut self.records, through, is_within, self.is_short);
+        let appended = segment_set.append(&mut self.records, through, is_within, self.is_short);
         appended.map_err(unwritten)?;
         if !is_within {
-            shelf.note_fingerprint(through, self.fingerprint);
+            segment_set.note_fingerprint(through, self.fingerprint);
         }
         Ok(())
     }
@@ -241,7 +246,7 @@ impl Decoder {
         } else if name == SWITCH {
             let followed = followed(&tracked.after(store, &changed))?;
             tracked.take(&changed);
-            for added in self.follow(&journal.shelf, followed, entry.index) {
+            for added in self.follow(&journal.segment_set, followed, entry.index) {
                 let loaded = Tracked::load(store, &added, entry.index)?;
                 self.tracked.insert(added, loaded);
             }
@@ -250,9 +255,9 @@ impl Decoder {
             self.put_fingerprints(entry.index);
             let mut reader = std::mem::replace(&mut tracked.reader, Reader::new());
             let (before, after) = (tracked.before(store), tracked.after(store, &changed));
-            let mut writer = Writing {
-                work: self,
-                shelf: &journal.shelf,
+            let mut writer = RecordWriter {
+                decoder: self,
+                segment_set: &journal.segment_set,
                 name,
                 changes: Changes {
                     index: entry.index,
@@ -280,19 +285,24 @@ impl Decoder {
     }
 
     /// Keeps the changes of these databases, and of no others, from after the entry `since` on. Returns those that are new.
-    fn follow(&mut self, shelf: &SegmentSet, names: BTreeSet<String>, since: Index) -> Vec<String> {
+    fn follow(
+        &mut self,
+        segment_set: &SegmentSet,
+        names: BTreeSet<String>,
+        since: Index,
+    ) -> Vec<String> {
         self.put_fingerprints(since);
         for name in self.followed.difference(&names) {
             log::info!(database = name; "stopped keeping the changes of a database");
             self.tracked.remove(name);
             put(&mut self.records, Kind::Off, since, name, b"");
-            shelf.switch(name, None);
+            segment_set.switch(name, None);
         }
         let added: Vec<String> = names.difference(&self.followed).cloned().collect();
         for name in &added {
             log::info!(database = name, index = since; "keeping the changes of a database");
             put(&mut self.records, Kind::On, since, name, b"");
-            shelf.switch(name, Some(since));
+            segment_set.switch(name, Some(since));
         }
         self.followed = names;
         added
@@ -307,7 +317,7 @@ fn followed(state: &dyn State) -> Result<BTreeSet<String>, Error> {
     }
     let all: Vec<u32> = (1..=state.pages()).collect();
     let transaction = Transaction {
-        before: &Nothing,
+        before: &EmptyDatabase,
         after: state,
         changed: &all,
     };
@@ -328,18 +338,18 @@ fn followed(state: &dyn State) -> Result<BTreeSet<String>, Error> {
 }
 
 /// What has happened to a part of the schema.
-fn deed(deed: Deed) -> &'static str {
+fn deed(deed: Operation) -> &'static str {
     match deed {
-        Deed::Insert => "create",
-        Deed::Update => "alter",
-        Deed::Delete => "drop",
+        Operation::Insert => "create",
+        Operation::Update => "alter",
+        Operation::Delete => "drop",
     }
 }
 
 /// The changes of a transaction on their way into records.
-struct Writing<'w> {
-    work: &'w mut Decoder,
-    shelf: &'w SegmentSet,
+struct RecordWriter<'w> {
+    decoder: &'w mut Decoder,
+    segment_set: &'w SegmentSet,
     name: &'w str,
     changes: Changes,
     /// About how long they are.
@@ -350,13 +360,13 @@ struct Writing<'w> {
     table: Option<(Arc<rows::Table>, Arc<ChangedTable>)>,
 }
 
-impl Writing<'_> {
+impl RecordWriter<'_> {
     fn event(&mut self, event: &Event<'_>) -> Result<(), Error> {
         if self.bytes >= RECORD_BYTES {
             self.put(Kind::Part)?;
-            if self.work.records.len() >= WRITE_BYTES {
+            if self.decoder.records.len() >= WRITE_BYTES {
                 let before = self.changes.index.saturating_sub(1);
-                self.work.write(self.shelf, before, true)?;
+                self.decoder.write(self.segment_set, before, true)?;
             }
         }
         let change = match event {
@@ -429,7 +439,7 @@ impl Writing<'_> {
         let content = self.changes.encode();
         let content = content.map_err(|error| unwritten(std::io::Error::other(error)))?;
         let index = self.changes.index;
-        put(&mut self.work.records, kind, index, self.name, &content);
+        put(&mut self.decoder.records, kind, index, self.name, &content);
         self.changes.changes.clear();
         self.bytes = 0;
         Ok(())

@@ -42,9 +42,9 @@ impl Journal {
 
     /// The fingerprint at an index that is applied, or [`UNKNOWN`]. Blocks on the disk.
     pub(crate) fn fingerprint(&self, store: &Store, index: Index) -> u32 {
-        let known = self.shelf.last_fingerprint(index);
+        let known = self.segment_set.last_fingerprint(index);
         let known = known.or_else(|| in_log(store, index));
-        let known = known.or_else(|| self.shelf.stored_fingerprint(index));
+        let known = known.or_else(|| self.segment_set.stored_fingerprint(index));
         known.unwrap_or(UNKNOWN)
     }
 }

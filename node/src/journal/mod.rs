@@ -37,7 +37,7 @@ use tokio::sync::watch;
 
 use self::decoder::Decoder;
 use self::segment_set::SegmentSet;
-pub(crate) use self::segment_set::{Cursor, Limits, Stored, Unread};
+pub(crate) use self::segment_set::{Cursor, Limits, ReadError, Stored};
 use self::webhook::Webhook;
 use crate::error::Error;
 use crate::storage::commit_times::CommitTimes;
@@ -55,7 +55,7 @@ const DIRECTORY: &str = "changes";
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Journal {
-    shelf: SegmentSet,
+    segment_set: SegmentSet,
     /// The last entry that may have changed whose changes are kept; 0 if nobody ever asked for any.
     switched: AtomicU64,
     applied: watch::Sender<Index>,
@@ -73,7 +73,7 @@ pub(crate) struct Journal {
 /// Who writes the journal: one thread at a time.
 #[derive(Debug, Default)]
 struct Writer {
-    work: Option<Decoder>,
+    decoder: Option<Decoder>,
     /// No changes are kept, and no entry up to this one says otherwise.
     idle_through: Index,
     /// It was said why there is no journal.
@@ -85,14 +85,14 @@ struct Writer {
 impl Journal {
     /// The journal of a node whose files are ready.
     pub(crate) fn open(store: &Store, limits: Limits) -> Result<Arc<Self>, Error> {
-        let shelf = SegmentSet::new(store.space.part(DIRECTORY)?, limits, now);
-        if let Err(error) = shelf.open() {
+        let segment_set = SegmentSet::new(store.space.part(DIRECTORY)?, limits, now);
+        if let Err(error) = segment_set.open() {
             log::warn!(error:%; "the journal of changes cannot be used, and begins anew");
-            shelf.forget();
+            segment_set.forget();
         }
-        let is_known = store.files.known(SWITCH)?.is_some() || shelf.kept().is_some();
+        let is_known = store.files.known(SWITCH)?.is_some() || segment_set.kept().is_some();
         Ok(Arc::new(Self {
-            shelf,
+            segment_set,
             switched: AtomicU64::new(if is_known { 1 } else { 0 }),
             applied: watch::Sender::new(store.mark.done()),
             is_ending: AtomicBool::new(false),
@@ -140,25 +140,26 @@ impl Journal {
     /// Whether the changes of a database may be kept on some node. This one may not have read yet that they are, or not any more.
     pub(crate) fn may_keep(&self, name: &str) -> bool {
         let switched = self.switched.load(Ordering::Acquire);
-        switched > 0 && (self.shelf.through() < switched || self.shelf.first(name).is_some())
+        switched > 0
+            && (self.segment_set.through() < switched || self.segment_set.first(name).is_some())
     }
 
     /// From after which entry on the changes of a database are kept here, if they are.
     pub(crate) fn first(&self, name: &str) -> Option<Index> {
-        self.shelf.first(name)
+        self.segment_set.first(name)
     }
 
     /// Takes in everything that is applied. Blocks on the disk.
     pub(crate) fn catch_up(&self, store: &Store) {
         let applied = *self.applied.borrow();
-        if applied > self.shelf.through() {
+        if applied > self.segment_set.through() {
             self.take(store, applied, false);
         }
     }
 
     /// The changes of a database that follow the cursor; none if there are no more now. Blocks on the disk.
-    pub(crate) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, Unread> {
-        self.shelf.read(name, cursor)
+    pub(crate) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, ReadError> {
+        self.segment_set.read(name, cursor)
     }
 
     /// Takes in the entries up to `to`, `durably` if pages of them are about to reach the files. Says whether the log has them all.
@@ -168,7 +169,7 @@ impl Journal {
         if writer.is_held {
             return false;
         }
-        if writer.work.is_none() && switched <= writer.idle_through {
+        if writer.decoder.is_none() && switched <= writer.idle_through {
             return true;
         }
         if writer.has_failed && !durably {
@@ -182,9 +183,9 @@ impl Journal {
         match taken {
             Ok(()) => writer.has_failed = false,
             Err(error) => {
-                writer.work = None;
+                writer.decoder = None;
                 writer.idle_through = 0;
-                self.shelf.forget();
+                self.segment_set.forget();
                 if !std::mem::replace(&mut writer.has_failed, true) {
                     log::error!(error:%; "the journal of changes is given up, and begun anew later; those who follow a database here are told");
                 }
@@ -201,7 +202,7 @@ impl CheckpointObserver for Journal {
 
     fn replacing_files(&self) {
         let mut writer = self.writer.lock();
-        writer.work = None;
+        writer.decoder = None;
         writer.is_held = true;
     }
 
@@ -210,7 +211,7 @@ impl CheckpointObserver for Journal {
         writer.is_held = false;
         writer.idle_through = 0;
         // There may be a database now that says whose changes are kept, and the journal has not seen it.
-        let unseen = self.shelf.through().saturating_add(1);
+        let unseen = self.segment_set.through().saturating_add(1);
         self.switched.fetch_max(unseen, Ordering::AcqRel);
     }
 }
@@ -223,20 +224,20 @@ impl Writer {
         to: Index,
         durably: bool,
     ) -> Result<(), Error> {
-        let mut work = match self.work.take() {
-            Some(work) => work,
+        let mut decoder = match self.decoder.take() {
+            Some(decoder) => decoder,
             None => Decoder::begin(journal, store)?,
         };
-        work.take(journal, store, to)?;
-        let is_idle = work.is_idle();
+        decoder.take(journal, store, to)?;
+        let is_idle = decoder.is_idle();
         if is_idle {
             self.idle_through = to;
-            return journal.shelf.clear(to).map_err(unwritten);
+            return journal.segment_set.clear(to).map_err(unwritten);
         }
         if durably {
-            work.see(&journal.shelf, store)?;
+            decoder.see(&journal.segment_set, store)?;
         }
-        self.work = Some(work);
+        self.decoder = Some(decoder);
         Ok(())
     }
 }

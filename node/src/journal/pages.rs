@@ -21,7 +21,7 @@ use crate::storage::deletion;
 use crate::storage::store::Store;
 
 /// Maximum bytes of images that are remembered for each database.
-const MOST_BYTES: usize = 4 << 20;
+const MAX_CACHE_BYTES: usize = 4 << 20;
 /// Where a database says how many pages it has.
 const SIZE: std::ops::Range<usize> = 28..32;
 /// How often the log may let go of what is being read.
@@ -56,7 +56,7 @@ struct Images {
 
 impl Images {
     fn keep(&mut self, number: u32, image: &Image) {
-        if self.bytes > MOST_BYTES {
+        if self.bytes > MAX_CACHE_BYTES {
             *self = Self::default();
         }
         self.bytes += image.len();
@@ -263,7 +263,7 @@ impl Tracked {
     }
 
     /// Lets go of what a checkpoint has brought into the file.
-    pub(super) fn see_mark(&mut self, done: Index) {
+    pub(super) fn note_checkpoint(&mut self, done: Index) {
         if self.done < done {
             self.done = done;
             self.places.retain(|_, (_, committed)| *committed > done);
@@ -306,9 +306,13 @@ fn size_of(file: &PageFile) -> Result<u32, Error> {
         return Ok(0);
     }
     let first = file.read_page(1)?.bytes;
-    let said = first.get(SIZE).and_then(|bytes| bytes.first_chunk());
-    let said = said.map_or(0, |bytes| u32::from_be_bytes(*bytes));
-    Ok(if said == 0 { pages } else { said.min(pages) })
+    let in_header = first.get(SIZE).and_then(|bytes| bytes.first_chunk());
+    let in_header = in_header.map_or(0, |bytes| u32::from_be_bytes(*bytes));
+    Ok(if in_header == 0 {
+        pages
+    } else {
+        in_header.min(pages)
+    })
 }
 
 /// See [`Tracked::before`].
@@ -389,9 +393,9 @@ impl State for After<'_> {
 }
 
 /// A database without a page.
-pub(super) struct Nothing;
+pub(super) struct EmptyDatabase;
 
-impl State for Nothing {
+impl State for EmptyDatabase {
     fn pages(&self) -> u32 {
         0
     }

@@ -17,7 +17,7 @@ const HEADER_BYTES: usize = 32;
 /// Length and checksum of what follows.
 const PREFIX_BYTES: usize = 8;
 /// Kind, length of the name, index.
-const LEAST_BYTES: usize = 10;
+const MIN_RECORD_BYTES: usize = 10;
 /// So much is read at once.
 const READ_BYTES: u64 = 256 << 10;
 
@@ -113,7 +113,7 @@ fn take(bytes: &mut Bytes) -> io::Result<Option<Record>> {
         return Ok(None);
     }
     let mut record = prefix.split_to(len);
-    if len < LEAST_BYTES || crc32fast::hash(&record) != crc {
+    if len < MIN_RECORD_BYTES || crc32fast::hash(&record) != crc {
         return Err(damaged("a record of the journal is damaged"));
     }
     let kind = Kind::of(record.get_u8());
@@ -207,7 +207,7 @@ impl Segment {
     }
 
     /// Whether it may have the records that this program writes.
-    pub(super) fn takes_more(&self) -> bool {
+    pub(super) fn is_current_version(&self) -> bool {
         self.version == VERSION
     }
 

@@ -19,8 +19,8 @@ use super::segment::{Kind, Record, Segment, damaged, put};
 
 /// A file is as large as this part of what all of them may take, and written for as long as this part of the time that changes are kept.
 const PARTS: u32 = 16;
-const LEAST_SEGMENT_BYTES: u64 = 64 << 10;
-const MOST_SEGMENT_BYTES: u64 = 16 << 20;
+const MIN_SEGMENT_BYTES: u64 = 64 << 10;
+const MAX_SEGMENT_BYTES: u64 = 16 << 20;
 
 /// How much is kept.
 #[derive(Debug, Clone, Copy)]
@@ -55,7 +55,7 @@ struct State {
 
 /// Why somebody cannot read on.
 #[derive(Debug)]
-pub(crate) enum Unread {
+pub(crate) enum ReadError {
     /// The changes of the database are not kept.
     Off,
     /// They are kept only from after this entry on.
@@ -64,7 +64,7 @@ pub(crate) enum Unread {
     Failed(io::Error),
 }
 
-impl From<io::Error> for Unread {
+impl From<io::Error> for ReadError {
     fn from(error: io::Error) -> Self {
         Self::Failed(error)
     }
@@ -251,11 +251,11 @@ impl SegmentSet {
         let now = (self.now)();
         let part = micros(self.limits.age) / u64::from(PARTS);
         let size = self.limits.bytes / u64::from(PARTS);
-        let size = size.clamp(LEAST_SEGMENT_BYTES, MOST_SEGMENT_BYTES);
+        let size = size.clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES);
         if let Some(last) = state.segments.values().next_back() {
             let is_old = last.made.saturating_add(part) < now && !last.is_empty();
             // A transaction is never cut in two: who goes on before it would miss what stands in the older file.
-            if state.is_within || (last.len() < size && !is_old && last.takes_more()) {
+            if state.is_within || (last.len() < size && !is_old && last.is_current_version()) {
                 return Ok(Arc::clone(last));
             }
             // A start relies on all but the last file.
@@ -320,14 +320,14 @@ impl SegmentSet {
     }
 
     /// The next changes of a database for somebody who has read that far; none if there are no more now.
-    pub(super) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, Unread> {
+    pub(super) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, ReadError> {
         loop {
             let (number, segment, at, through, following) = {
                 let state = self.state.lock();
-                let first = state.first(name).ok_or(Unread::Off)?;
+                let first = state.first(name).ok_or(ReadError::Off)?;
                 let whole = cursor.position.whole();
                 if whole < first {
-                    return Err(Unread::Gone(first));
+                    return Err(ReadError::Gone(first));
                 }
                 let known = cursor
                     .place
@@ -371,7 +371,8 @@ impl SegmentSet {
                     return Ok(Vec::new());
                 };
                 // Files of this version have a fingerprint for each entry.
-                let is_short = segment.takes_more() && (1..base).contains(&cursor.fingerprint.0);
+                let is_short =
+                    segment.is_current_version() && (1..base).contains(&cursor.fingerprint.0);
                 if following != number + 1 || is_short {
                     return Err(damaged("a file of the journal is missing or truncated").into());
                 }
@@ -411,7 +412,7 @@ impl SegmentSet {
 }
 
 /// What of a record was not read yet.
-fn unread(cursor: &mut Cursor, record: Record) -> Result<Option<Bytes>, Unread> {
+fn unread(cursor: &mut Cursor, record: Record) -> Result<Option<Bytes>, ReadError> {
     let read = cursor.position;
     if record.index < read.index || Position::after(record.index) <= read {
         return Ok(None);

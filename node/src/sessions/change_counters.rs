@@ -42,7 +42,7 @@ impl Default for SessionCounters {
 
 impl SessionCounters {
     /// The account as the next session of the same client goes on with it.
-    pub(super) fn for_another(&self, session: &Session) -> Self {
+    pub(super) fn for_new_session(&self, session: &Session) -> Self {
         let shared = if self.shares { self.total } else { 0 };
         Self {
             shares: !session.settings().matter(),

@@ -42,10 +42,10 @@ pub(super) use self::retry::{Attempt, REOPEN_PAUSE, Source};
 use super::change_counters::SessionCounters;
 use super::client_session::{ClientSession, Effect};
 use super::failure::Failure;
-use super::group_commit::queue::{self, Answer, Asked};
+use super::group_commit::queue::{self, WriteOutcome, WriteRequest};
 use super::interrupts::Interrupts;
 use super::params::Params;
-use super::result_set::Head;
+use super::result_set::ResultHeader;
 use super::staleness::{Setting, Staleness};
 use super::statements::Statements;
 use super::text::{Text, has_tail};
@@ -157,7 +157,7 @@ impl ClientDatabase {
     }
 
     /// How long a statement waits for others: as long as its client has said, if it has.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn effective_busy_timeout(&self) -> Duration {
         let wish = match &self.state {
             SessionState::Open(session) => session.sql.settings().busy_timeout(),
             SessionState::Parked(parked) => parked.settings.busy_timeout(),
@@ -182,7 +182,7 @@ impl ClientDatabase {
         self.is_placeholder = false;
         self.state = match std::mem::replace(&mut self.state, SessionState::Away) {
             SessionState::Open(session) => SessionState::Parked(Box::new(Parked {
-                counters: session.counters.for_another(&session.sql),
+                counters: session.counters.for_new_session(&session.sql),
                 settings: session.sql.settings(),
                 statements: session.statements.released(),
                 deletion: None,
@@ -231,18 +231,18 @@ impl ClientDatabase {
     }
 
     /// As [`run`](Self::run), for what hundreds of clients may want at once.
-    async fn run_briefly<T: Send + 'static>(
+    async fn run_with_permit<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut ClientSession) -> T + Send + 'static,
     ) -> Result<T, Failure> {
-        let place = self.handle.places.enter(Purpose::Preparing).await;
+        let permit = self.handle.places.enter(Purpose::Preparing).await;
         let outcome = self.run(work).await;
-        drop(place);
+        drop(permit);
         outcome
     }
 
     /// Runs `work`, which does not take long, on this thread.
-    fn run_here<T>(&mut self, work: impl FnOnce(&mut ClientSession) -> T) -> Result<T, Failure> {
+    fn run_inline<T>(&mut self, work: impl FnOnce(&mut ClientSession) -> T) -> Result<T, Failure> {
         let occupied = self.handle.occupy();
         let session = self.session()?;
         let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| work(session)));
@@ -270,7 +270,7 @@ impl ClientDatabase {
             return Ok((self.statements()?.keep_setting(setting)?, 0, tail));
         }
         let sql: Arc<str> = Arc::from(sql);
-        self.prepare_by(move |session| {
+        self.prepare_with_retries(move |session| {
             let statement = session.sql.prepare(&sql)?;
             let statement =
                 statement.ok_or_else(|| Failure::new(ErrorCode::ERROR, "empty statement"))?;
@@ -281,28 +281,28 @@ impl ClientDatabase {
     }
 
     /// What a statement is, without running it, and where the text goes on after it.
-    pub(crate) async fn describe(&mut self, text: &Text) -> Result<(Head, usize), Failure> {
+    pub(crate) async fn describe(&mut self, text: &Text) -> Result<(ResultHeader, usize), Failure> {
         let text = text.clone();
-        self.prepare_by(move |session| session.describe(&text))
+        self.prepare_with_retries(move |session| session.describe(&text))
             .await
     }
 
     /// Prepares something, in as many sessions as it takes.
-    async fn prepare_by<T: Send + 'static>(
+    async fn prepare_with_retries<T: Send + 'static>(
         &mut self,
         work: impl Fn(&mut ClientSession) -> Result<T, Failure> + Clone + Send + 'static,
     ) -> Result<T, Failure> {
         let attempt = self.attempt();
         loop {
-            self.get_ready(&attempt).await?;
+            self.ensure_session(&attempt).await?;
             let work = work.clone();
-            let prepared = self.run_briefly(move |session| {
+            let prepared = self.run_with_permit(move |session| {
                 // Nothing is done by it.
                 session.only_read = true;
                 work(session)
             });
             match prepared.await? {
-                Err(_) if self.may_repeat(&attempt) => {}
+                Err(_) if self.may_retry(&attempt) => {}
                 prepared => return prepared,
             }
         }
@@ -325,12 +325,12 @@ impl ClientDatabase {
             return Ok(());
         }
         let text = text.clone();
-        self.prepare_by(move |session| session.prepare_alone(&text))
+        self.prepare_with_retries(move |session| session.prepare_alone(&text))
             .await
     }
 
     /// Has a write run in a transaction that it may share. Gives the parameters back if its own session has to run it.
-    async fn share(
+    async fn try_group_commit(
         &mut self,
         text: &Text,
         params: Arc<Params>,
@@ -339,28 +339,28 @@ impl ClientDatabase {
         let Some((sql, offset)) = shareable.filter(|_| !params.is_large()) else {
             return Ok(Err(params));
         };
-        let (database, busy_timeout) = (Arc::clone(&self.session()?.database), self.patience());
-        let asked = Asked {
+        let (database, busy_timeout) = (
+            Arc::clone(&self.session()?.database),
+            self.effective_busy_timeout(),
+        );
+        let request = WriteRequest {
             sql,
             params: params.into_small(),
             user: self.user.clone(),
         };
-        match queue::run(&self.handle, &database, asked, busy_timeout).await {
-            Answer::Done(result) => {
+        match queue::run(&self.handle, &database, request, busy_timeout).await {
+            WriteOutcome::Done(result) => {
                 let counters = &mut self.session()?.counters;
                 let effect = result.map(|changed| counters.shared(changed))?;
                 Ok(Ok((effect, offset)))
             }
-            Answer::GivenBack(given_back) => Ok(Err(Arc::new(Params::new(given_back)))),
-            Answer::Failed(failure) => Err(failure),
+            WriteOutcome::Returned(returned) => Ok(Err(Arc::new(Params::new(returned)))),
+            WriteOutcome::Failed(failure) => Err(failure),
         }
     }
 
     /// Whether the statement is about the connection, not for the engine. Then it is done, and this is what it was and where it ends.
-    pub(super) fn settle_setting(
-        &mut self,
-        text: &Text,
-    ) -> Result<Option<(Setting, usize)>, Failure> {
+    pub(super) fn run_setting(&mut self, text: &Text) -> Result<Option<(Setting, usize)>, Failure> {
         let found = match text {
             Text::Prepared(_) => self.statements()?.setting(text).map(|setting| (setting, 0)),
             Text::Sql { sql, at } => Setting::read(sql.get(*at..).unwrap_or_default())?
@@ -378,7 +378,7 @@ impl ClientDatabase {
             }
             Setting::Set(staleness) => self.set_staleness(staleness),
             Setting::Delete => self.delete_with_commit()?,
-            Setting::Ask => {}
+            Setting::Get => {}
         }
         Ok(Some((setting, end)))
     }

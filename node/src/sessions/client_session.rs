@@ -26,15 +26,15 @@ use ferrolite_sql::{Error, Session, WriteLock};
 use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
-pub(super) use self::admission::{Blocked, Claim};
+pub(super) use self::admission::{Blocked, LockRequest};
 pub(super) use self::ending::Ending;
 use self::transaction::Transaction;
 use super::change_counters::SessionCounters;
 use super::failure::Failure;
 use super::group_commit::queue::GroupCommit;
 use super::params::{self, Params};
-use super::result_set::Head;
-use super::snapshots::{Held, WRITES, is_too_old};
+use super::result_set::ResultHeader;
+use super::snapshots::{HeldSnapshot, WRITES, is_too_old};
 use super::statements::{CachedStatement, Cost, Statements};
 use super::text::{Text, has_tail};
 use crate::databases::follower_reads::Attached;
@@ -63,7 +63,7 @@ pub(crate) struct ClientSession {
     /// What [`LiveDatabase::snapshots`] was before the present transaction took its snapshot. The engine's thread asks for it.
     began: Arc<AtomicU64>,
     /// The running statement has returned more rows than may wait for its commit.
-    holds_too_much: Arc<AtomicBool>,
+    result_overflowed: Arc<AtomicBool>,
     pub(super) thresholds: Thresholds,
     /// The place in which a statement works that takes long.
     pub(super) working: Arc<Working>,
@@ -104,13 +104,13 @@ pub(crate) enum ExecutionMode {
 #[derive(Debug, Default)]
 pub(crate) struct Grants {
     pub(super) lock: Option<WriteLock>,
-    pub(super) place: Option<Permit>,
+    pub(super) permit: Option<Permit>,
     /// Is notified when a statement that may take long is admitted.
     pub(super) observer: Option<Arc<crate::metrics::Client>>,
 }
 
 /// How an attempt to run a statement came out.
-pub(crate) type Ran<T> = Result<Ended<T>, Blocked>;
+pub(crate) type RunResult<T> = Result<Ended<T>, Blocked>;
 
 /// A statement that has ended, well or with an error.
 #[derive(Debug)]
@@ -139,9 +139,9 @@ impl ClientSession {
     ) -> Result<Self, Failure> {
         let sql = database.sql.connect()?;
         let began = Arc::new(AtomicU64::new(WRITES));
-        let holds_too_much = Arc::new(AtomicBool::new(false));
+        let result_overflowed = Arc::new(AtomicBool::new(false));
         let (live, mine) = (Arc::clone(&database), Arc::clone(&began));
-        let overflows = Arc::clone(&holds_too_much);
+        let overflows = Arc::clone(&result_overflowed);
         let working = Arc::new(Working::default());
         let at_work = Arc::clone(&working);
         sql.interrupt_when(move || {
@@ -160,7 +160,7 @@ impl ClientSession {
             handle: handle.clone(),
             transaction: Transaction::default(),
             began,
-            holds_too_much,
+            result_overflowed,
             thresholds: handle.store.thresholds,
             working,
             attached,
@@ -174,12 +174,12 @@ impl ClientSession {
     }
 
     /// The snapshot of the present transaction or statement.
-    pub(super) fn held(&self) -> Held {
-        Held::new(&self.database, &self.began)
+    pub(super) fn held(&self) -> HeldSnapshot {
+        HeldSnapshot::new(&self.database, &self.began)
     }
 
     /// At which pace a statement is to be tried first.
-    pub(super) fn pace(&self, text: &Text, params: &Params) -> ExecutionMode {
+    pub(super) fn mode(&self, text: &Text, params: &Params) -> ExecutionMode {
         if params.is_large() {
             return ExecutionMode::Blocking;
         }
@@ -219,15 +219,15 @@ impl ClientSession {
     }
 
     /// The instructions that a statement may execute at this pace.
-    fn allowance(&self, pace: ExecutionMode) -> Option<u64> {
-        (pace == ExecutionMode::Inline).then_some(self.thresholds.inline_instructions)
+    fn allowance(&self, mode: ExecutionMode) -> Option<u64> {
+        (mode == ExecutionMode::Inline).then_some(self.thresholds.inline_instructions)
     }
 
     /// Takes the statement out, and prepares it if it is not known.
     fn statement(
         &mut self,
         text: &Text,
-        pace: ExecutionMode,
+        mode: ExecutionMode,
     ) -> Result<Result<Box<CachedStatement>, Error>, Failure> {
         if let Some(cached) = self.statements.take(text)? {
             return Ok(Ok(cached));
@@ -236,7 +236,7 @@ impl ClientSession {
             return Err(Failure::new(ErrorCode::INTERNAL, "no such statement"));
         };
         let sql = sql.get(*at..).unwrap_or_default();
-        match self.sql.prepare_within(sql, self.allowance(pace)) {
+        match self.sql.prepare_within(sql, self.allowance(mode)) {
             Ok(Some(statement)) => Ok(Ok(CachedStatement::new(statement, sql))),
             Ok(None) => Err(Failure::new(ErrorCode::ERROR, "empty statement")),
             Err(error) => Ok(Err(error)),
@@ -256,10 +256,10 @@ impl ClientSession {
     }
 
     /// What a statement is, without running it, and where the text goes on after it.
-    pub(super) fn describe(&mut self, text: &Text) -> Result<(Head, usize), Failure> {
+    pub(super) fn describe(&mut self, text: &Text) -> Result<(ResultHeader, usize), Failure> {
         let mut cached = self.statement(text, ExecutionMode::Blocking)??;
         let described = (
-            Head::of(&mut cached.statement),
+            ResultHeader::of(&mut cached.statement),
             text.after(&cached.statement),
         );
         self.statements.put_back(text, cached);
@@ -272,27 +272,27 @@ impl ClientSession {
         text: &Text,
         params: &Params,
         grants: Grants,
-        pace: ExecutionMode,
+        mode: ExecutionMode,
         work: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
-    ) -> Ran<T> {
+    ) -> RunResult<T> {
         self.begin();
-        let mut cached = match self.statement(text, pace)? {
+        let mut cached = match self.statement(text, mode)? {
             Ok(cached) => cached,
-            Err(Error::AllowanceExceeded) => return Err(Blocked::TooLong),
-            Err(error) => return Ok(self.ended(Err(error), text.start(), pace, true)),
+            Err(Error::AllowanceExceeded) => return Err(Blocked::ExceedsInlineBudget),
+            Err(error) => return Ok(self.ended(Err(error), text.start(), mode, true)),
         };
         let offset = text.after(&cached.statement);
         let control = cached.statement.is_transaction_control();
-        let admitted = self.admit(&mut cached, grants, pace);
+        let admitted = self.admit(&mut cached, grants, mode);
         let before_snapshot = self.before_snapshot();
-        let result = admitted.map(|place| self.run(&mut cached, params, place, pace, work));
+        let result = admitted.map(|permit| self.run(&mut cached, params, permit, mode, work));
         self.statements.put_back(text, cached);
         match result {
-            Ok(result) => self.conclude(result, offset, pace, control, before_snapshot),
+            Ok(result) => self.conclude(result, offset, mode, control, before_snapshot),
             Err(Blocked::SnapshotPassed) => {
-                Ok(self.ended(Err(Error::snapshot_passed()), offset, pace, false))
+                Ok(self.ended(Err(Error::snapshot_passed()), offset, mode, false))
             }
-            Err(obstacle) => Err(obstacle),
+            Err(blocked) => Err(blocked),
         }
     }
 
@@ -324,13 +324,13 @@ impl ClientSession {
         &mut self,
         cached: &mut CachedStatement,
         params: &Params,
-        place: Option<Permit>,
-        pace: ExecutionMode,
+        permit: Option<Permit>,
+        mode: ExecutionMode,
         work: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let at_work = place.map(|place| self.working.begin(place));
+        let at_work = permit.map(|permit| self.working.begin(permit));
         let writes = cached.statement.needs_write_lock();
-        self.sql.set_allowance(self.allowance(pace));
+        self.sql.set_allowance(self.allowance(mode));
         let before = cached.statement.instructions();
         let begun = Instant::now();
         let writes_much = params.is_large() && writes;
@@ -352,7 +352,7 @@ impl ClientSession {
         );
         let took = cached.statement.instructions().saturating_sub(before);
         let took = took.max(self.sql.last_instructions());
-        self.weigh(cached, took, ended && self.is_light(pace, took, begun));
+        self.record_cost(cached, took, ended && self.is_light(mode, took, begun));
         if params.is_large()
             || std::mem::take(&mut cached.had_large_rows)
             || self.sql.had_large_values()
@@ -369,20 +369,20 @@ impl ClientSession {
         if let Err(error) = &result
             && self.attached.is_none()
         {
-            reopen_if_confused(&self.handle, &self.database, error, changes_schema);
+            reopen_if_schema_inconsistent(&self.handle, &self.database, error, changes_schema);
         }
         result
     }
 
     /// Whether a statement that took this many instructions since `begun` may run on a network thread.
-    fn is_light(&self, pace: ExecutionMode, instructions: u64, begun: Instant) -> bool {
+    fn is_light(&self, mode: ExecutionMode, instructions: u64, begun: Instant) -> bool {
         // On a blocking thread, time may have passed by waiting for the client.
         instructions <= self.thresholds.light_instructions
-            && (pace == ExecutionMode::Blocking || begun.elapsed() <= LIGHT_TIME)
+            && (mode == ExecutionMode::Blocking || begun.elapsed() <= LIGHT_TIME)
     }
 
     /// Remembers what a statement has cost.
-    fn weigh(&mut self, cached: &mut CachedStatement, instructions: u64, light: bool) {
+    fn record_cost(&mut self, cached: &mut CachedStatement, instructions: u64, light: bool) {
         let transaction = &mut self.transaction;
         transaction.instructions = transaction.instructions.saturating_add(instructions);
         if cached.cost == Cost::Unknown {
@@ -397,12 +397,12 @@ impl ClientSession {
         &mut self,
         mut result: Result<T, Error>,
         offset: usize,
-        pace: ExecutionMode,
+        mode: ExecutionMode,
         control: bool,
         before_snapshot: Option<u64>,
-    ) -> Ran<T> {
+    ) -> RunResult<T> {
         match &result {
-            Err(Error::AllowanceExceeded) => return Err(Blocked::TooLong),
+            Err(Error::AllowanceExceeded) => return Err(Blocked::ExceedsInlineBudget),
             Err(Error::Interrupted) if is_too_old(&self.database, &self.began) => {
                 result = Err(Error::SnapshotTooOld);
                 self.sql.lose_snapshot(true);
@@ -420,11 +420,11 @@ impl ClientSession {
         if in_transaction || self.opening.is_some() {
             self.note_transaction(before_snapshot, result.is_ok());
         }
-        let ended = self.ended(result, offset, pace, control);
+        let ended = self.ended(result, offset, mode, control);
         match &ended.result {
-            Err(Error::Busy) => Err(Blocked::Again),
+            Err(Error::Busy) => Err(Blocked::Retry),
             // A new schema has come with the pages, and is not parsed yet.
-            Err(error) if error.is_schema() && self.attached.is_some() => Err(Blocked::Again),
+            Err(error) if error.is_schema() && self.attached.is_some() => Err(Blocked::Retry),
             _ => Ok(ended),
         }
     }
@@ -433,20 +433,20 @@ impl ClientSession {
         &mut self,
         result: Result<T, Error>,
         offset: usize,
-        pace: ExecutionMode,
+        mode: ExecutionMode,
         control: bool,
     ) -> Ended<T> {
         Ended {
             result,
             offset,
-            ending: self.ending(pace, control),
+            ending: self.ending(mode, control),
         }
     }
 }
 
 /// After an error of a statement: if the engine's idea of the schema has gone wrong, the database is reopened. Otherwise
 /// nothing could be done with it until another node leads.
-pub(super) fn reopen_if_confused(
+pub(super) fn reopen_if_schema_inconsistent(
     handle: &Handle,
     database: &Arc<LiveDatabase>,
     error: &Error,

@@ -18,12 +18,12 @@ pub(crate) struct CommitWait {
 }
 
 /// Waits until an outcome may leave the node.
-pub(super) async fn release_answer(
+pub(super) async fn wait_for_commit(
     handle: &Handle,
     database: &LiveDatabase,
     release: CommitWait,
 ) -> Result<(), Failure> {
-    release_once(database, release, handle.confirm()).await
+    wait_and_confirm(database, release, handle.confirm()).await
 }
 
 /// Waits until a quorum has what an outcome depends on, and `confirmed`, which begins only then, where that is wanted.
@@ -31,7 +31,7 @@ pub(super) async fn release_answer(
 /// The commit does not make up for the confirmation, not even where it was waited for. The statement may depend on what
 /// was proposed before it began; a quorum may have had that long ago, and have followed another leader since, if this node
 /// slept meanwhile and finds the acknowledgements only now.
-async fn release_once(
+async fn wait_and_confirm(
     database: &LiveDatabase,
     release: CommitWait,
     confirmed: impl Future<Output = Result<(), NodeError>>,

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_consensus::Index;
-use ferrolite_sql::Copy;
+use ferrolite_sql::PageSnapshot;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::mpsc;
@@ -36,13 +36,13 @@ const PART_BYTES: usize = 256 << 10;
 const READY_PARTS: usize = 4;
 
 /// A copy of a database, and what keeps that open as long as the copy is read.
-pub(crate) struct Copied {
-    copy: Copy,
+pub(crate) struct Export {
+    copy: PageSnapshot,
     /// The copy has the transactions up to this log index, and no later one.
     pub(crate) index: Index,
     page_size: u32,
     /// It keeps the database open.
-    snapshot: snapshots::Held,
+    snapshot: snapshots::HeldSnapshot,
     store: Arc<Store>,
     /// On a node that follows, or may.
     _database: Option<ClientDatabase>,
@@ -59,19 +59,19 @@ pub(crate) struct Pages {
 }
 
 /// A client that takes a copy.
-pub(crate) trait TakesPages {
+pub(crate) trait PageSink {
     async fn take(&mut self, pages: Pages) -> Result<(), Failure>;
 }
 
-impl Copied {
+impl Export {
     /// A copy of the database `name` on a node that leads.
     pub(crate) async fn newest(handle: &Handle, name: &str) -> Result<Self, Failure> {
         let (opener, wanted) = (handle.clone(), name.to_owned());
-        if !off(move || opener.has_database(&wanted)).await?? {
+        if !run_blocking(move || opener.has_database(&wanted)).await?? {
             return Err(Failure::no_database(name));
         }
         let database = open_any(handle, name.to_owned()).await?;
-        let snapshot = snapshots::Held::of_copy(&database);
+        let snapshot = snapshots::HeldSnapshot::of_copy(&database);
         let (copy, index) = exact_copy(handle, &database).await?;
         handle.confirm().await?;
         Ok(Self {
@@ -101,18 +101,18 @@ impl Copied {
         };
         let mut client_database = ClientDatabase::lazy(handle, options);
         let attempt = client_database.attempt();
-        client_database.get_ready(&attempt).await?;
+        client_database.ensure_session(&attempt).await?;
         let session = client_database.session()?;
         let database = Arc::clone(&session.database);
         let followed = session.attached.as_ref().map(Attached::shared);
-        let snapshot = snapshots::Held::of_copy(&database);
+        let snapshot = snapshots::HeldSnapshot::of_copy(&database);
         let (copy, index) = match followed {
             // All that it has is committed.
             Some(followed) => {
                 let copy = move || {
                     followed.paused(|index| Ok::<_, Failure>((copy_of_follower(&database)?, index)))
                 };
-                off(copy).await??
+                run_blocking(copy).await??
             }
             None => exact_copy(handle, &database).await?,
         };
@@ -127,7 +127,7 @@ impl Copied {
     }
 
     /// Gives all of it to a client, which may be slow.
-    pub(crate) async fn send(self, client: &mut impl TakesPages) -> Result<(), Failure> {
+    pub(crate) async fn send(self, client: &mut impl PageSink) -> Result<(), Failure> {
         let Self {
             copy,
             page_size,
@@ -137,7 +137,7 @@ impl Copied {
             index: _,
         } = self;
         let (parts, mut ready) = mpsc::channel(READY_PARTS);
-        let reading = off(move || read_all(&copy, page_size, &parts));
+        let reading = run_blocking(move || read_all(&copy, page_size, &parts));
         let (read, sent) = tokio::join!(reading, async {
             let mut sent = Ok(());
             while let Some(pages) = ready.recv().await {
@@ -145,7 +145,7 @@ impl Copied {
                 sent = tokio::select! {
                     biased;
                     sent = &mut sending => sent,
-                    () = snapshot.given_up() => {
+                    () = snapshot.revoked() => {
                         // No more is read; the client may take its time.
                         ready.close();
                         sending.await
@@ -174,7 +174,7 @@ impl Copied {
     /// All of it at once.
     pub(crate) async fn gather(self) -> Result<Bytes, Failure> {
         let (copy, page_size) = (self.copy, self.page_size);
-        let gathered = off(move || read_whole(&copy, page_size)).await??;
+        let gathered = run_blocking(move || read_whole(&copy, page_size)).await??;
         self.store.counters.copied();
         Ok(gathered.into())
     }
@@ -183,10 +183,10 @@ impl Copied {
 /// The database on a node that leads, whether or not the engine can read it.
 pub(crate) async fn open_any(handle: &Handle, name: String) -> Result<Arc<LiveDatabase>, Failure> {
     let handle = handle.clone();
-    Ok(off(move || handle.open_database(&name)).await??)
+    Ok(run_blocking(move || handle.open_database(&name)).await??)
 }
 
-fn copy_of_follower(database: &LiveDatabase) -> Result<Copy, Failure> {
+fn copy_of_follower(database: &LiveDatabase) -> Result<PageSnapshot, Failure> {
     if database.sql.has_pointer_map()? {
         // The leader makes an ordinary database of it first.
         return Err(Failure::not_leader());
@@ -195,7 +195,10 @@ fn copy_of_follower(database: &LiveDatabase) -> Result<Copy, Failure> {
 }
 
 /// All pages of a copy, as they are in the file.
-pub(crate) fn read_whole(copy: &Copy, page_size: u32) -> Result<Vec<u8>, ferrolite_sql::Error> {
+pub(crate) fn read_whole(
+    copy: &PageSnapshot,
+    page_size: u32,
+) -> Result<Vec<u8>, ferrolite_sql::Error> {
     let page_size = usize::try_from(page_size).unwrap_or(0);
     let pages = usize::try_from(copy.pages()).unwrap_or(0);
     let mut content = vec![0; pages * page_size];
@@ -207,7 +210,7 @@ pub(crate) fn read_whole(copy: &Copy, page_size: u32) -> Result<Vec<u8>, ferroli
 
 /// Reads the whole copy. The header says "rollback journal", so that the file opens anywhere.
 fn read_all(
-    copy: &Copy,
+    copy: &PageSnapshot,
     page_size: u32,
     parts: &mpsc::Sender<Pages>,
 ) -> Result<(), ferrolite_sql::Error> {
@@ -241,7 +244,7 @@ fn read_all(
 }
 
 /// Runs blocking work on a thread for it.
-pub(crate) async fn off<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Failure> {
     Workers::Threads.run(work).await.map_err(|_| {

@@ -31,7 +31,7 @@ impl Failure {
     }
 
     /// Whether it failed because this node does not lead, or not any more.
-    pub(crate) fn is_of_leadership(&self) -> bool {
+    pub(crate) fn is_leadership_error(&self) -> bool {
         matches!(
             self.code,
             ErrorCode::IOERR_NOT_LEADER | ErrorCode::IOERR_LEADERSHIP_LOST

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_pager::auto_vacuum::{Freed, has_pointer_map, pointer_map_pages};
-use ferrolite_sql::convert::Concessions;
+use ferrolite_sql::convert::ConversionOptions;
 use ferrolite_sql::{
     NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock, schema_cookie, schema_format,
 };
@@ -31,12 +31,12 @@ use ferrolite_wal::frames::PartWriter;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::oneshot;
 
-pub(crate) use self::prepare::Preparing;
+pub(crate) use self::prepare::ImportPreparation;
 pub(crate) use self::reserved::check_droppable;
 use self::staging::StagingFile;
-pub(crate) use self::upload::Uploaded;
+pub(crate) use self::upload::FileUpload;
 
-use super::export::off;
+use super::export::run_blocking;
 use super::failure::Failure;
 use super::waiting::wait_for_write_lock;
 use crate::databases::live::{LiveDatabase, OpenRefusal};
@@ -45,11 +45,11 @@ use crate::replica::event::{Event, ImportPart};
 use crate::replica::handle::Handle;
 
 /// Parts of an import that may be on their way to the quorum.
-const PARTS_UNDER_WAY: usize = 8;
+const MAX_PARTS_IN_FLIGHT: usize = 8;
 
 /// The file that is to be imported, as its owner announces it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Announced {
+pub(crate) struct FileInfo {
     /// Bytes of a page.
     pub(crate) page_size: u64,
     pub(crate) pages: u64,
@@ -76,8 +76,8 @@ pub(crate) struct Import {
     writer: Option<PartWriter>,
     /// Whether nothing is left to do but to commit.
     is_ready: bool,
-    under_way: VecDeque<oneshot::Receiver<Result<(), Error>>>,
-    aside: StagingFile,
+    in_flight: VecDeque<oneshot::Receiver<Result<(), Error>>>,
+    staging: StagingFile,
     _lock: WriteLock,
 }
 
@@ -100,10 +100,10 @@ impl Import {
     pub(crate) async fn begin(
         handle: &Handle,
         name: &str,
-        announced: Announced,
+        announced: FileInfo,
         busy_timeout: Duration,
     ) -> Result<Self, Failure> {
-        let Announced {
+        let FileInfo {
             page_size,
             pages,
             replaces,
@@ -119,7 +119,7 @@ impl Import {
         // They are kept aside, in the log, and in the end in the database.
         let bytes = u64::from(pages) * page_size * 3;
         let store = Arc::clone(&handle.store);
-        off(move || store.space.check(bytes)).await??;
+        run_blocking(move || store.space.check(bytes)).await??;
         let (opener, wanted) = (handle.clone(), name.to_owned());
         let open = move || {
             let database = opener.open_database(&wanted)?;
@@ -127,7 +127,7 @@ impl Import {
             opener.registry.mark_maybe_blank(&wanted);
             Ok::<_, OpenRefusal>(database)
         };
-        let database = off(open).await??;
+        let database = run_blocking(open).await??;
         let lock = wait_for_write_lock(&database, busy_timeout).await?;
         let observed = database.observable();
         database.commits.wait(observed).await?;
@@ -138,7 +138,7 @@ impl Import {
             copy.read(1, &mut first_page)?;
             Ok::<_, ferrolite_sql::Error>((copy.pages(), schema_cookie(&first_page)))
         };
-        let (pages_before, cookie) = off(look).await??;
+        let (pages_before, cookie) = run_blocking(look).await??;
         if !replaces && pages_before > 1 {
             return Err(Failure::new(
                 ErrorCode::CONSTRAINT,
@@ -159,8 +159,8 @@ impl Import {
             freed: None,
             writer: None,
             is_ready: false,
-            under_way: VecDeque::new(),
-            aside: StagingFile::create(handle)?,
+            in_flight: VecDeque::new(),
+            staging: StagingFile::create(handle)?,
             _lock: lock,
         })
     }
@@ -183,7 +183,7 @@ impl Import {
         let size = self.page_size;
         let at = first_page.saturating_sub(1) * size as u64;
         if first_page == 1 {
-            self.look_at_first(&pages)?;
+            self.inspect_first_page(&pages)?;
         }
         if self.writer.is_some() {
             for (page_no, image) in (self.next_page..).zip(pages.chunks_exact_mut(size)) {
@@ -191,7 +191,7 @@ impl Import {
             }
         }
         let pages = Bytes::from(pages);
-        self.aside.write(pages.clone(), at).await?;
+        self.staging.write(pages.clone(), at).await?;
         if self.writer.is_some() {
             for image in pages.chunks_exact(size) {
                 self.push(image)?;
@@ -199,7 +199,7 @@ impl Import {
         } else {
             self.next_page += u32::try_from(pages.len() / size).unwrap_or(0);
         }
-        self.wait(PARTS_UNDER_WAY).await
+        self.wait(MAX_PARTS_IN_FLIGHT).await
     }
 
     /// Whether nothing is left to do but to commit.
@@ -213,7 +213,7 @@ impl Import {
         let mut import = if self.is_ready {
             self
         } else {
-            Preparing::begin(self, Concessions::default())?
+            ImportPreparation::begin(self, ConversionOptions::default())?
                 .end()
                 .await?
         };
@@ -244,13 +244,13 @@ impl Import {
             last,
             done,
         }));
-        self.under_way.push_back(answer);
+        self.in_flight.push_back(answer);
     }
 
     /// Waits until at most `left` parts are on their way.
     async fn wait(&mut self, left: usize) -> Result<(), Failure> {
-        while self.under_way.len() > left {
-            if let Some(answer) = self.under_way.pop_front() {
+        while self.in_flight.len() > left {
+            if let Some(answer) = self.in_flight.pop_front() {
                 answer.await.unwrap_or(Err(Error::Stopped))?;
             }
         }
@@ -258,7 +258,7 @@ impl Import {
     }
 
     /// Looks at the first page. If all of them can go into the log, that begins.
-    fn look_at_first(&mut self, image: &[u8]) -> Result<(), Failure> {
+    fn inspect_first_page(&mut self, image: &[u8]) -> Result<(), Failure> {
         if !image.starts_with(ferrolite_pager::format::MAGIC) {
             return Err(refused("it is not an SQLite database, or it is encrypted"));
         }

@@ -7,7 +7,7 @@ use tokio::sync::Notify;
 /// Tells a running statement to end.
 #[derive(Debug, Default)]
 pub(crate) struct Interrupts {
-    asked: AtomicUsize,
+    requested: AtomicUsize,
     answered: AtomicUsize,
     gone: AtomicBool,
     /// Somebody else wants the transaction to end.
@@ -20,18 +20,18 @@ impl Interrupts {
     pub(crate) fn pending(&self) -> bool {
         self.gone.load(Ordering::Relaxed)
             || self.is_ended.load(Ordering::Relaxed)
-            || self.asked.load(Ordering::Relaxed) > self.answered.load(Ordering::Relaxed)
+            || self.requested.load(Ordering::Relaxed) > self.answered.load(Ordering::Relaxed)
     }
 
     /// The client has sent an INTERRUPT.
-    pub(crate) fn ask(&self) {
-        self.asked.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn request(&self) {
+        self.requested.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Another statement begins: what was asked before is not about it.
     pub(crate) fn forget(&self) {
-        let asked = self.asked.load(Ordering::Relaxed);
-        self.answered.store(asked, Ordering::Relaxed);
+        let requested = self.requested.load(Ordering::Relaxed);
+        self.answered.store(requested, Ordering::Relaxed);
     }
 
     /// The client has gone: no statement of it is of use any more.

@@ -18,7 +18,7 @@ pub(crate) enum ResultSet {}
 
 /// What is known of a statement when it begins to run.
 #[derive(Debug, Clone)]
-pub(crate) struct Head {
+pub(crate) struct ResultHeader {
     pub(crate) columns: Arc<Columns>,
     /// Whether it needs no right to write.
     pub(crate) only_reads: bool,
@@ -26,7 +26,7 @@ pub(crate) struct Head {
 
 /// What a statement has done.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Done {
+pub(crate) struct ExecSummary {
     /// How many rows it has changed itself, and the rowid that was inserted last in its session.
     pub(crate) effect: Effect,
     /// How many parameters it has.
@@ -39,16 +39,16 @@ pub(crate) struct Done {
 #[derive(Debug, Default)]
 pub(crate) struct Part {
     /// In the first.
-    pub(crate) head: Option<Head>,
+    pub(crate) head: Option<ResultHeader>,
     /// Rows, one after the other.
     pub(crate) values: Vec<Value>,
     /// In the last.
-    pub(crate) done: Option<Done>,
+    pub(crate) done: Option<ExecSummary>,
     /// How much memory the values take.
     bytes: usize,
 }
 
-impl Head {
+impl ResultHeader {
     pub(super) fn of(statement: &mut Statement) -> Self {
         Self {
             columns: statement.columns(),
@@ -71,7 +71,7 @@ impl Head {
 
 impl Part {
     /// The whole result of a statement that has no rows.
-    fn of_effect(head: Head, done: Done) -> Self {
+    fn of_effect(head: ResultHeader, done: ExecSummary) -> Self {
         Self {
             head: Some(head),
             done: Some(done),
@@ -82,7 +82,7 @@ impl Part {
     /// The whole result of a statement that the engine does not know. It may have a column with one value.
     fn of_setting(shown: Option<(&str, Value)>, end: usize) -> Self {
         let (name, value) = shown.unzip();
-        let head = Head {
+        let head = ResultHeader {
             columns: Arc::new(Columns {
                 names: name.map(str::to_owned).into_iter().collect(),
                 declared: value.iter().map(|_| None).collect(),
@@ -90,7 +90,7 @@ impl Part {
             }),
             only_reads: true,
         };
-        let done = Done {
+        let done = ExecSummary {
             effect: Effect::default(),
             parameters: 0,
             end,
@@ -130,7 +130,7 @@ impl RowFormat for ResultSet {
         // The columns are known for certain once it runs.
         let mut step = session.sql.step(&mut cached.statement)?;
         let mut part = Part {
-            head: Some(Head::of(&mut cached.statement)),
+            head: Some(ResultHeader::of(&mut cached.statement)),
             ..Part::default()
         };
         while step == Step::Row {
@@ -150,7 +150,7 @@ impl RowFormat for ResultSet {
                 effect.rows_affected = 0;
             }
         }
-        part.done = Some(Done {
+        part.done = Some(ExecSummary {
             effect,
             parameters: statement.parameter_count(),
             end: statement.tail(),
@@ -162,8 +162,8 @@ impl RowFormat for ResultSet {
         Ok(Part::of_setting(value, len))
     }
 
-    fn of_write(done: Done) -> Result<Part, Failure> {
-        Ok(Part::of_effect(Head::of_write(), done))
+    fn of_write(done: ExecSummary) -> Result<Part, Failure> {
+        Ok(Part::of_effect(ResultHeader::of_write(), done))
     }
 
     fn bytes(part: &Part) -> usize {

@@ -3,7 +3,7 @@
 //! A snapshot keeps what was written after it in the log. Past a bound ([`reader_log_bytes`](crate::Options::reader_log_bytes))
 //! the checkpointer gives all snapshots up. A statement that runs notices by itself and ends. But a reader may also stand still:
 //! in the middle of a result that nobody takes from it, or between two statements of a transaction. It is told then
-//! ([`Held::given_up`]), its snapshot goes at once, and its client learns of it whenever it goes on.
+//! ([`HeldSnapshot::revoked`]), its snapshot goes at once, and its client learns of it whenever it goes on.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -23,13 +23,13 @@ pub(super) const WRITES: u64 = u64::MAX;
 
 /// The snapshot that a session has, or will have.
 #[derive(Debug, Clone)]
-pub(crate) struct Held {
+pub(crate) struct HeldSnapshot {
     database: Arc<LiveDatabase>,
     /// What [`LiveDatabase::snapshots`] was before it was taken.
     began: Arc<AtomicU64>,
 }
 
-impl Held {
+impl HeldSnapshot {
     pub(super) fn new(database: &Arc<LiveDatabase>, began: &Arc<AtomicU64>) -> Self {
         Self {
             database: Arc::clone(database),
@@ -48,15 +48,15 @@ impl Held {
     }
 
     /// Waits until it is given up.
-    pub(crate) async fn given_up(&self) {
+    pub(crate) async fn revoked(&self) {
         loop {
-            let mut told = pin!(self.database.snapshots_revoked());
+            let mut notified = pin!(self.database.snapshots_revoked());
             // From here on it is told.
-            told.as_mut().enable();
+            notified.as_mut().enable();
             if self.is_too_old() {
                 return;
             }
-            told.await;
+            notified.await;
         }
     }
 }
@@ -69,12 +69,12 @@ pub(super) fn is_too_old(database: &LiveDatabase, began: &AtomicU64) -> bool {
 
 /// Gives a client what is `ready`. If the snapshot that it comes from is given up first, the statement that makes more of it is told that
 /// nobody wants that; the client may take what is left as slowly as it likes.
-pub(super) async fn pass_on<F: RowFormat>(
+pub(super) async fn forward_parts<F: RowFormat>(
     ready: &mut mpsc::Receiver<F::Part>,
-    held: &Held,
+    held: &HeldSnapshot,
     client: &mut impl Client<F>,
 ) -> Result<(), Failure> {
-    let mut given_up = pin!(held.given_up());
+    let mut revoked = pin!(held.revoked());
     let mut is_held = true;
     while let Some(part) = ready.recv().await {
         let mut sending = pin!(client.take(part));
@@ -85,7 +85,7 @@ pub(super) async fn pass_on<F: RowFormat>(
                     sent?;
                     continue;
                 }
-                () = &mut given_up => {
+                () = &mut revoked => {
                     is_held = false;
                     ready.close();
                 }
@@ -97,9 +97,9 @@ pub(super) async fn pass_on<F: RowFormat>(
 }
 
 /// Waits until one of these is given up; for ever if there are none.
-pub(crate) async fn any_given_up(held: Vec<Held>) {
+pub(crate) async fn any_revoked(held: Vec<HeldSnapshot>) {
     type Wait<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
-    let wait = |held| -> Wait<'_> { Box::pin(Held::given_up(held)) };
+    let wait = |held| -> Wait<'_> { Box::pin(HeldSnapshot::revoked(held)) };
     let mut waits: Vec<Wait<'_>> = held.iter().map(wait).collect();
     std::future::poll_fn(|context| {
         let is_over = |wait: &mut Wait<'_>| wait.as_mut().poll(context).is_ready();
@@ -114,7 +114,7 @@ pub(crate) async fn any_given_up(held: Vec<Held>) {
 
 impl ClientDatabase {
     /// The snapshot of the transaction that is open, if it only reads.
-    pub(crate) fn held(&self) -> Option<Held> {
+    pub(crate) fn held(&self) -> Option<HeldSnapshot> {
         match &self.state {
             SessionState::Open(session)
                 if session.sql.in_transaction() && !session.sql.has_write_lock() =>
@@ -126,7 +126,7 @@ impl ClientDatabase {
     }
 
     /// Ends a transaction whose snapshot was given up while its client said nothing. The next statement says so.
-    pub(crate) fn let_go(&mut self) {
+    pub(crate) fn end_if_revoked(&mut self) {
         if self.held().is_some_and(|held| held.is_too_old())
             && let SessionState::Open(session) = &self.state
         {

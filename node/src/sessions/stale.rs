@@ -24,10 +24,10 @@ use crate::databases::freshness::{MIN_QUERY_INTERVAL, Question};
 use crate::replica::event::Event;
 
 /// A question to the leader that was not answered within this time is asked again.
-const QUESTION_PATIENCE: Duration = Duration::from_millis(50);
+const QUERY_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// If it was answered, and what is to be applied does not come within this time, it is asked again: with its answer, a leader tells
 /// what is committed of what this node is known to hold, and when it answered first, that may not have been all.
-const COMMIT_PATIENCE: Duration = Duration::from_millis(10);
+const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 impl ClientDatabase {
     /// Opens the database, as old as it may be. A bound is for the statements that come.
@@ -42,7 +42,7 @@ impl ClientDatabase {
     }
 
     /// A transaction goes with the database that it was in.
-    pub(super) fn give_up_transaction(&mut self) -> Failure {
+    pub(super) fn abort_transaction(&mut self) -> Failure {
         let has_followed = self
             .session()
             .is_ok_and(|session| session.attached.is_some());
@@ -77,7 +77,7 @@ impl ClientDatabase {
                 match self.handle.follow_database(&self.name).await {
                     Ok(attached) => return Ok((Arc::clone(&attached.live), Some(attached))),
                     Err(Unopened::Failed(error)) => return Err(error.into()),
-                    Err(Unopened::Missing) if self.knows_all(staleness, attempt) => {
+                    Err(Unopened::Missing) if self.is_up_to_date(staleness, attempt) => {
                         let is_alone = self.handle.status.borrow().leader.is_none();
                         return Err(if is_alone {
                             Failure::no_database_known(&self.name)
@@ -99,7 +99,7 @@ impl ClientDatabase {
     }
 
     /// Whether a database that is not here cannot be one that this node has not heard of yet.
-    fn knows_all(&self, staleness: Staleness, attempt: &Attempt) -> bool {
+    fn is_up_to_date(&self, staleness: Staleness, attempt: &Attempt) -> bool {
         let Staleness::Within(bound) = staleness else {
             return true;
         };
@@ -171,8 +171,8 @@ impl ClientDatabase {
             }
             let pause = if handle.freshness.needed(since).is_none() {
                 self.ask(since)
-            } else if now < asked_again + COMMIT_PATIENCE {
-                COMMIT_PATIENCE
+            } else if now < asked_again + COMMIT_RETRY_INTERVAL {
+                COMMIT_RETRY_INTERVAL
             } else {
                 asked_again = now;
                 self.ask(now)
@@ -197,11 +197,11 @@ impl ClientDatabase {
     /// comes of it.
     fn ask(&self, since: Instant) -> Duration {
         let freshness = &self.handle.freshness;
-        match freshness.question(since, QUESTION_PATIENCE) {
+        match freshness.question(since, QUERY_RETRY_INTERVAL) {
             Question::Ask(number) => self.handle.send(Event::AskFreshness(number)),
             Question::IsAsked => {}
             Question::TooSoon => return MIN_QUERY_INTERVAL,
         }
-        QUESTION_PATIENCE
+        QUERY_RETRY_INTERVAL
     }
 }

@@ -73,7 +73,7 @@ impl Staleness {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Setting {
     /// Says what is set.
-    Ask,
+    Get,
     /// Sets it; nothing is "off".
     Set(Option<Staleness>),
     /// The transaction deletes the database.
@@ -98,7 +98,7 @@ impl Setting {
                 .is_some_and(|value| value.eq_ignore_ascii_case(word))
         };
         let setting = match pragma.value {
-            None => Self::Ask,
+            None => Self::Get,
             Some(_) if is(OFF) => Self::Set(None),
             Some(_) if is(UNLIMITED) => Self::Set(Some(Staleness::Unlimited)),
             Some(bound) => Self::Set(Some(Staleness::within(bound).map_err(|_| {
@@ -112,7 +112,7 @@ impl Setting {
 }
 
 /// What such a statement shows: the name of its column, and what is set. The other ones show nothing.
-pub(super) fn shown(
+pub(super) fn result_column(
     setting: Setting,
     staleness: Option<Staleness>,
 ) -> Option<(&'static str, Value)> {
@@ -175,7 +175,7 @@ mod tests {
     fn set_so() {
         let read = |sql| Setting::read(sql).unwrap();
         let ask = "PRAGMA ferrolite_staleness; SELECT 1";
-        assert_eq!(read(ask), Some((Setting::Ask, 27)));
+        assert_eq!(read(ask), Some((Setting::Get, 27)));
         let set = "pragma main.Ferrolite_Staleness('UNLIMITED')";
         let unlimited = Setting::Set(Some(Staleness::Unlimited));
         assert_eq!(read(set), Some((unlimited, set.len())));

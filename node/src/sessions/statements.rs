@@ -12,10 +12,10 @@ use ferrolite_wire::ErrorCode;
 use super::failure::Failure;
 use super::staleness::Setting;
 use super::text::{Text, has_tail};
-use super::values::Shape;
+use super::values::ColumnInfo;
 
 /// Texts that are remembered, the latest ones.
-const TEXTS: usize = 32;
+const MAX_CACHED_TEXTS: usize = 32;
 /// A longer text is not.
 const MAX_TEXT_BYTES: usize = 4 << 10;
 
@@ -36,7 +36,7 @@ pub(crate) struct CachedStatement {
     pub(crate) statement: Statement,
     /// Its text, and nothing after it.
     pub(crate) sql: Arc<str>,
-    pub(super) shape: Option<Shape>,
+    pub(super) shape: Option<ColumnInfo>,
     pub(super) cost: Cost,
     /// Its last run had rows of many bytes.
     pub(crate) had_large_rows: bool,
@@ -62,11 +62,11 @@ impl CachedStatement {
     }
 
     /// The columns of its result, as they are since its last run began.
-    pub(crate) fn shape(&mut self) -> &Shape {
+    pub(crate) fn shape(&mut self) -> &ColumnInfo {
         let columns = self.statement.columns();
         let known = self.shape.take().filter(|shape| shape.is_of(&columns));
         self.shape
-            .insert(known.unwrap_or_else(|| Shape::new(columns)))
+            .insert(known.unwrap_or_else(|| ColumnInfo::new(columns)))
     }
 }
 
@@ -156,7 +156,7 @@ impl Statements {
     }
 
     /// What the client has prepared, for another session of the same database, under the same numbers.
-    pub(super) fn for_another(
+    pub(super) fn for_new_session(
         self,
         prepare: impl Fn(&str) -> Result<Option<Statement>, Error>,
     ) -> Self {
@@ -176,7 +176,7 @@ impl Statements {
         }
     }
 
-    fn place_of(&self, sql: &str) -> Option<usize> {
+    fn position_of(&self, sql: &str) -> Option<usize> {
         self.texts.iter().rposition(|(text, _)| **text == *sql)
     }
 
@@ -188,7 +188,7 @@ impl Statements {
                 _ => None,
             },
             Text::Sql { sql, at } => {
-                let place = self.place_of(sql.get(*at..)?)?;
+                let place = self.position_of(sql.get(*at..)?)?;
                 self.texts.get(place).map(|(_, cached)| &**cached)
             }
         }
@@ -212,7 +212,7 @@ impl Statements {
                 }
             }
             Text::Sql { sql, at } => {
-                let place = self.place_of(sql.get(*at..).unwrap_or_default());
+                let place = self.position_of(sql.get(*at..).unwrap_or_default());
                 let taken = place.and_then(|place| self.texts.remove(place));
                 Ok(taken.map(|(_, cached)| cached))
             }
@@ -232,7 +232,7 @@ impl Statements {
                 if rest.len() > MAX_TEXT_BYTES || has_tail(rest, cached.statement.tail()) {
                     return;
                 }
-                if self.texts.len() >= TEXTS {
+                if self.texts.len() >= MAX_CACHED_TEXTS {
                     self.texts.pop_front();
                 }
                 let whole = (*at == 0).then(|| Arc::clone(sql));

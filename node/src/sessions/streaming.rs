@@ -15,16 +15,16 @@ use tokio::sync::{mpsc, oneshot};
 use super::client_session::ClientSession;
 use super::commit_wait::CommitWait;
 use super::failure::Failure;
-use super::result_set::Done;
+use super::result_set::ExecSummary;
 use super::statements::CachedStatement;
 use crate::environment::Workers;
 use crate::scheduling::permits::Working;
 
 /// Parts that may wait for the client while the next is made, and pieces of a large message.
-const READY: usize = 4;
+const QUEUE_CAPACITY: usize = 4;
 
 /// Takes a piece of a message.
-pub(crate) type TakesPieces<'a> = Box<dyn FnMut(Bytes) -> Result<(), Error> + 'a>;
+pub(crate) type PieceWriter<'a> = Box<dyn FnMut(Bytes) -> Result<(), Error> + 'a>;
 
 /// The form in which a client wants results.
 pub(crate) trait RowFormat: Sized + 'static {
@@ -44,7 +44,7 @@ pub(crate) trait RowFormat: Sized + 'static {
     fn of_setting(value: Option<(&str, Value)>, len: usize) -> Result<Self::Part, Failure>;
 
     /// The whole result of a write that returns no rows.
-    fn of_write(done: Done) -> Result<Self::Part, Failure>;
+    fn of_write(done: ExecSummary) -> Result<Self::Part, Failure>;
 
     /// How much memory a part takes.
     fn bytes(part: &Self::Part) -> usize;
@@ -63,7 +63,7 @@ pub(crate) trait Sink<F: RowFormat> {
     fn take(&mut self, part: F::Part) -> Result<(), Error>;
 
     /// Takes one part in pieces, if it can do that.
-    fn begin_pieces(&mut self) -> Result<Option<TakesPieces<'_>>, Error> {
+    fn begin_pieces(&mut self) -> Result<Option<PieceWriter<'_>>, Error> {
         Ok(None)
     }
 }
@@ -81,7 +81,7 @@ pub(crate) trait Client<F: RowFormat> {
 
 /// Where parts wait for the client.
 pub(super) fn queue<P>(workers: Workers) -> (mpsc::Sender<P>, mpsc::Receiver<P>) {
-    mpsc::channel(workers.queue_capacity(READY))
+    mpsc::channel(workers.queue_capacity(QUEUE_CAPACITY))
 }
 
 /// Hands rows over to the task that gives them to the client, and waits where that takes time.
@@ -119,8 +119,8 @@ impl<F: RowFormat, R: Fn() -> CommitWait> Sink<F> for Stream<F, R> {
         self.hand_over(&self.parts, part)
     }
 
-    fn begin_pieces(&mut self) -> Result<Option<TakesPieces<'_>>, Error> {
-        let (pieces, ready) = mpsc::channel(self.workers.queue_capacity(READY));
+    fn begin_pieces(&mut self) -> Result<Option<PieceWriter<'_>>, Error> {
+        let (pieces, ready) = mpsc::channel(self.workers.queue_capacity(QUEUE_CAPACITY));
         let Some(part) = F::in_pieces(ready) else {
             return Ok(None);
         };

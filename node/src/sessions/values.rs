@@ -7,18 +7,20 @@ use ferrolite_wire::{RowsPreamble, Value};
 
 /// A result's columns, ready to be sent.
 #[derive(Debug, Clone)]
-pub(crate) struct Shape {
+pub(crate) struct ColumnInfo {
     columns: Arc<Columns>,
     pub(crate) preamble: RowsPreamble,
-    pub(crate) kinds: Arc<[Declared]>,
+    pub(crate) kinds: Arc<[DeclaredType]>,
 }
 
-impl Shape {
+impl ColumnInfo {
     pub(super) fn new(columns: Arc<Columns>) -> Self {
         let kinds = columns.declared.iter();
         Self {
             preamble: RowsPreamble::new(&columns.names),
-            kinds: kinds.map(|kind| Declared::of(kind.as_deref())).collect(),
+            kinds: kinds
+                .map(|kind| DeclaredType::of(kind.as_deref()))
+                .collect(),
             columns,
         }
     }
@@ -31,13 +33,13 @@ impl Shape {
 
 /// How the declared type of a column changes the type of its values on the wire.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Declared {
+pub(crate) enum DeclaredType {
     Plain,
     Time,
     Boolean,
 }
 
-impl Declared {
+impl DeclaredType {
     fn of(decltype: Option<&str>) -> Self {
         let is = |name: &str| decltype.is_some_and(|decltype| decltype.eq_ignore_ascii_case(name));
         if is("DATETIME") || is("DATE") || is("TIMESTAMP") {
@@ -85,16 +87,16 @@ mod tests {
     #[test]
     fn declared_types() {
         use ferrolite_wire::ValueRef as Wire;
-        let time = Declared::of(Some("datetime"));
+        let time = DeclaredType::of(Some("datetime"));
         assert_eq!(time.wire(ValueRef::Integer(7)), Wire::UnixTime(7));
         assert_eq!(time.wire(ValueRef::Text("x")), Wire::Iso8601("x"));
         assert_eq!(time.wire(ValueRef::Null), Wire::Null);
         assert_eq!(time.wire(ValueRef::Real(0.5)), Wire::Float(0.5));
-        let truth = Declared::of(Some("BOOLEAN"));
+        let truth = DeclaredType::of(Some("BOOLEAN"));
         assert_eq!(truth.wire(ValueRef::Integer(2)), Wire::Boolean(true));
         assert_eq!(truth.wire(ValueRef::Text("no")), Wire::Text("no"));
         assert_eq!(
-            Declared::of(None).wire(ValueRef::Integer(1)),
+            DeclaredType::of(None).wire(ValueRef::Integer(1)),
             Wire::Integer(1)
         );
     }

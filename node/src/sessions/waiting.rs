@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::client_database::ClientDatabase;
-use super::client_session::{Blocked, Claim, Ended, ExecutionMode, Grants, Ran};
+use super::client_session::{Blocked, Ended, ExecutionMode, Grants, LockRequest, RunResult};
 use super::failure::Failure;
 use super::params::Params;
 use super::text::Text;
@@ -21,9 +21,9 @@ use crate::scheduling::permits::WorkerPermits;
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(2);
 
 /// A statement on its way through as many attempts as it takes.
-pub(super) struct Work {
+pub(super) struct Execution {
     pub(super) params: Arc<Params>,
-    pub(super) pace: ExecutionMode,
+    pub(super) mode: ExecutionMode,
     pub(super) grants: Grants,
     places: Arc<WorkerPermits>,
     database: Arc<LiveDatabase>,
@@ -32,29 +32,29 @@ pub(super) struct Work {
     client: Arc<Client>,
 }
 
-impl Drop for Work {
+impl Drop for Execution {
     fn drop(&mut self) {
-        if self.pace == ExecutionMode::Blocking {
+        if self.mode == ExecutionMode::Blocking {
             self.client.long_run_ends();
         }
     }
 }
 
-impl Work {
+impl Execution {
     pub(super) fn new(
         database: &mut ClientDatabase,
         text: &Text,
         params: Arc<Params>,
     ) -> Result<Self, Failure> {
-        let patience = database.patience();
+        let effective_busy_timeout = database.effective_busy_timeout();
         let mut work = Self {
-            pace: database.session()?.pace(text, &params),
+            mode: database.session()?.mode(text, &params),
             params,
             grants: Grants::default(),
             places: Arc::clone(&database.handle.places),
             database: Arc::clone(&database.session()?.database),
-            busy_timeout: patience,
-            deadline: Instant::now() + patience,
+            busy_timeout: effective_busy_timeout,
+            deadline: Instant::now() + effective_busy_timeout,
             client: Arc::clone(&database.client),
         };
         work.observe();
@@ -63,40 +63,44 @@ impl Work {
 
     /// Lets the status page see the next attempt, if that may take long.
     fn observe(&mut self) {
-        if self.pace == ExecutionMode::Blocking {
+        if self.mode == ExecutionMode::Blocking {
             self.grants.observer = Some(Arc::clone(&self.client));
         }
     }
 
     /// Waits for what the next attempt needs, unless the statement has ended.
-    pub(super) async fn after<T>(&mut self, ran: Ran<T>) -> Result<Option<Ended<T>>, Failure> {
-        let obstacle = match ran {
+    pub(super) async fn after<T>(
+        &mut self,
+        ran: RunResult<T>,
+    ) -> Result<Option<Ended<T>>, Failure> {
+        let blocked = match ran {
             Ok(ended) => return Ok(Some(ended)),
-            Err(obstacle) => obstacle,
+            Err(blocked) => blocked,
         };
-        match obstacle {
-            Blocked::NeedsWriteLock(claim) => {
-                match wait_to(claim, &self.database, self.busy_timeout).await {
-                    Err(failure) if claim == Claim::Foresees && failure.code == ErrorCode::BUSY => {
-                    }
+        match blocked {
+            Blocked::NeedsWriteLock(lock_request) => {
+                match wait_to(lock_request, &self.database, self.busy_timeout).await {
+                    Err(failure)
+                        if lock_request == LockRequest::Predicted
+                            && failure.code == ErrorCode::BUSY => {}
                     lock => self.grants.lock = Some(lock?),
                 }
             }
-            Blocked::NeedsPlace(purpose) => tokio::select! {
+            Blocked::NeedsPermit(purpose) => tokio::select! {
                 biased;
-                place = self.places.enter(purpose) => self.grants.place = Some(place),
+                permit = self.places.enter(purpose) => self.grants.permit = Some(permit),
                 () = self.database.closed() => return Err(Failure::not_leader()),
             },
-            Blocked::Again => pause_until(self.deadline).await?,
-            Blocked::Behind(bytes) => {
+            Blocked::Retry => pause_until(self.deadline).await?,
+            Blocked::QuorumLag(bytes) => {
                 let paused = pause_until(self.deadline).await;
                 paused.map_err(|_| Failure::behind(bytes))?;
             }
-            Blocked::Short(short) => {
+            Blocked::LowDiskSpace(short) => {
                 let paused = pause_until(self.deadline).await;
                 paused.map_err(|_| Failure::from(short))?;
             }
-            Blocked::TooLong => self.pace = ExecutionMode::Blocking,
+            Blocked::ExceedsInlineBudget => self.mode = ExecutionMode::Blocking,
             Blocked::SnapshotPassed => return Err(Error::snapshot_passed().into()),
             Blocked::Refused(failure) => return Err(failure),
         }
@@ -118,16 +122,16 @@ pub(crate) async fn wait_for_write_lock(
     database: &LiveDatabase,
     timeout: Duration,
 ) -> Result<WriteLock, Failure> {
-    wait_to(Claim::Writes, database, timeout).await
+    wait_to(LockRequest::Writes, database, timeout).await
 }
 
 async fn wait_to(
-    claim: Claim,
+    lock_request: LockRequest,
     database: &LiveDatabase,
     timeout: Duration,
 ) -> Result<WriteLock, Failure> {
     let (granted, lock) = oneshot::channel();
-    let _waiter = database.join(claim == Claim::Upgrades, move |lock| {
+    let _waiter = database.join(lock_request == LockRequest::Upgrades, move |lock| {
         // If the wait is over, the write lock comes back in the error and is passed on.
         let _ = granted.send(lock);
     });

@@ -7,13 +7,13 @@ mod subject;
 use std::sync::Arc;
 
 use ferrolite_users::schema::{CHANGE_PASSWORD, DATABASE};
-use ferrolite_users::{Claim, Level, Person, Rights, password};
+use ferrolite_users::{Credentials, Level, Principal, Rights, password};
 use ferrolite_wire::{ErrorCode, Request, Value};
 use tokio::sync::watch;
 
 pub(crate) use self::subject::{LOGIN_BYTES, LOGIN_TIMEOUT, Subject};
 use super::authenticate::Refused;
-use super::{Caller, Known, Users};
+use super::{Caller, LoadedUsers, Users};
 use crate::sessions::failure::Failure;
 
 /// What somebody has to be allowed who sends a request.
@@ -75,7 +75,7 @@ pub(crate) struct Access {
     /// Changes when the node has applied a change of the users.
     applied: watch::Receiver<u64>,
     /// Changes when it has loaded them, a moment later.
-    loaded: watch::Receiver<Arc<Known>>,
+    loaded: watch::Receiver<Arc<LoadedUsers>>,
     /// When the client's token expires, in seconds since 1970.
     expiry: Option<u64>,
 }
@@ -97,13 +97,13 @@ impl Access {
     }
 
     /// Takes the client for who it claims to be, if it is. Otherwise it is a stranger.
-    pub(crate) async fn log_in(&mut self, claim: &Claim) -> Result<(), Failure> {
-        self.subject.person = Person::Stranger;
-        let identified = self.subject.users.identify(&self.caller, claim).await;
+    pub(crate) async fn log_in(&mut self, credentials: &Credentials) -> Result<(), Failure> {
+        self.subject.person = Principal::Stranger;
+        let identified = self.subject.users.identify(&self.caller, credentials).await;
         self.subject.person = identified.map_err(|refused| {
             let code = match refused {
                 Refused::Wrong => ErrorCode::AUTH,
-                Refused::TooMany | Refused::NotNow => ErrorCode::BUSY,
+                Refused::Throttled | Refused::Unavailable => ErrorCode::BUSY,
             };
             Failure::new(code, refused.to_string())
         })?;
@@ -136,7 +136,7 @@ impl Access {
 
     /// Whether the client changes its own password, or opens the database in which that is done. Who has a token of a user may not.
     pub(crate) fn is_own_password(&self, request: &Request) -> bool {
-        let Person::User {
+        let Principal::User {
             name: own,
             password: shown,
         } = &self.subject.person
@@ -167,14 +167,14 @@ impl Access {
     /// Who it is, if that is known.
     fn who(&self) -> Option<String> {
         Some(match &self.subject.person {
-            Person::Stranger => return None,
-            Person::User { name, .. } => format!("the user {name:?}"),
-            Person::Holder {
+            Principal::Stranger => return None,
+            Principal::User { name, .. } => format!("the user {name:?}"),
+            Principal::Holder {
                 name: Some(name), ..
             } => format!("the holder of the certificate {name:?}"),
-            Person::Holder { .. } => "the holder of a certificate without a name".to_owned(),
-            Person::Token(_) | Person::Bearer(_) => "the holder of a token".to_owned(),
-            Person::Local => "a program on this machine".to_owned(),
+            Principal::Holder { .. } => "the holder of a certificate without a name".to_owned(),
+            Principal::Token(_) | Principal::Bearer(_) => "the holder of a token".to_owned(),
+            Principal::Local => "a program on this machine".to_owned(),
         })
     }
 

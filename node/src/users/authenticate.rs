@@ -4,13 +4,13 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use ferrolite_users::{Claim, Directory, Person, TooMany, password};
+use ferrolite_users::{Credentials, Directory, Principal, Throttled, password};
 
-use super::{Caller, Known, Users, now};
+use super::{Caller, LoadedUsers, Users, now};
 use crate::environment::machine::available_memory_bytes;
 
 /// Of a name that nobody has, the log shows so many characters.
-const SHOWN_CHARACTERS: usize = 64;
+const MAX_LOGGED_NAME_CHARS: usize = 64;
 
 /// Why somebody is not who they claim to be. They are told no more than that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,17 +18,17 @@ pub(crate) enum Refused {
     /// The name, the password or the token is wrong.
     Wrong,
     /// There were so many wrong ones that no more are looked at for a while.
-    TooMany,
+    Throttled,
     /// The node does not know the users yet.
-    NotNow,
+    Unavailable,
 }
 
 impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Wrong => "wrong user name, password or token",
-            Self::TooMany => "too many wrong passwords came from there: try again in a minute",
-            Self::NotNow => {
+            Self::Throttled => "too many wrong passwords came from there: try again in a minute",
+            Self::Unavailable => {
                 "this node cannot read the cluster's users now: ask another node, or later"
             }
         })
@@ -37,39 +37,47 @@ impl fmt::Display for Refused {
 
 impl Users {
     /// Who the caller is. It takes long if that was claimed wrongly before.
-    pub(crate) async fn identify(&self, caller: &Caller, claim: &Claim) -> Result<Person, Refused> {
-        if *claim == Claim::Nobody {
+    pub(crate) async fn identify(
+        &self,
+        caller: &Caller,
+        credentials: &Credentials,
+    ) -> Result<Principal, Refused> {
+        if *credentials == Credentials::Nobody {
             return Ok(caller.person());
         }
         let known = self.known().await;
         let Some(directory) = &known.directory else {
-            return Err(Refused::NotNow);
+            return Err(Refused::Unavailable);
         };
         if directory.is_empty() {
             // Where there are no users, everybody may be who they like.
             return Ok(caller.person());
         }
-        if let Some(person) = self.remembered.lock().get(claim, Instant::now()) {
+        if let Some(person) = self
+            .credential_cache
+            .lock()
+            .get(credentials, Instant::now())
+        {
             return Ok(person.clone());
         }
-        match claim {
-            Claim::Nobody => Ok(caller.person()),
-            Claim::Token(token) => match directory.check_token(token, now()) {
+        match credentials {
+            Credentials::Nobody => Ok(caller.person()),
+            Credentials::Token(token) => match directory.check_token(token, now()) {
                 Ok(person) => {
-                    self.remember(&known, claim, &person);
+                    self.remember(&known, credentials, &person);
                     Ok(person)
                 }
                 Err(error) => {
                     self.wait(caller, "").await?;
-                    self.guesses
+                    self.throttle
                         .lock()
                         .wrong(caller.address, "", Instant::now());
                     log::warn!(caller:%, reason:% = error; "a token is refused");
                     Err(Refused::Wrong)
                 }
             },
-            Claim::Password { name, password } => {
-                self.check(caller, claim, &known, directory, name, password)
+            Credentials::Password { name, password } => {
+                self.check(caller, credentials, &known, directory, name, password)
                     .await
             }
         }
@@ -78,27 +86,31 @@ impl Users {
     async fn check(
         &self,
         caller: &Caller,
-        claim: &Claim,
-        known: &Arc<Known>,
+        credentials: &Credentials,
+        known: &Arc<LoadedUsers>,
         directory: &Directory,
         name: &str,
         password: &str,
-    ) -> Result<Person, Refused> {
+    ) -> Result<Principal, Refused> {
         let mut has_waited = false;
-        let place = loop {
-            let place = self.hashing.admit(directory.password(name)).await;
+        let permit = loop {
+            let permit = self.hashing.admit(directory.password(name)).await;
             // All connections of a program may come at once: only the first of them has to be looked at.
-            if let Some(person) = self.remembered.lock().get(claim, Instant::now()) {
+            if let Some(person) = self
+                .credential_cache
+                .lock()
+                .get(credentials, Instant::now())
+            {
                 return Ok(person.clone());
             }
             if has_waited {
-                break place;
+                break permit;
             }
             let wait = self.begin(caller, name)?;
             if wait.is_zero() {
-                break place;
+                break permit;
             }
-            drop(place);
+            drop(permit);
             tokio::time::sleep(wait).await;
             has_waited = true;
         };
@@ -107,43 +119,43 @@ impl Users {
         let is_large = bytes > password::memory_bytes(None);
         if is_large && available_memory_bytes().is_some_and(|available| bytes > available / 4 * 3) {
             log::warn!(user:? = name, bytes; "not enough memory to check this user's password hash; set a new password");
-            return Err(Refused::NotNow);
+            return Err(Refused::Unavailable);
         }
         let given = password.to_owned();
         let checking = self.handle.workers.run(move || {
             let is_right = password::matches(hash.as_deref(), &given);
-            (hash.filter(|_| is_right), place)
+            (hash.filter(|_| is_right), permit)
         });
         match checking.await {
             // The permit is held until the outcome is recorded, so that the next check sees it.
-            Ok((Some(password), _place)) => {
-                self.guesses.lock().right(caller.address, name);
+            Ok((Some(password), _permit)) => {
+                self.throttle.lock().right(caller.address, name);
                 let name = name.to_owned();
-                let person = Person::User { name, password };
-                self.remember(known, claim, &person);
+                let person = Principal::User { name, password };
+                self.remember(known, credentials, &person);
                 Ok(person)
             }
-            Ok((None, _place)) => {
-                self.guesses
+            Ok((None, _permit)) => {
+                self.throttle
                     .lock()
                     .wrong(caller.address, name, Instant::now());
-                let user: String = name.chars().take(SHOWN_CHARACTERS).collect();
+                let user: String = name.chars().take(MAX_LOGGED_NAME_CHARS).collect();
                 log::warn!(user:?, caller:%; "a wrong name or password is refused");
                 Err(Refused::Wrong)
             }
             Err(panicked) => {
                 log::error!(panicked:?; "a password cannot be checked");
-                Err(Refused::NotNow)
+                Err(Refused::Unavailable)
             }
         }
     }
 
     fn begin(&self, caller: &Caller, name: &str) -> Result<Duration, Refused> {
         let begun = self
-            .guesses
+            .throttle
             .lock()
             .begin(caller.address, name, Instant::now());
-        begun.map_err(|TooMany| Refused::TooMany)
+        begun.map_err(|Throttled| Refused::Throttled)
     }
 
     async fn wait(&self, caller: &Caller, name: &str) -> Result<(), Refused> {
@@ -155,11 +167,11 @@ impl Users {
     }
 
     /// Unless the users have changed since.
-    fn remember(&self, of: &Arc<Known>, claim: &Claim, person: &Person) {
+    fn remember(&self, of: &Arc<LoadedUsers>, credentials: &Credentials, person: &Principal) {
         // Who changes them replaces what is known first, and has this forgotten then.
-        let mut remembered = self.remembered.lock();
+        let mut credential_cache = self.credential_cache.lock();
         if Arc::ptr_eq(of, &self.known.borrow()) {
-            remembered.note(claim, person.clone(), Instant::now());
+            credential_cache.note(credentials, person.clone(), Instant::now());
         }
     }
 }

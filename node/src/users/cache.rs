@@ -8,18 +8,18 @@ use ferrolite_users::schema::{DATABASE, READ};
 use ferrolite_users::{Directory, Key, Level};
 use ferrolite_wire::{ErrorCode, Value};
 
-use super::{Known, Users};
+use super::{LoadedUsers, Users};
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure::Failure;
 use crate::sessions::internal_queries::query;
 use crate::sessions::staleness::Staleness;
 
 /// How long it may take until the database can be read from.
-const OPENING: Duration = Duration::from_secs(5);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
 /// From one attempt to the next.
-const PAUSE: Duration = Duration::from_millis(200);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// How long a node that is started looks for its cluster before it says that it has no users.
-const FINDING: Duration = Duration::from_secs(10);
+const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Users {
     /// Keeps up with changes of the users, for as long as the node runs.
@@ -29,7 +29,7 @@ impl Users {
 
     async fn follow(&self) {
         let mut changed = self.handle.store.users_changed.subscribe();
-        let mut said = String::new();
+        let mut last_logged = String::new();
         loop {
             let last = *changed.borrow_and_update();
             let is_known = {
@@ -38,11 +38,11 @@ impl Users {
             };
             if !is_known && let Err(failure) = self.renew().await {
                 // Once for each reason, not once for each attempt. A node that has to catch up cannot read anything yet.
-                if said != failure.message && failure.code != ErrorCode::BUSY {
+                if last_logged != failure.message && failure.code != ErrorCode::BUSY {
                     log::warn!(reason = failure.message; "the cluster's users cannot be read; those that were known go on");
-                    said = failure.message;
+                    last_logged = failure.message;
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(RETRY_DELAY).await;
                 continue;
             }
             if changed.changed().await.is_err() {
@@ -59,9 +59,9 @@ impl Users {
         directory.accept_audiences(self.audiences.clone());
         let directory = Some(directory);
         self.known
-            .send_replace(Arc::new(Known { directory, changed }));
-        let mut remembered = self.remembered.lock();
-        remembered.forget();
+            .send_replace(Arc::new(LoadedUsers { directory, changed }));
+        let mut credential_cache = self.credential_cache.lock();
+        credential_cache.forget();
         Ok(())
     }
 
@@ -71,7 +71,7 @@ impl Users {
             name: DATABASE,
             level: Level::Read,
             staleness: Some(Staleness::Unlimited),
-            busy_timeout: OPENING,
+            busy_timeout: OPEN_TIMEOUT,
             interrupts: Arc::default(),
         };
         let mut database = match ClientDatabase::open(&self.handle, options, Create::OnWrite).await
@@ -85,7 +85,7 @@ impl Users {
         let attached = database.session()?.attached.as_ref();
         if let Some(mut progress) = attached.map(|attached| attached.progress()) {
             let arrived = progress.wait_for(|applied| *applied >= from);
-            let arrived = tokio::time::timeout(OPENING, arrived).await;
+            let arrived = tokio::time::timeout(OPEN_TIMEOUT, arrived).await;
             if !matches!(arrived, Ok(Ok(_))) {
                 return Err(Failure::new(ErrorCode::BUSY, "their database was closed"));
             }
@@ -106,13 +106,13 @@ impl Users {
         let mut status = self.handle.status.clone();
         let found = status.wait_for(|status| status.leader.is_some());
         // A node that is to join does not know the users of its cluster yet.
-        drop(tokio::time::timeout(FINDING, found).await);
+        drop(tokio::time::timeout(DISCOVERY_TIMEOUT, found).await);
         let known = self.known().await;
         let has_users = known
             .directory
             .as_ref()
             .is_none_or(|known| !known.is_empty());
-        if self.demands_certificates {
+        if self.requires_certificates {
             return;
         }
         if has_users {
@@ -234,7 +234,7 @@ mod tests {
         ] {
             let directory = directory(vec![row.to_vec()]);
             assert_eq!(directory.is_empty(), !is_closed, "{row:?}");
-            let rights = directory.rights(&ferrolite_users::Person::Stranger, "shop", 0);
+            let rights = directory.rights(&ferrolite_users::Principal::Stranger, "shop", 0);
             assert_eq!(rights, ferrolite_users::Rights::default(), "{row:?}");
         }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use ferrolite_tls::Details;
-use ferrolite_users::Person;
+use ferrolite_users::Principal;
 
 /// Who has connected.
 #[derive(Debug, Clone, Default)]
@@ -21,14 +21,14 @@ pub(crate) struct Caller {
 
 impl Caller {
     /// Who that is, without a word from them.
-    pub(super) fn person(&self) -> Person {
+    pub(super) fn person(&self) -> Principal {
         match &self.certificate {
-            _ if self.is_local => Person::Local,
-            Some(certificate) => Person::Holder {
+            _ if self.is_local => Principal::Local,
+            Some(certificate) => Principal::Holder {
                 name: certificate.name.clone(),
                 is_node: self.may_be_node,
             },
-            None => Person::Stranger,
+            None => Principal::Stranger,
         }
     }
 }

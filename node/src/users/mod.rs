@@ -23,7 +23,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus::Index;
-use ferrolite_users::{Claim, Directory, Guesses, Level, Person, Remembered, Rights};
+use ferrolite_users::{
+    CredentialCache, Credentials, Directory, Level, LoginThrottle, Principal, Rights,
+};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -35,7 +37,7 @@ use crate::peers::Connector;
 use crate::replica::handle::Handle;
 
 /// How long a request waits until the node has read users that have just changed.
-const READING: Duration = Duration::from_secs(5);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -46,20 +48,20 @@ pub(crate) struct Users {
     /// Accepted values of a signed token's `aud` claim.
     audiences: Vec<String>,
     /// Who is no user has to show a certificate.
-    demands_certificates: bool,
+    requires_certificates: bool,
     /// An address at which others than this machine reach the node.
     exposed: Option<String>,
-    known: watch::Sender<Arc<Known>>,
+    known: watch::Sender<Arc<LoadedUsers>>,
     /// Held while the users are read, so that what was read last is what is known.
     reading: tokio::sync::Mutex<()>,
-    remembered: Mutex<Remembered>,
-    guesses: Mutex<Guesses>,
+    credential_cache: Mutex<CredentialCache>,
+    throttle: Mutex<LoginThrottle>,
     hashing: Hashing,
 }
 
 /// What a node has read of the users.
 #[derive(Debug, Default)]
-struct Known {
+struct LoadedUsers {
     /// Nothing before they were read for the first time.
     directory: Option<Directory>,
     /// The last entry of the log that had changed them then.
@@ -74,21 +76,21 @@ impl Users {
         audiences: Vec<String>,
         addresses: impl IntoIterator<Item = &'a str>,
     ) -> Result<Self, Error> {
-        let remembered = Remembered::new()
+        let credential_cache = CredentialCache::new()
             .map_err(|error| Error::io("asking for random numbers", std::io::Error::from(error)))?;
         let changed = *handle.store.users_changed.borrow();
-        let known = Known {
+        let known = LoadedUsers {
             // A node that has none need not wait until it can read them.
             directory: (changed == 0).then(Directory::default),
             changed,
         };
         Ok(Self {
-            demands_certificates: calls.certificates().is_some_and(|it| it.are_required()),
+            requires_certificates: calls.certificates().is_some_and(|it| it.are_required()),
             exposed: public_addresses::find(addresses),
             known: watch::Sender::new(Arc::new(known)),
             reading: tokio::sync::Mutex::default(),
-            remembered: Mutex::new(remembered),
-            guesses: Mutex::default(),
+            credential_cache: Mutex::new(credential_cache),
+            throttle: Mutex::default(),
             hashing: Hashing::new(),
             calls,
             audiences,
@@ -97,22 +99,22 @@ impl Users {
     }
 
     /// What the caller may do with a database, and by which name others may be told of them. A claim that is wrong is as good as none,
-    /// but for the time that it takes. `passed_on` is the one that another node has found, for whom it
+    /// but for the time that it takes. `forwarded_user` is the one that another node has found, for whom it
     /// speaks: that is believed of nodes alone.
     pub(crate) async fn rights_and_name(
         &self,
         caller: &Caller,
-        claim: &Claim,
-        passed_on: Option<&str>,
+        credentials: &Credentials,
+        forwarded_user: Option<&str>,
         database: &str,
     ) -> (Rights, Option<Arc<str>>) {
         let known = self.known().await;
-        let person = match self.identify(caller, claim).await {
+        let person = match self.identify(caller, credentials).await {
             Ok(person) => person,
-            Err(_) => Person::Stranger,
+            Err(_) => Principal::Stranger,
         };
         let name = if self.is_node(&known, &person) {
-            passed_on.map(Arc::from)
+            forwarded_user.map(Arc::from)
         } else {
             name_in(&known, &person)
         };
@@ -123,29 +125,30 @@ impl Users {
     pub(crate) async fn readable(
         &self,
         caller: &Caller,
-        claim: &Claim,
+        credentials: &Credentials,
         mut databases: BTreeSet<String>,
     ) -> BTreeSet<String> {
-        let person = self.identify(caller, claim).await.unwrap_or_default();
+        let person = self.identify(caller, credentials).await.unwrap_or_default();
         let known = self.known().await;
         databases.retain(|name| self.rights_in(&known, &person, name).database >= Level::Read);
         databases
     }
 
-    fn rights_in(&self, known: &Known, person: &Person, database: &str) -> Rights {
+    fn rights_in(&self, known: &LoadedUsers, person: &Principal, database: &str) -> Rights {
         match &known.directory {
-            Some(directory) if directory.is_empty() && !self.demands_certificates => Rights::ALL,
+            Some(directory) if directory.is_empty() && !self.requires_certificates => Rights::ALL,
             Some(_) if self.is_node(known, person) => Rights::ALL,
             Some(directory) => directory.rights(person, database, now()),
-            None if *person == Person::Local => Rights::ALL,
+            None if *person == Principal::Local => Rights::ALL,
             None => Rights::default(),
         }
     }
 
     /// The users, with every change that the node has applied, unless it cannot read them in time.
-    async fn known(&self) -> Arc<Known> {
+    async fn known(&self) -> Arc<LoadedUsers> {
         let changed = *self.handle.store.users_changed.borrow();
-        let is_new = |known: &Arc<Known>| known.directory.is_some() && known.changed >= changed;
+        let is_new =
+            |known: &Arc<LoadedUsers>| known.directory.is_some() && known.changed >= changed;
         {
             let known = self.known.borrow();
             if is_new(&known) {
@@ -153,7 +156,7 @@ impl Users {
             }
         }
         let mut sees = self.known.subscribe();
-        if let Ok(Ok(known)) = tokio::time::timeout(READING, sees.wait_for(is_new)).await {
+        if let Ok(Ok(known)) = tokio::time::timeout(RELOAD_TIMEOUT, sees.wait_for(is_new)).await {
             return Arc::clone(&known);
         }
         let known = Arc::clone(&self.known.borrow());
@@ -164,7 +167,7 @@ impl Users {
 }
 
 /// By which name others may be told of somebody.
-fn name_in(known: &Known, person: &Person) -> Option<Arc<str>> {
+fn name_in(known: &LoadedUsers, person: &Principal) -> Option<Arc<str>> {
     let directory = known.directory.as_ref()?;
     directory.name_of(person, now()).map(Arc::from)
 }

@@ -6,9 +6,9 @@
 use std::time::Duration;
 
 use ferrolite_consensus::NodeId;
-use ferrolite_users::Person;
+use ferrolite_users::Principal;
 
-use super::{Caller, Known, Users};
+use super::{Caller, LoadedUsers, Users};
 
 /// How long a peer waits for a starting node to read its users. The node may need that peer before it can read them.
 const USERS_TIMEOUT: Duration = Duration::from_millis(500);
@@ -17,8 +17,8 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Users {
     /// Whether the person is a node of this cluster, or one that may join it.
-    pub(super) fn is_node(&self, known: &Known, person: &Person) -> bool {
-        let Person::Holder {
+    pub(super) fn is_node(&self, known: &LoadedUsers, person: &Principal) -> bool {
+        let Principal::Holder {
             name,
             is_node: true,
         } = person
@@ -50,7 +50,7 @@ impl Users {
 
     /// Why a caller with a server certificate may not connect as the peer `id`, if it may not.
     pub(crate) async fn peer_refusal(&self, caller: &Caller, id: NodeId) -> Option<String> {
-        if !self.demands_certificates || caller.is_local {
+        if !self.requires_certificates || caller.is_local {
             return None;
         }
         let mut users = self.known.subscribe();

@@ -1,38 +1,38 @@
 //! What changes in a database, over HTTP.
 
-use ferrolite_http::{Failure, Follower, Following};
+use ferrolite_http::{ChangeSink, Failure, Subscription};
 use ferrolite_wire::changes::Changes;
 
-use super::session::told;
-use crate::changes::{Feed, Filter, Subscription};
+use super::session::http_failure;
+use crate::changes::{self, Feed, Filter};
 use crate::messages::SUPPORTS_FEED_HISTORY;
 use crate::replica::handle::Handle;
 use crate::sessions::failure;
 
 /// Tells a client what it wants to know, for as long as it listens.
-pub(super) async fn tell(
+pub(super) async fn stream(
     handle: &Handle,
     name: &str,
-    following: Following,
-    follower: &mut impl Follower,
+    subscription: Subscription,
+    sink: &mut impl ChangeSink,
 ) -> Result<(), Failure> {
-    let wish = Subscription {
+    let request = changes::Subscription {
         name: name.to_owned(),
-        from: following.from,
-        history: follower.history(),
-        until_now: following.until_now,
-        filter: Filter::new(following.tables, following.columns),
-        may_switch: following.may_begin,
+        from: subscription.from,
+        history: sink.history(),
+        until_now: subscription.until_now,
+        filter: Filter::new(subscription.tables, subscription.columns),
+        may_enable: subscription.may_begin,
     };
-    let mut feed = Feed::begin(handle, wish).await.map_err(told)?;
+    let mut feed = Feed::begin(handle, request).await.map_err(http_failure)?;
     loop {
-        let next = feed.next().await.map_err(told)?;
+        let next = feed.next().await.map_err(http_failure)?;
         let is_upgrading = is_upgrading(handle);
         for some in next.changes {
             let changes = Changes::decode(&some.changes);
-            let changes = changes.map_err(|error| told(failure::Failure::from(error)))?;
-            follower.set_history(some.history.filter(|_| !is_upgrading));
-            follower.take(&changes).await?;
+            let changes = changes.map_err(|error| http_failure(failure::Failure::from(error)))?;
+            sink.set_history(some.history.filter(|_| !is_upgrading));
+            sink.take(&changes).await?;
         }
         if next.is_last {
             return Ok(());

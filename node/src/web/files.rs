@@ -2,18 +2,18 @@
 
 use std::sync::Arc;
 
-use ferrolite_http::{Chunks, Failure, Reads, Refusal, Upload};
+use ferrolite_http::{Chunks, Failure, ReadConsistency, Refusal, Upload};
 
-use super::session::{staleness, told};
+use super::session::{http_failure, staleness};
 use crate::changes::resume::position_after;
 use crate::context::Context;
-use crate::sessions::export::{Copied, Pages, TakesPages};
+use crate::sessions::export::{Export, PageSink, Pages};
 use crate::sessions::failure;
-use crate::sessions::import::Uploaded;
+use crate::sessions::import::FileUpload;
 
 struct File<'f, C>(&'f mut C);
 
-impl<C: Chunks> TakesPages for File<'_, C> {
+impl<C: Chunks> PageSink for File<'_, C> {
     async fn take(&mut self, pages: Pages) -> Result<(), failure::Failure> {
         let taken = self.0.take(pages.content).await;
         taken.map_err(|refused| failure::Failure::new(refused.code, refused.message))
@@ -23,19 +23,23 @@ impl<C: Chunks> TakesPages for File<'_, C> {
 pub(super) async fn export(
     context: &Context,
     name: &str,
-    reads: Reads,
+    reads: ReadConsistency,
     file: &mut impl Chunks,
 ) -> Result<(), Failure> {
     let (handle, busy_timeout) = (&context.handle, context.busy_timeout);
     let copied = match staleness(reads) {
-        None => Copied::newest(handle, name).await,
+        None => Export::newest(handle, name).await,
         Some(staleness) => {
-            Copied::stale(handle, name, staleness, busy_timeout, Arc::default()).await
+            Export::stale(handle, name, staleness, busy_timeout, Arc::default()).await
         }
     };
-    let copied = copied.map_err(told)?;
-    file.set_position(position_after(handle, copied.index).await.map_err(told)?);
-    copied.send(&mut File(file)).await.map_err(told)
+    let copied = copied.map_err(http_failure)?;
+    file.set_position(
+        position_after(handle, copied.index)
+            .await
+            .map_err(http_failure)?,
+    );
+    copied.send(&mut File(file)).await.map_err(http_failure)
 }
 
 pub(super) async fn import(
@@ -44,10 +48,10 @@ pub(super) async fn import(
     file: &mut Upload,
     user: Option<Arc<str>>,
 ) -> Result<(), Refusal> {
-    let mut uploaded = Uploaded::new(&context.handle).map_err(told)?;
+    let mut uploaded = FileUpload::new(&context.handle).map_err(http_failure)?;
     while let Some(chunk) = file.next().await? {
-        uploaded.push(&chunk).await.map_err(told)?;
+        uploaded.push(&chunk).await.map_err(http_failure)?;
     }
     let imported = uploaded.import(name, user, context.busy_timeout).await;
-    Ok(imported.map_err(told)?)
+    Ok(imported.map_err(http_failure)?)
 }

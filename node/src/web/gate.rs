@@ -23,7 +23,7 @@ const STEP_BYTES: usize = 4 << 10;
 
 /// The client of an HTTP connection.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Visitor {
+pub(crate) struct HttpCaller {
     pub(super) caller: Caller,
     /// None if the gate was open from the start.
     state: Option<Arc<Mutex<State>>>,
@@ -83,7 +83,7 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
     state.lock()
 }
 
-impl Visitor {
+impl HttpCaller {
     /// The credentials of a request are being checked.
     pub(super) fn begin_check(&self) {
         if let Some(state) = &self.state {
@@ -120,7 +120,7 @@ impl Gate {
         received: &[u8],
         socket: Socket,
         caller: Caller,
-    ) -> (Self, Visitor) {
+    ) -> (Self, HttpCaller) {
         let is_open = Subject::of_connection(Arc::clone(users), &caller).is_admitted();
         let state = (!is_open).then(|| {
             let mut state = State::new();
@@ -131,7 +131,7 @@ impl Gate {
             socket,
             state: state.clone(),
         };
-        (gate, Visitor { caller, state })
+        (gate, HttpCaller { caller, state })
     }
 
     fn poll_limited(

@@ -32,7 +32,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::timeout;
 
 pub(crate) use self::gate::Gate;
-use self::gate::Visitor;
+use self::gate::HttpCaller;
 use self::node_adapter::NodeAdapter;
 use self::overview::History;
 pub(crate) use self::probe::PROBE_BYTES;
@@ -95,7 +95,7 @@ impl Web {
         &self,
         received: Bytes,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        caller: Visitor,
+        caller: HttpCaller,
     ) {
         let _present = self.handle.store.counters.http.enter();
         let stream = self.written.on(stream);
@@ -108,15 +108,15 @@ impl Web {
         probe::answer(head, || checks().iter().all(|it| it.problem.is_none()))
     }
 
-    /// Lets every connection finish what it is at, unless nothing at all is written to any of them for as long as `patience`. Says whether
+    /// Lets every connection finish what it is at, unless nothing at all is written to any of them for as long as `idle_timeout`. Says whether
     /// all have finished.
-    pub(crate) async fn end(&self, patience: Duration) -> bool {
+    pub(crate) async fn end(&self, idle_timeout: Duration) -> bool {
         // Whoever follows a database would never come to an end.
         self.handle.journal.end();
         let mut ended = pin!(self.server.end());
         loop {
             let before = self.written.bytes();
-            if timeout(patience, ended.as_mut()).await.is_ok() {
+            if timeout(idle_timeout, ended.as_mut()).await.is_ok() {
                 return true;
             }
             if self.written.bytes() == before {

@@ -7,14 +7,14 @@ use std::time::SystemTime;
 
 use ferrolite_consensus::{Change, Role as Given, State};
 use ferrolite_http::{
-    Check, Chunks, Credentials, Failure, Family, Follower, Following, Forwarded, Leader, Node,
-    Permit, Reads, Refusal, Report, Rights, Role, Status, Upload,
+    ChangeSink, Check, Chunks, Credentials, Failure, Family, Forwarded, Leader, Node, Permit,
+    ReadConsistency, Refusal, Report, Rights, Role, Status, Subscription, Upload,
 };
 
-use super::gate::Visitor;
+use super::gate::HttpCaller;
 use super::overview::History;
 use super::pool::Pool;
-use super::session::{WebSession, told};
+use super::session::{WebSession, http_failure};
 use super::{
     Parts, backup, changes, counter_metrics, files, metrics, permit, process, readiness, webhook,
 };
@@ -79,46 +79,60 @@ fn role(given: Given) -> Role {
 impl Node for NodeAdapter {
     type Session = WebSession;
     type Stream = Watched;
-    type Caller = Visitor;
+    type Caller = HttpCaller;
 
-    async fn rights(&self, visitor: &Visitor, who: &Credentials, database: &str) -> Rights {
-        self.rights_and_name(visitor, who, None, database).await.0
+    async fn rights(
+        &self,
+        caller: &HttpCaller,
+        credentials: &Credentials,
+        database: &str,
+    ) -> Rights {
+        self.rights_and_name(caller, credentials, None, database)
+            .await
+            .0
     }
 
     async fn rights_and_name(
         &self,
-        visitor: &Visitor,
-        who: &Credentials,
-        passed_on: Option<&str>,
+        caller: &HttpCaller,
+        credentials: &Credentials,
+        forwarded_user: Option<&str>,
         database: &str,
     ) -> (Rights, Option<Arc<str>>) {
-        let (users, claim) = (&self.context().users, permit::claim(who));
-        let found = users.rights_and_name(&visitor.caller, &claim, passed_on, database);
+        let (users, claim) = (&self.context().users, permit::claim(credentials));
+        let found = users.rights_and_name(&caller.caller, &claim, forwarded_user, database);
         let (rights, name) = found.await;
         (permit::rights(rights), name)
     }
 
     async fn authorize(
         &self,
-        visitor: &Visitor,
-        who: &Credentials,
+        caller: &HttpCaller,
+        credentials: &Credentials,
         forwarded: Forwarded<'_>,
         database: &str,
     ) -> Permit {
-        permit::issue(&self.context().users, visitor, who, forwarded, database).await
+        permit::issue(
+            &self.context().users,
+            caller,
+            credentials,
+            forwarded,
+            database,
+        )
+        .await
     }
 
     async fn open_for(
         &self,
         permit: &Permit,
         database: &str,
-        reads: Reads,
+        reads: ReadConsistency,
     ) -> Result<WebSession, Failure> {
         WebSession::open(self.context(), &self.pool, permit, database, reads).await
     }
 
     /// Without a permit nothing can be opened.
-    async fn open(&self, database: &str, reads: Reads) -> Result<WebSession, Failure> {
+    async fn open(&self, database: &str, reads: ReadConsistency) -> Result<WebSession, Failure> {
         self.open_for(&Permit::default(), database, reads).await
     }
 
@@ -168,7 +182,7 @@ impl Node for NodeAdapter {
 
     async fn remove(&self, member: u64) -> Result<(), Failure> {
         let removed = self.handle().change(Change::Remove { id: member }).await;
-        removed.map_err(|error| told(error.into()))
+        removed.map_err(|error| http_failure(error.into()))
     }
 
     async fn transfer(&self, to: Option<u64>) -> Result<(), Failure> {
@@ -176,13 +190,13 @@ impl Node for NodeAdapter {
             return Ok(());
         }
         let transferred = self.handle().transfer(to).await;
-        transferred.map_err(|error| told(error.into()))
+        transferred.map_err(|error| http_failure(error.into()))
     }
 
     async fn export(
         &self,
         database: &str,
-        reads: Reads,
+        reads: ReadConsistency,
         file: &mut impl Chunks,
     ) -> Result<(), Failure> {
         files::export(self.context(), database, reads, file).await
@@ -191,10 +205,10 @@ impl Node for NodeAdapter {
     async fn changes(
         &self,
         database: &str,
-        following: Following,
-        follower: &mut impl Follower,
+        subscription: Subscription,
+        sink: &mut impl ChangeSink,
     ) -> Result<(), Failure> {
-        changes::tell(self.handle(), database, following, follower).await
+        changes::stream(self.handle(), database, subscription, sink).await
     }
 
     async fn import(&self, database: &str, file: &mut Upload) -> Result<(), Refusal> {
@@ -230,13 +244,13 @@ impl Node for NodeAdapter {
 
     async fn readable(
         &self,
-        visitor: &Visitor,
-        who: &Credentials,
+        caller: &HttpCaller,
+        credentials: &Credentials,
         databases: BTreeSet<String>,
     ) -> BTreeSet<String> {
         let users = &self.context().users;
         users
-            .readable(&visitor.caller, &permit::claim(who), databases)
+            .readable(&caller.caller, &permit::claim(credentials), databases)
             .await
     }
 

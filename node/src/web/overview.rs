@@ -21,12 +21,12 @@ use crate::replica::handle::Handle;
 use crate::sessions::group_commit::queue::waiting_writers;
 
 /// A transaction that has been open for this long is told of, and no more than so many.
-const LONG: Duration = Duration::from_secs(5);
-const MOST_TRANSACTIONS: usize = 50;
+const LONG_TRANSACTION: Duration = Duration::from_secs(5);
+const MAX_TRANSACTIONS: usize = 50;
 /// A transaction that blocks other writers is reported earlier, before they time out.
 const BLOCKING: Duration = Duration::from_secs(2);
 /// Changes of the leader are told of for this long.
-const LATELY: Duration = Duration::from_secs(3600);
+const ELECTION_WINDOW: Duration = Duration::from_secs(3600);
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -152,7 +152,7 @@ impl History {
                 .map(|at| at.elapsed().unwrap_or_default().as_secs()),
             damaged_pages: damaged_pages(handle),
             repaired_pages: counters.repaired_pages.load(Ordering::Relaxed),
-            warnings: warnings::all().into_iter().map(told).collect(),
+            warnings: warnings::all().into_iter().map(with_advice).collect(),
             ..Report::from(status)
         }
     }
@@ -177,7 +177,7 @@ impl State {
     /// For how many seconds the leader has led, and how often it changed lately.
     fn leadership(&self, now: Instant) -> (u64, u64) {
         let since = self.leader.map_or(now, |(_, since)| since);
-        let is_recent = |at: &&Instant| now.duration_since(**at) < LATELY;
+        let is_recent = |at: &&Instant| now.duration_since(**at) < ELECTION_WINDOW;
         let lately = self.changes.iter().filter(is_recent).count();
         (now.duration_since(since).as_secs(), lately as u64)
     }
@@ -206,8 +206,8 @@ impl State {
 /// Pages that had changed on the disk, mended or not.
 pub(super) fn damaged_pages(handle: &Handle) -> u64 {
     let files = handle.store.files.all_open().into_iter();
-    let rotten: usize = files.map(|(_, file)| file.rotten().len()).sum();
-    handle.store.counters.repaired_pages.load(Ordering::Relaxed) + rotten as u64
+    let corrupt: usize = files.map(|(_, file)| file.rotten().len()).sum();
+    handle.store.counters.repaired_pages.load(Ordering::Relaxed) + corrupt as u64
 }
 
 fn disk(handle: &Handle, database_bytes: u64) -> Option<Disk> {
@@ -243,11 +243,11 @@ fn transactions(handle: &Handle) -> Vec<Transaction> {
             seconds: open.since.elapsed().as_secs(),
             writes: open.writes,
         })
-        .filter(|open| open.waiting > 0 || open.seconds >= LONG.as_secs())
+        .filter(|open| open.waiting > 0 || open.seconds >= LONG_TRANSACTION.as_secs())
         .collect();
     // Many long readers must not displace a writer.
     long.sort_by_key(|open| !open.writes);
-    long.truncate(MOST_TRANSACTIONS);
+    long.truncate(MAX_TRANSACTIONS);
     long
 }
 
@@ -260,10 +260,10 @@ fn left(until: SystemTime) -> i64 {
     }
 }
 
-fn told(warning: warnings::Warning) -> Warning {
+fn with_advice(warning: warnings::Warning) -> Warning {
     let advice = ADVICE
         .iter()
-        .find(|(said, _)| warning.text.starts_with(said));
+        .find(|(prefix, _)| warning.text.starts_with(prefix));
     Warning {
         seconds_ago: warning.at.elapsed().as_secs(),
         advice: advice.map_or_else(String::new, |(_, advice)| (*advice).to_owned()),
@@ -343,8 +343,8 @@ mod tests {
             include_str!("../../../docs/operations.md"),
             include_str!("../gateway/idle_timeouts.rs")
         );
-        for (said, _) in ADVICE {
-            assert!(known.contains(said), "{said}");
+        for (prefix, _) in ADVICE {
+            assert!(known.contains(prefix), "{prefix}");
         }
     }
 

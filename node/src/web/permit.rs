@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use ferrolite_http::{Authority, Credentials, Forwarded, Pending, Permit, Rights};
-use ferrolite_users::{Claim, Level, schema};
+use ferrolite_users::{Level, schema};
 
-use super::gate::Visitor;
+use super::gate::HttpCaller;
 use crate::users::{Subject, Users};
 
 /// The sender of a request, and the database that the request is about.
@@ -34,13 +34,14 @@ impl Authority for Sender {
 /// Authenticates a request, and issues its permit.
 pub(super) async fn issue(
     users: &Arc<Users>,
-    visitor: &Visitor,
-    who: &Credentials,
+    caller: &HttpCaller,
+    credentials: &Credentials,
     forwarded: Forwarded<'_>,
     database: &str,
 ) -> Permit {
-    visitor.begin_check();
-    let mut subject = Subject::of_request(Arc::clone(users), &visitor.caller, &claim(who)).await;
+    caller.begin_check();
+    let mut subject =
+        Subject::of_request(Arc::clone(users), &caller.caller, &claim(credentials)).await;
     // A node has all rights, so it is the client behind it whose rights have to be watched. A client without a name is anonymous,
     // unless it has more rights than that: then it is local to the forwarding node, or a node itself.
     if let Some(client) = subject.forwarding_for(forwarded.user) {
@@ -54,20 +55,20 @@ pub(super) async fn issue(
         }
     }
     let granted = rights(subject.rights(database).await);
-    visitor.end_check(granted != Rights::default());
-    let permit = Permit::new(who, subject.name().await, forwarded.limit(granted));
+    caller.end_check(granted != Rights::default());
+    let permit = Permit::new(credentials, subject.name().await, forwarded.limit(granted));
     let database = database.to_owned();
     permit.revocable_by(Arc::new(Sender { subject, database }))
 }
 
-pub(super) fn claim(who: &Credentials) -> Claim {
-    match who {
-        Credentials::Nobody => Claim::Nobody,
-        Credentials::Password { name, password } => Claim::Password {
+pub(super) fn claim(credentials: &Credentials) -> ferrolite_users::Credentials {
+    match credentials {
+        Credentials::Nobody => ferrolite_users::Credentials::Nobody,
+        Credentials::Password { name, password } => ferrolite_users::Credentials::Password {
             name: name.clone(),
             password: password.clone(),
         },
-        Credentials::Token(token) => Claim::Token(token.clone()),
+        Credentials::Token(token) => ferrolite_users::Credentials::Token(token.clone()),
     }
 }
 

@@ -15,12 +15,12 @@ use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::interrupts::Interrupts;
 
 /// As many wait at most.
-const MOST: usize = 256;
+const MAX_IDLE: usize = 256;
 /// For so long.
-const PATIENCE: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A session, and how its statements are ended.
-pub(super) struct Kept {
+pub(super) struct PooledSession {
     pub(super) database: ClientDatabase,
     pub(super) interrupts: Arc<Interrupts>,
     /// The permit of its present client, or of its last one.
@@ -34,14 +34,14 @@ pub(super) struct Pool(Mutex<Waiting>);
 #[derive(Default)]
 struct Waiting {
     /// The one that came last is the last.
-    sessions: Vec<(Instant, Kept)>,
+    sessions: Vec<(Instant, PooledSession)>,
     /// A task lets those go that wait for too long.
     is_watched: bool,
 }
 
 impl Pool {
     /// A session with the database `name`, for the holder of `permit`.
-    pub(super) fn take(&self, name: &str, permit: &Permit) -> Option<Kept> {
+    pub(super) fn take(&self, name: &str, permit: &Permit) -> Option<PooledSession> {
         let mut waiting = self.0.lock();
         let mut sessions = waiting.sessions.iter();
         let found = sessions.rposition(|(_, kept)| {
@@ -55,9 +55,9 @@ impl Pool {
     }
 
     /// Keeps a session, if there is room.
-    pub(super) fn keep(self: &Arc<Self>, kept: Kept) {
+    pub(super) fn keep(self: &Arc<Self>, kept: PooledSession) {
         let mut waiting = self.0.lock();
-        if waiting.sessions.len() >= MOST {
+        if waiting.sessions.len() >= MAX_IDLE {
             drop(waiting);
             drop(kept);
             return;
@@ -73,11 +73,11 @@ impl Pool {
             runtime.spawn(async move {
                 loop {
                     tokio::select! {
-                        () = tokio::time::sleep(PATIENCE / 2) => {}
+                        () = tokio::time::sleep(IDLE_TIMEOUT / 2) => {}
                         Ok(()) = requests.changed() => {}
                     }
                     let pool = pool.upgrade();
-                    if pool.is_none_or(|pool| pool.let_go()) {
+                    if pool.is_none_or(|pool| pool.evict()) {
                         return;
                     }
                 }
@@ -86,10 +86,10 @@ impl Pool {
     }
 
     /// Closes the sessions that have waited for too long, or whose database is to be closed. Returns whether none is left.
-    fn let_go(&self) -> bool {
+    fn evict(&self) -> bool {
         let mut waiting = self.0.lock();
-        let is_due = |(since, kept): &mut (Instant, Kept)| {
-            since.elapsed() >= PATIENCE || kept.database.should_release()
+        let is_due = |(since, kept): &mut (Instant, PooledSession)| {
+            since.elapsed() >= IDLE_TIMEOUT || kept.database.should_release()
         };
         let old: Vec<_> = waiting.sessions.extract_if(.., is_due).collect();
         let is_empty = waiting.sessions.is_empty();

@@ -6,7 +6,7 @@ use crate::sys::process;
 
 /// What can be told here: elsewhere than on Linux nothing.
 pub(super) fn families() -> Vec<Family> {
-    let told = [
+    let http_failure = [
         (
             "process_resident_memory_bytes",
             "Resident memory.",
@@ -34,7 +34,8 @@ pub(super) fn families() -> Vec<Family> {
             process::max_descriptors(),
         ),
     ];
-    let told = told.into_iter();
-    told.filter_map(|(name, help, kind, value)| Some(Family::single(name, help, kind, value?)))
+    let http_failure = http_failure.into_iter();
+    http_failure
+        .filter_map(|(name, help, kind, value)| Some(Family::single(name, help, kind, value?)))
         .collect()
 }

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use ferrolite_http::{
-    Column, Description, Done, Extent, Failure, Head, Interrupter, Permit, Reads, Rows, Session,
-    Statement,
+    AccessLevel, Column, Description, ExecSummary, Failure, Interrupter, Permit, ReadConsistency,
+    ResultHeader, Rows, Session, Statement,
 };
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 use tokio::task::coop::consume_budget;
 
 use super::permit::level;
-use super::pool::{Kept, Pool};
+use super::pool::{Pool, PooledSession};
 use crate::context::Context;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure;
@@ -23,7 +23,7 @@ use crate::sessions::text::{Text, explains, has_tail, may_have_tail};
 /// A session that is given back to the [`Pool`] when it is dropped, if it is of use to others.
 pub(super) struct WebSession {
     /// None once it is dropped.
-    kept: Option<Kept>,
+    kept: Option<PooledSession>,
     pool: Arc<Pool>,
     /// A statement runs, or was left while it did.
     is_busy: bool,
@@ -32,19 +32,19 @@ pub(super) struct WebSession {
 }
 
 /// A failure, as the HTTP side is told.
-pub(super) fn told(failure: failure::Failure) -> Failure {
+pub(super) fn http_failure(failure: failure::Failure) -> Failure {
     Failure::new(failure.code, failure.message)
 }
 
-pub(super) fn staleness(reads: Reads) -> Option<Staleness> {
+pub(super) fn staleness(reads: ReadConsistency) -> Option<Staleness> {
     match reads {
-        Reads::Newest => None,
-        Reads::Any => Some(Staleness::Unlimited),
-        Reads::Within(bound) => Some(Staleness::Within(bound)),
+        ReadConsistency::Newest => None,
+        ReadConsistency::Any => Some(Staleness::Unlimited),
+        ReadConsistency::Within(bound) => Some(Staleness::Within(bound)),
     }
 }
 
-impl Kept {
+impl PooledSession {
     /// Runs the following statements for the holder of `permit`.
     fn assign(&mut self, permit: &Permit) {
         if self.database.user() != permit.user() {
@@ -64,7 +64,7 @@ impl WebSession {
         pool: &Arc<Pool>,
         permit: &Permit,
         name: &str,
-        reads: Reads,
+        reads: ReadConsistency,
     ) -> Result<Self, Failure> {
         if level(permit.rights()) < Level::Read {
             return Err(Failure::new(ErrorCode::AUTH, "not authorized"));
@@ -74,7 +74,7 @@ impl WebSession {
             Some(kept) => kept,
             None => Self::begin(context, permit, name, staleness)
                 .await
-                .map_err(told)?,
+                .map_err(http_failure)?,
         };
         kept.database.set_staleness(staleness);
         kept.assign(permit);
@@ -91,7 +91,7 @@ impl WebSession {
         permit: &Permit,
         name: &str,
         staleness: Option<Staleness>,
-    ) -> Result<Kept, failure::Failure> {
+    ) -> Result<PooledSession, failure::Failure> {
         let interrupts = Arc::default();
         let options = OpenOptions {
             name,
@@ -101,7 +101,7 @@ impl WebSession {
             interrupts: Arc::clone(&interrupts),
         };
         let database = ClientDatabase::open(&context.handle, options, Create::OnWrite).await?;
-        Ok(Kept {
+        Ok(PooledSession {
             database,
             interrupts,
             permit: permit.clone(),
@@ -109,14 +109,18 @@ impl WebSession {
     }
 
     /// The database, ready for a text that may go up to `extent` if the permit allows that.
-    fn database_for(&mut self, sql: &str, extent: Extent) -> Result<&mut ClientDatabase, Failure> {
+    fn database_for(
+        &mut self,
+        sql: &str,
+        extent: AccessLevel,
+    ) -> Result<&mut ClientDatabase, Failure> {
         let permitted = self.kept.as_ref().map(|kept| level(kept.permit.rights()));
         let database = self.database()?;
         database.note_statement(sql);
         database.set_access(permitted.unwrap_or_default().min(match extent {
-            Extent::Reads => Level::Read,
-            Extent::Writes => Level::Write,
-            Extent::Replaces => Level::Admin,
+            AccessLevel::Reads => Level::Read,
+            AccessLevel::Writes => Level::Write,
+            AccessLevel::Replaces => Level::Admin,
         }));
         Ok(database)
     }
@@ -126,14 +130,14 @@ impl WebSession {
             return Err(ended.clone());
         }
         let kept = self.kept.as_mut();
-        let kept = kept.ok_or_else(|| told(failure::Failure::engine_failed()))?;
+        let kept = kept.ok_or_else(|| http_failure(failure::Failure::engine_failed()))?;
         Ok(&mut kept.database)
     }
 
     /// Tells of a failure. After some of them what the client sends next was meant for a transaction that is gone.
     fn note(&mut self, failure: failure::Failure) -> Failure {
         let ends = failure.close;
-        let failure = told(failure);
+        let failure = http_failure(failure);
         if ends {
             self.ended = Some(failure.clone());
         }
@@ -157,7 +161,7 @@ impl Drop for WebSession {
 }
 
 /// The columns of a result.
-fn head(head: &result_set::Head, explains: bool) -> Head {
+fn head(head: &result_set::ResultHeader, explains: bool) -> ResultHeader {
     let columns = head.columns.names.iter().zip(&head.columns.declared);
     let columns = columns.zip(&head.columns.tables);
     let columns = columns.map(|((name, declared), table)| Column {
@@ -165,7 +169,7 @@ fn head(head: &result_set::Head, explains: bool) -> Head {
         declared: declared.clone(),
         table: table.clone(),
     });
-    Head {
+    ResultHeader {
         columns: columns.collect(),
         is_readonly: head.only_reads,
         is_explain: explains,
@@ -176,7 +180,7 @@ fn head(head: &result_set::Head, explains: bool) -> Head {
 struct Reader<'r, R> {
     rows: &'r mut R,
     explains: bool,
-    done: Option<result_set::Done>,
+    done: Option<result_set::ExecSummary>,
 }
 
 impl<R: Rows> Client<ResultSet> for Reader<'_, R> {
@@ -194,7 +198,11 @@ impl<R: Rows> Client<ResultSet> for Reader<'_, R> {
 }
 
 impl Session for WebSession {
-    async fn run(&mut self, statement: Statement, rows: &mut impl Rows) -> Result<Done, Failure> {
+    async fn run(
+        &mut self,
+        statement: Statement,
+        rows: &mut impl Rows,
+    ) -> Result<ExecSummary, Failure> {
         let Statement {
             sql,
             at,
@@ -238,7 +246,7 @@ impl Session for WebSession {
             .done
             .ok_or_else(|| Failure::new(ErrorCode::INTERNAL, "the result has no end"))?;
         let end = at + done.end;
-        Ok(Done {
+        Ok(ExecSummary {
             changes: u64::try_from(done.effect.rows_affected).unwrap_or(0),
             last_rowid: done.effect.last_insert_id,
             parameters: done.parameters,
@@ -252,7 +260,7 @@ impl Session for WebSession {
             at: 0,
         };
         self.is_busy = true;
-        let database = self.database_for(sql, Extent::Reads)?;
+        let database = self.database_for(sql, AccessLevel::Reads)?;
         let described = async {
             database.leave_placeholder_for(&text).await?;
             database.describe(&text).await
@@ -276,7 +284,7 @@ impl Session for WebSession {
         if let Some(kept) = &self.kept {
             kept.interrupts.forget();
         }
-        self.database()?.admit_writes().await.map_err(told)
+        self.database()?.admit_writes().await.map_err(http_failure)
     }
 
     fn suspend(&mut self) {
@@ -294,7 +302,7 @@ impl Session for WebSession {
         let interrupts = self.kept.as_ref().map(|kept| Arc::clone(&kept.interrupts));
         Arc::new(move || {
             if let Some(interrupts) = &interrupts {
-                interrupts.ask();
+                interrupts.request();
             }
         })
     }

@@ -32,14 +32,14 @@ pub struct WebhookConfig {
     /// Transactions in a post.
     pub(super) batch: usize,
     /// How long the receiver may take to answer.
-    pub(super) patience: Duration,
+    pub(super) timeout: Duration,
     /// How often a post is sent again; for ever if that is not said.
     pub(super) attempts: Option<u64>,
-    pub(super) grows: bool,
-    pub(super) least_pause: Duration,
-    pub(super) most_pause: Duration,
+    pub(super) is_exponential: bool,
+    pub(super) min_backoff: Duration,
+    pub(super) max_backoff: Duration,
     /// How often the position is written down for the next leader.
-    pub(super) note_every: Duration,
+    pub(super) store_interval: Duration,
 }
 
 /// rqlite's file. What is not known is an error: it would be something that the user relies on.
@@ -95,16 +95,16 @@ impl WebhookConfig {
     ///
     /// # Errors
     /// [`Error::Options`] for a file that cannot be read, or that says what cannot be done.
-    pub fn read(said: &str) -> Result<Self, Error> {
-        let is_url = said.starts_with("http://") || said.starts_with("https://");
-        if is_url || said == "stdout" {
+    pub fn read(spec: &str) -> Result<Self, Error> {
+        let is_url = spec.starts_with("http://") || spec.starts_with("https://");
+        if is_url || spec == "stdout" {
             return Self::of(File {
-                endpoint: said.to_owned(),
+                endpoint: spec.to_owned(),
                 ..File::default()
             });
         }
-        let wrong = |error: &dyn std::fmt::Display| Error::Options(format!("{said}: {error}"));
-        let text = std::fs::read_to_string(said).map_err(|error| wrong(&error))?;
+        let wrong = |error: &dyn std::fmt::Display| Error::Options(format!("{spec}: {error}"));
+        let text = std::fs::read_to_string(spec).map_err(|error| wrong(&error))?;
         let file = serde_json::from_str(&text).map_err(|error| wrong(&error))?;
         Self::of(file).map_err(|error| wrong(&error))
     }
@@ -129,7 +129,7 @@ impl WebhookConfig {
             (Some(certificate), Some(key)) => Some((certificate, key)),
             _ => return wrong("cert_file and key_file belong together".to_owned()),
         };
-        let grows = match file.transmit_retry_policy {
+        let is_exponential = match file.transmit_retry_policy {
             None | Some(Policy::Number(1)) => true,
             Some(Policy::Number(0)) => false,
             Some(Policy::Word(word)) if word.eq_ignore_ascii_case("exponential") => true,
@@ -156,12 +156,12 @@ impl WebhookConfig {
             trusted: tls.ca_cert_file,
             own,
             batch: file.max_batch_size.unwrap_or(10).max(1),
-            patience: span(&file.transmit_timeout, 5000)?,
+            timeout: span(&file.transmit_timeout, 5000)?,
             attempts: file.transmit_max_retries,
-            grows,
-            least_pause: span(&file.transmit_min_backoff, 100)?.max(Duration::from_millis(1)),
-            most_pause: span(&file.transmit_max_backoff, 60_000)?,
-            note_every: span(&file.high_watermark_interval, 1000)?,
+            is_exponential,
+            min_backoff: span(&file.transmit_min_backoff, 100)?.max(Duration::from_millis(1)),
+            max_backoff: span(&file.transmit_max_backoff, 60_000)?,
+            store_interval: span(&file.high_watermark_interval, 1000)?,
         })
     }
 
@@ -192,7 +192,7 @@ mod tests {
             (json!(1_000_000_000), json!(0)),
             (json!("1s"), json!("Linear")),
         ] {
-            let posts = read(json!({
+            let config = read(json!({
                 "endpoint": "http://127.0.0.1:1/changes",
                 "service_id": "s",
                 "row_ids_only": true,
@@ -206,25 +206,25 @@ mod tests {
                 "transmit_min_backoff": second,
                 "transmit_max_backoff": second,
             }));
-            let posts = posts.unwrap();
+            let config = config.unwrap();
             assert_eq!(
-                posts.endpoint.as_deref(),
+                config.endpoint.as_deref(),
                 Some("http://127.0.0.1:1/changes")
             );
             assert_eq!(
-                (posts.service.as_str(), posts.database.as_str()),
+                (config.service.as_str(), config.database.as_str()),
                 ("s", "default")
             );
-            assert!(posts.only_row_ids && posts.wants("b") && !posts.wants("bb"));
+            assert!(config.only_row_ids && config.wants("b") && !config.wants("bb"));
             assert_eq!(
-                (posts.batch, posts.attempts, posts.grows),
+                (config.batch, config.attempts, config.is_exponential),
                 (20, Some(5), false)
             );
             let times = [
-                posts.patience,
-                posts.least_pause,
-                posts.most_pause,
-                posts.note_every,
+                config.timeout,
+                config.min_backoff,
+                config.max_backoff,
+                config.store_interval,
             ];
             assert_eq!(times, [Duration::from_secs(1); 4]);
         }

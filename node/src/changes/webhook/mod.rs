@@ -32,11 +32,11 @@ use crate::sessions::failure::Failure;
 /// The pause before delivery restarts after a failure, and between requests that only report gaps.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How often the position is stored while nothing is delivered: storing it is a write itself.
-const QUIET: Duration = Duration::from_secs(600);
+const IDLE_STORE_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a starting node waits for delivery to begin.
-const PATIENCE: Duration = Duration::from_secs(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A transaction with more than about so many changes is posted in several messages.
-const MOST_CHANGES: usize = 500_000;
+const MAX_CHANGES: usize = 500_000;
 
 /// Waits until all is posted that is committed from now on, if this node leads: `begun` says whether it has begun to post.
 pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<bool>>) {
@@ -44,7 +44,7 @@ pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<b
         return;
     };
     let is_begun = begun.wait_for(|has_begun| *has_begun);
-    if tokio::time::timeout(PATIENCE, is_begun).await.is_err() {
+    if tokio::time::timeout(WAIT_TIMEOUT, is_begun).await.is_err() {
         log::warn!("changes are not posted yet, and what is written now may never be");
     }
 }
@@ -53,11 +53,11 @@ pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<b
 pub(crate) async fn run(
     handle: Handle,
     members: Members,
-    posts: WebhookConfig,
+    config: WebhookConfig,
     begun: watch::Sender<bool>,
 ) {
     let webhook = &handle.journal.webhook;
-    webhook.update(|state| state.database.clone_from(&posts.database));
+    webhook.update(|state| state.database.clone_from(&config.database));
     loop {
         if !handle.status.borrow().serves {
             webhook.set_behind(None);
@@ -71,8 +71,8 @@ pub(crate) async fn run(
             return;
         }
         webhook.update(|state| state.delivers = true);
-        if let Err(failure) = deliver(&handle, &members, &posts, &begun).await
-            && !failure.is_of_leadership()
+        if let Err(failure) = deliver(&handle, &members, &config, &begun).await
+            && !failure.is_leadership_error()
             && !handle.journal.is_ending()
         {
             failed(&handle, failure.message);
@@ -85,15 +85,15 @@ pub(crate) async fn run(
 async fn deliver(
     handle: &Handle,
     members: &Members,
-    posts: &WebhookConfig,
+    config: &WebhookConfig,
     begun: &watch::Sender<bool>,
 ) -> Result<(), Failure> {
-    let position = begin(handle, posts).await?;
+    let position = begin(handle, config).await?;
     begun.send_replace(true);
-    let sender = Sender::new(posts).map_err(|reason| Failure::new(ErrorCode::ERROR, reason))?;
-    let mut posting = Posting {
+    let sender = Sender::new(config).map_err(|reason| Failure::new(ErrorCode::ERROR, reason))?;
+    let mut deliverer = Deliverer {
         handle,
-        posts,
+        config,
         sender,
         position,
         stored: position,
@@ -102,30 +102,30 @@ async fn deliver(
         gaps: Vec::new(),
         gaps_due: Instant::now(),
     };
-    posting.advance(position);
+    deliverer.advance(position);
     let sources = Sources {
         handle,
         members,
-        database: &posts.database,
+        database: &config.database,
     };
-    posting.run(&sources).await
+    deliverer.run(&sources).await
 }
 
 /// The position at which the receiver resumes. A new receiver begins now, which is stored first so that the next leader begins there too.
-async fn begin(handle: &Handle, posts: &WebhookConfig) -> Result<FullPosition, Failure> {
-    if let Some(position) = progress::load(handle, &posts.service).await? {
+async fn begin(handle: &Handle, config: &WebhookConfig) -> Result<FullPosition, Failure> {
+    if let Some(position) = progress::load(handle, &config.service).await? {
         return Ok(position);
     }
     let mut position = position_after(handle, handle.committed()).await?;
-    progress::store(handle, &posts.service, position).await?;
-    if first(handle, &posts.database).await?.is_none() {
+    progress::store(handle, &config.service, position).await?;
+    if first(handle, &config.database).await?.is_none() {
         // The database need not exist yet, so its first changes are delivered too.
-        follow(handle, &posts.database).await?;
+        follow(handle, &config.database).await?;
     }
-    let since = first(handle, &posts.database).await?;
+    let since = first(handle, &config.database).await?;
     if let Some(since) = since.filter(|since| *since > position.position.index) {
         position = position_after(handle, since).await?;
-        progress::store(handle, &posts.service, position).await?;
+        progress::store(handle, &config.service, position).await?;
     }
     Ok(position)
 }
@@ -164,9 +164,9 @@ async fn pause_while_leading(handle: &Handle, pause: Duration) -> bool {
 }
 
 /// Delivery during one leadership.
-struct Posting<'p> {
+struct Deliverer<'p> {
     handle: &'p Handle,
-    posts: &'p WebhookConfig,
+    config: &'p WebhookConfig,
     sender: Sender,
     /// Everything up to here was delivered, or is in a gap.
     position: FullPosition,
@@ -181,7 +181,7 @@ struct Posting<'p> {
     gaps_due: Instant,
 }
 
-impl Posting<'_> {
+impl Deliverer<'_> {
     async fn run(&mut self, sources: &Sources<'_>) -> Result<(), Failure> {
         // Nodes whose journal has failed at the present position.
         let mut damaged: Vec<NodeId> = Vec::new();
@@ -235,7 +235,7 @@ impl Posting<'_> {
             }
             if remote.is_some()
                 && messages.is_empty()
-                && let Some(first) = first(handle, &self.posts.database).await?
+                && let Some(first) = first(handle, &self.config.database).await?
                 && first <= self.position.position.whole()
                 && let Ok(local) = sources.open_after(own, self.position).await
             {
@@ -254,7 +254,7 @@ impl Posting<'_> {
 
     /// Logs and counts a gap, and queues it for the receiver.
     fn report(&mut self, gap: Gap) {
-        log::error!(database = self.posts.database; "webhook delivery {gap}; resynchronize the receiver from an export");
+        log::error!(database = self.config.database; "webhook delivery {gap}; resynchronize the receiver from an export");
         self.handle.journal.webhook.update(|state| {
             state.gaps += 1;
             state.last_gap = Some(gap.to_string());
@@ -286,10 +286,10 @@ impl Posting<'_> {
             return Ok(());
         }
         match messages.last_mut() {
-            Some(last) if last.index == some.index && last.len() < MOST_CHANGES => last.add(some),
+            Some(last) if last.index == some.index && last.len() < MAX_CHANGES => last.add(some),
             _ => {
                 let is_cut = messages.last().is_some_and(|last| !last.is_whole);
-                if is_cut || messages.len() >= self.posts.batch {
+                if is_cut || messages.len() >= self.config.batch {
                     self.post(messages).await?;
                     messages.clear();
                 }
@@ -301,7 +301,7 @@ impl Posting<'_> {
 
     /// Posts messages in batches of the configured size.
     async fn post(&mut self, messages: &[Message]) -> Result<(), Failure> {
-        for batch in messages.chunks(self.posts.batch.max(1)) {
+        for batch in messages.chunks(self.config.batch.max(1)) {
             let (Some(oldest), Some(last)) = (batch.first(), batch.last()) else {
                 continue;
             };
@@ -312,7 +312,7 @@ impl Posting<'_> {
                     through: replaced.position,
                 });
             }
-            if let Some(body) = payload::envelope(self.posts, self.handle.id, batch, &self.gaps) {
+            if let Some(body) = payload::envelope(self.config, self.handle.id, batch, &self.gaps) {
                 let committed = Duration::from_micros(oldest.time);
                 let age = self.handle.store.wall_clock().saturating_sub(committed);
                 self.handle.journal.webhook.set_behind(Some(age));
@@ -335,7 +335,7 @@ impl Posting<'_> {
     /// Makes one attempt to report the queued gaps. A receiver that rejects a request without changes gets them with the next changes.
     async fn post_gaps(&mut self) {
         if Instant::now() >= self.gaps_due
-            && let Some(body) = payload::envelope(self.posts, self.handle.id, &[], &self.gaps)
+            && let Some(body) = payload::envelope(self.config, self.handle.id, &[], &self.gaps)
         {
             self.attempt(&body).await;
             self.gaps_due = Instant::now() + PAUSE;
@@ -344,18 +344,18 @@ impl Posting<'_> {
 
     /// Sends a request until the receiver accepts it. Returns false if the retries are used up.
     async fn send(&mut self, body: &str) -> Result<bool, Failure> {
-        let mut pause = self.posts.least_pause;
+        let mut pause = self.config.min_backoff;
         let mut attempts: u64 = 0;
         while !self.attempt(body).await {
             attempts += 1;
-            if self.posts.attempts.is_some_and(|most| attempts > most) {
+            if self.config.attempts.is_some_and(|limit| attempts > limit) {
                 return Ok(false);
             }
             if !pause_while_leading(self.handle, pause).await {
                 return Err(Failure::not_leader());
             }
-            if self.posts.grows {
-                pause = (pause * 2).min(self.posts.most_pause);
+            if self.config.is_exponential {
+                pause = (pause * 2).min(self.config.max_backoff);
             }
         }
         Ok(true)
@@ -379,8 +379,8 @@ impl Posting<'_> {
 
     async fn store_if_due(&mut self) -> Result<(), Failure> {
         let pause = match self.has_posted {
-            true => self.posts.note_every,
-            false => self.posts.note_every.max(QUIET),
+            true => self.config.store_interval,
+            false => self.config.store_interval.max(IDLE_STORE_INTERVAL),
         };
         // The next leader has to find a gap again that the receiver does not know of.
         if self.stored_at.elapsed() < pause || !self.gaps.is_empty() {
@@ -388,7 +388,7 @@ impl Posting<'_> {
         }
         (self.stored_at, self.has_posted) = (Instant::now(), false);
         if self.position != self.stored {
-            progress::store(self.handle, &self.posts.service, self.position).await?;
+            progress::store(self.handle, &self.config.service, self.position).await?;
             self.stored = self.position;
         }
         Ok(())

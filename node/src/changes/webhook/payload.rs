@@ -17,7 +17,7 @@ use super::WebhookConfig;
 use super::gap::{Gap, as_text};
 
 /// More than this, in bytes, no receiver answers.
-const MOST_ANSWERED: usize = 1 << 20;
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// All changes of a transaction.
 #[derive(Debug)]
@@ -120,11 +120,11 @@ impl Serialize for Field<'_> {
 
 /// The values of a row as it was or is, if they are wanted.
 fn values<'a>(
-    posts: &WebhookConfig,
+    config: &WebhookConfig,
     change: &'a RowChange,
     row: &'a Option<ChangedRow>,
 ) -> Option<BTreeMap<&'a str, Field<'a>>> {
-    let row = row.as_ref().filter(|_| !posts.only_row_ids)?;
+    let row = row.as_ref().filter(|_| !config.only_row_ids)?;
     let columns = change.table.columns.iter().zip(&row.values);
     let fields = columns.map(|(column, value)| (column.name.as_str(), Field(value)));
     Some(fields.collect())
@@ -132,7 +132,7 @@ fn values<'a>(
 
 /// The body of a post; none if it would have neither changes nor gaps.
 pub(super) fn envelope(
-    posts: &WebhookConfig,
+    config: &WebhookConfig,
     node: u64,
     messages: &[Message],
     gaps: &[Gap],
@@ -141,7 +141,7 @@ pub(super) fn envelope(
         let rows = message
             .rows
             .iter()
-            .filter(|row| posts.wants(&row.table.name));
+            .filter(|row| config.wants(&row.table.name));
         let row_id = |row: &Option<ChangedRow>| row.as_ref().and_then(|row| row.row_id);
         let events = rows.map(|row| Event {
             op: match row.deed() {
@@ -152,8 +152,8 @@ pub(super) fn envelope(
             table: &row.table.name,
             new_row_id: row_id(&row.after),
             old_row_id: row_id(&row.before),
-            before: values(posts, row, &row.before),
-            after: values(posts, row, &row.after),
+            before: values(config, row, &row.before),
+            after: values(config, row, &row.after),
         });
         Group {
             index: message.index,
@@ -167,7 +167,7 @@ pub(super) fn envelope(
         return None;
     }
     let envelope = Envelope {
-        service_id: &posts.service,
+        service_id: &config.service,
         node_id: node.to_string(),
         gaps,
         payload,
@@ -180,20 +180,20 @@ pub(super) fn envelope(
 pub(super) struct Sender {
     /// None for standard output.
     to: Option<(Connections, Uri)>,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Sender {
-    pub(super) fn new(posts: &WebhookConfig) -> Result<Self, String> {
-        let to = match &posts.endpoint {
+    pub(super) fn new(config: &WebhookConfig) -> Result<Self, String> {
+        let to = match &config.endpoint {
             None => None,
             Some(endpoint) => {
                 let uri: Uri = endpoint
                     .parse()
                     .map_err(|_| format!("{endpoint:?} is no URL"))?;
-                let connections = match &posts.own {
+                let connections = match &config.own {
                     Some((certificate, key)) => {
-                        let trusted = posts.trusted.clone();
+                        let trusted = config.trusted.clone();
                         let files = Files {
                             certificate: certificate.clone(),
                             key: key.clone(),
@@ -204,7 +204,7 @@ impl Sender {
                     }
                     None => {
                         let is_secure = uri.scheme_str() == Some("https");
-                        let made = Connections::new(is_secure, posts.trusted.clone());
+                        let made = Connections::new(is_secure, config.trusted.clone());
                         made.map_err(|error| error.to_string())?
                     }
                 };
@@ -213,7 +213,7 @@ impl Sender {
         };
         Ok(Self {
             to,
-            patience: posts.patience,
+            timeout: config.timeout,
         })
     }
 
@@ -233,8 +233,8 @@ impl Sender {
             .header("content-type", "application/json")
             .body(Body::new(Bytes::copy_from_slice(body.as_bytes())))
             .map_err(|error| error.to_string())?;
-        let exchange = connections.exchange(&host, request, MOST_ANSWERED);
-        let answered = tokio::time::timeout(self.patience, exchange).await;
+        let exchange = connections.exchange(&host, request, MAX_RESPONSE_BYTES);
+        let answered = tokio::time::timeout(self.timeout, exchange).await;
         let response =
             answered.map_err(|_| "the receiver did not respond in time".to_owned())??;
         match response.status.as_u16() {
@@ -296,10 +296,10 @@ mod tests {
                 fingerprint: 2,
             }),
         )];
-        let mut posts = WebhookConfig::read("stdout").unwrap();
-        posts.service = "s".to_owned();
-        let body = |posts: &WebhookConfig| {
-            let body = envelope(posts, 1, &messages, &[])?;
+        let mut config = WebhookConfig::read("stdout").unwrap();
+        config.service = "s".to_owned();
+        let body = |config: &WebhookConfig| {
+            let body = envelope(config, 1, &messages, &[])?;
             Some(serde_json::from_str::<serde_json::Value>(&body).unwrap())
         };
         let mut expected = json!({
@@ -311,15 +311,15 @@ mod tests {
                   "before": { "id": 7, "picture": "" }, "after": { "id": 8, "picture": "Zm9v" } },
             ]}],
         });
-        assert_eq!(body(&posts).unwrap(), expected);
-        posts.only_row_ids = true;
+        assert_eq!(body(&config).unwrap(), expected);
+        config.only_row_ids = true;
         let events = &mut expected["payload"][0]["events"];
         for event in events.as_array_mut().unwrap() {
             let event = event.as_object_mut().unwrap();
             event.retain(|name, _| !matches!(name.as_str(), "before" | "after"));
         }
-        assert_eq!(body(&posts).unwrap(), expected);
-        posts.tables = Some(regex::Regex::new("^people$").unwrap());
-        assert_eq!(body(&posts), None);
+        assert_eq!(body(&config).unwrap(), expected);
+        config.tables = Some(regex::Regex::new("^people$").unwrap());
+        assert_eq!(body(&config), None);
     }
 }

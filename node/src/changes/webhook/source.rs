@@ -8,7 +8,7 @@ use ferrolite_wire::{ChangesFrom, ErrorCode};
 use tokio::time::Instant;
 
 use super::gap::{Gap, Reason};
-use crate::changes::remote::{Members, Remote, wish};
+use crate::changes::remote::{Members, Remote, subscription};
 use crate::changes::{Batch, Feed, Subscription, first, follow};
 use crate::journal::history::UNKNOWN;
 use crate::replica::handle::Handle;
@@ -72,21 +72,23 @@ impl Sources<'_> {
         node: NodeId,
         from: FullPosition,
     ) -> Result<Source, Failure> {
-        let wish = wish(
+        let subscription = subscription(
             self.database,
             ChangesFrom::After(from.position),
             from.history,
         );
-        self.open(node, wish).await
+        self.open(node, subscription).await
     }
 
-    async fn open(&self, node: NodeId, wish: Subscription) -> Result<Source, Failure> {
+    async fn open(&self, node: NodeId, subscription: Subscription) -> Result<Source, Failure> {
         let Self {
             handle, members, ..
         } = *self;
         let reader = match node == handle.id {
-            true => Reader::Local(Box::new(Feed::begin(handle, wish).await?)),
-            false => Reader::Remote(Box::new(Remote::open(handle, members, node, wish).await?)),
+            true => Reader::Local(Box::new(Feed::begin(handle, subscription).await?)),
+            false => Reader::Remote(Box::new(
+                Remote::open(handle, members, node, subscription).await?,
+            )),
         };
         let mut source = Source {
             node,
@@ -171,7 +173,7 @@ impl Sources<'_> {
         let mut found = Vec::new();
         for node in nodes {
             if let Ok(source) = self
-                .open(node, wish(database, ChangesFrom::First, None))
+                .open(node, subscription(database, ChangesFrom::First, None))
                 .await
             {
                 let start = source.start(handle).filter(|it| Some(it.position) > after);

@@ -32,27 +32,27 @@ fn some(records: &mut Vec<u8>, index: Index, numbers: std::ops::RangeInclusive<u
 }
 
 /// A shelf with the transactions 11, in two records, and 12, of a database whose changes are kept since 10.
-fn shelf(directory: &Arc<MemBackend>) -> SegmentSet {
-    let shelf = SegmentSet::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
-    shelf.clear(10).unwrap();
-    shelf.switch("app", Some(10));
+fn segment_set(directory: &Arc<MemBackend>) -> SegmentSet {
+    let segment_set = SegmentSet::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
+    segment_set.clear(10).unwrap();
+    segment_set.switch("app", Some(10));
     let mut records = Vec::new();
     some(&mut records, 11, 1..=2, Kind::Part);
-    shelf.append(&mut records, 10, true, false).unwrap();
+    segment_set.append(&mut records, 10, true, false).unwrap();
     some(&mut records, 11, 3..=4, Kind::Changes);
     some(&mut records, 12, 1..=1, Kind::Changes);
-    shelf.append(&mut records, 12, false, false).unwrap();
-    shelf
+    segment_set.append(&mut records, 12, false, false).unwrap();
+    segment_set
 }
 
 /// All that comes after a position, each with its own.
-fn after(shelf: &SegmentSet, position: &str) -> Result<Vec<String>, Unread> {
+fn after(segment_set: &SegmentSet, position: &str) -> Result<Vec<String>, ReadError> {
     let mut cursor = Cursor::new(position.parse().unwrap());
     let mut found = Vec::new();
     loop {
-        let read = shelf.read("app", &mut cursor)?;
+        let read = segment_set.read("app", &mut cursor)?;
         if read.is_empty() {
-            assert_eq!(cursor.position, Position::after(shelf.through()));
+            assert_eq!(cursor.position, Position::after(segment_set.through()));
             return Ok(found);
         }
         for some in read {
@@ -66,21 +66,28 @@ fn after(shelf: &SegmentSet, position: &str) -> Result<Vec<String>, Unread> {
 /// Protects: whoever goes on after a position gets all that comes after it, and no more; from before the beginning nobody does.
 #[test]
 fn from_every_position() {
-    let shelf = shelf(&Arc::default());
+    let segment_set = segment_set(&Arc::default());
     let all = ["11-1", "11-2", "11-3", "11", "12"];
-    assert_eq!(after(&shelf, "10").unwrap(), all);
+    assert_eq!(after(&segment_set, "10").unwrap(), all);
     for (nth, position) in (1..).zip(all) {
         let rest = all.get(nth..).unwrap();
-        assert_eq!(after(&shelf, position).unwrap(), rest, "after {position}");
+        assert_eq!(
+            after(&segment_set, position).unwrap(),
+            rest,
+            "after {position}"
+        );
     }
     for gone in ["9", "10-1"] {
         assert!(
-            matches!(after(&shelf, gone), Err(Unread::Gone(10))),
+            matches!(after(&segment_set, gone), Err(ReadError::Gone(10))),
             "{gone}"
         );
     }
     let mut cursor = Cursor::new(Position::after(10));
-    assert!(matches!(shelf.read("b", &mut cursor), Err(Unread::Off)));
+    assert!(matches!(
+        segment_set.read("b", &mut cursor),
+        Err(ReadError::Off)
+    ));
 }
 
 /// Protects: what an earlier release has written is read and not mixed with what it would not read; what a later one has written is
@@ -88,7 +95,7 @@ fn from_every_position() {
 #[test]
 fn of_other_releases() {
     let directory = Arc::<MemBackend>::default();
-    drop(shelf(&directory));
+    drop(segment_set(&directory));
     let first = directory.open(&name_of(0), false).unwrap();
     let open = |version: u8| {
         first.write_at(8, &[version]).unwrap();
@@ -107,7 +114,7 @@ fn of_other_releases() {
     open(4).unwrap_err();
     again.forget();
     assert!(directory.list().unwrap().is_empty());
-    shelf(&directory).forget();
+    segment_set(&directory).forget();
     directory.open(&name_of(7), true).unwrap();
     let nothing = SegmentSet::new(Arc::clone(&directory) as Arc<dyn Backend>, LIMITS, clock);
     nothing.open().unwrap_err();
@@ -119,7 +126,7 @@ fn of_other_releases() {
 #[test]
 fn a_write_that_was_interrupted() {
     let directory = Arc::<MemBackend>::default();
-    drop(shelf(&directory));
+    drop(segment_set(&directory));
     let file = directory.open(&name_of(0), false).unwrap();
     let whole = file.len().unwrap();
     for len in (Segment::begin()..=whole).rev() {
@@ -146,43 +153,47 @@ fn a_write_that_was_interrupted() {
 #[test]
 fn the_oldest_go() {
     let directory = Arc::<MemBackend>::default();
-    let shelf = shelf(&directory);
+    let segment_set = segment_set(&directory);
     let (mut records, large) = (Vec::new(), "x".repeat(30 << 10));
     for index in 13..=100 {
         some(&mut records, index, 1..=1, Kind::Changes);
         put(&mut records, Kind::Changes, index, "b", large.as_bytes());
-        shelf.append(&mut records, index, false, false).unwrap();
+        segment_set
+            .append(&mut records, index, false, false)
+            .unwrap();
     }
-    let first = shelf.first("app").unwrap();
+    let first = segment_set.first("app").unwrap();
     assert!((50..90).contains(&first), "{first}");
-    let kept = after(&shelf, &first.to_string()).unwrap();
+    let kept = after(&segment_set, &first.to_string()).unwrap();
     assert_eq!(kept.len() as u64, 100 - first);
     let bytes = directory.list().unwrap().into_iter();
     let bytes = bytes.map(|name| directory.open(&name, false).unwrap().len().unwrap());
-    assert!(bytes.sum::<u64>() <= LIMITS.bytes + LEAST_SEGMENT_BYTES);
+    assert!(bytes.sum::<u64>() <= LIMITS.bytes + MIN_SEGMENT_BYTES);
     // Where the disk is short of room little is kept.
     some(&mut records, 101, 1..=1, Kind::Changes);
-    shelf.append(&mut records, 101, false, true).unwrap();
+    segment_set.append(&mut records, 101, false, true).unwrap();
     assert_eq!(directory.list().unwrap().len(), 1);
-    assert!(shelf.first("app").unwrap() > first);
+    assert!(segment_set.first("app").unwrap() > first);
 }
 
 /// Protects: no change is kept for longer than it may be, but for the part of the time in which one file is written.
 #[test]
 fn the_old_go() {
-    let shelf = shelf(&Arc::default());
+    let segment_set = segment_set(&Arc::default());
     let minute = 60_000_000;
     let mut records = Vec::new();
     for index in 13..=200 {
         NOW.set(NOW.get() + minute);
         some(&mut records, index, 1..=1, Kind::Changes);
-        shelf.append(&mut records, index, false, false).unwrap();
-        let age = index - shelf.first("app").unwrap();
+        segment_set
+            .append(&mut records, index, false, false)
+            .unwrap();
+        let age = index - segment_set.first("app").unwrap();
         let oldest = index.saturating_sub(10).min(60);
         assert!((oldest..=66).contains(&age), "{age} minutes at {index}");
     }
-    let first = shelf.first("app").unwrap();
-    let kept = after(&shelf, &first.to_string()).unwrap();
+    let first = segment_set.first("app").unwrap();
+    let kept = after(&segment_set, &first.to_string()).unwrap();
     assert_eq!(kept.len() as u64, 200 - first);
 }
 
@@ -190,30 +201,30 @@ fn the_old_go() {
 #[test]
 fn a_transaction_larger_than_a_file() {
     let directory = Arc::default();
-    let shelf = shelf(&directory);
+    let segment_set = segment_set(&directory);
     let (mut records, large) = (Vec::new(), "x".repeat(40 << 10));
     for number in 1..=9 {
         some(&mut records, 13, number..=number, Kind::Part);
         put(&mut records, Kind::Part, 13, "b", large.as_bytes());
-        shelf.append(&mut records, 12, true, false).unwrap();
+        segment_set.append(&mut records, 12, true, false).unwrap();
     }
     some(&mut records, 13, 10..=10, Kind::Changes);
-    shelf.append(&mut records, 13, false, false).unwrap();
+    segment_set.append(&mut records, 13, false, false).unwrap();
     some(&mut records, 14, 1..=1, Kind::Changes);
-    shelf.append(&mut records, 14, false, false).unwrap();
+    segment_set.append(&mut records, 14, false, false).unwrap();
     assert!(directory.list().unwrap().len() > 1);
     for (position, count) in [("12", 11), ("13-1", 10), ("13-9", 2), ("13", 1)] {
-        let kept = after(&shelf, position).unwrap();
+        let kept = after(&segment_set, position).unwrap();
         assert_eq!(kept.len(), count, "after {position}");
     }
 }
 
 /// A shelf with the transactions 11 to 20 in several files. The fingerprint of an entry is 100 more than its index.
 fn with_fingerprints(directory: &Arc<MemBackend>, padding: usize) -> SegmentSet {
-    let shelf = SegmentSet::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
-    shelf.clear(10).unwrap();
-    shelf.note_fingerprint(10, 110);
-    shelf.switch("app", Some(10));
+    let segment_set = SegmentSet::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
+    segment_set.clear(10).unwrap();
+    segment_set.note_fingerprint(10, 110);
+    segment_set.switch("app", Some(10));
     let mut records = Vec::new();
     for (index, fingerprint) in (11..=20).zip(111_u32..) {
         put(
@@ -225,10 +236,12 @@ fn with_fingerprints(directory: &Arc<MemBackend>, padding: usize) -> SegmentSet 
         );
         some(&mut records, index, 1..=1, Kind::Changes);
         put(&mut records, Kind::Changes, index, "b", &vec![0; padding]);
-        shelf.append(&mut records, index, false, false).unwrap();
-        shelf.note_fingerprint(index, fingerprint);
+        segment_set
+            .append(&mut records, index, false, false)
+            .unwrap();
+        segment_set.note_fingerprint(index, fingerprint);
     }
-    shelf
+    segment_set
 }
 
 /// Version 3 keeps its bytes, and each retained position has its fingerprint after a restart.
@@ -269,13 +282,13 @@ fn damage_is_not_skipped() {
     ];
     for (nth, damage) in damages.into_iter().enumerate() {
         let directory = Arc::<MemBackend>::default();
-        let shelf = with_fingerprints(&directory, 30 << 10);
-        assert_eq!(after(&shelf, "10").unwrap().len(), 10);
+        let segment_set = with_fingerprints(&directory, 30 << 10);
+        assert_eq!(after(&segment_set, "10").unwrap().len(), 10);
         damage(&directory);
         let again = SegmentSet::new(directory, LIMITS, clock);
         again.open().unwrap();
         assert!(
-            matches!(after(&again, "10"), Err(Unread::Failed(_))),
+            matches!(after(&again, "10"), Err(ReadError::Failed(_))),
             "{nth}"
         );
     }

@@ -36,7 +36,7 @@ impl ClientDatabase {
     }
 
     /// If this statement commits a transaction that deletes the database, does that, and says where the statement ends.
-    pub(super) async fn settle_deletion(&mut self, text: &Text) -> Result<Option<usize>, Failure> {
+    pub(super) async fn commit_deletion(&mut self, text: &Text) -> Result<Option<usize>, Failure> {
         // Another transaction may have begun since, or none.
         self.deletes &= self.in_transaction();
         if !self.deletes {

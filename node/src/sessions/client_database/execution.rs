@@ -6,15 +6,15 @@ use tokio::sync::oneshot;
 
 use super::ClientDatabase;
 use crate::sessions::client_session::{
-    ClientSession, Effect, Ended, Ending, ExecutionMode, Grants, Ran,
+    ClientSession, Effect, Ended, Ending, ExecutionMode, Grants, RunResult,
 };
-use crate::sessions::commit_wait::{CommitWait, release_answer};
+use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
 use crate::sessions::params::Params;
 use crate::sessions::snapshots;
 use crate::sessions::streaming::{self, Client, RowFormat, Stream};
 use crate::sessions::text::Text;
-use crate::sessions::waiting::Work;
+use crate::sessions::waiting::Execution;
 
 impl ClientDatabase {
     /// Runs a statement for its effect.
@@ -23,17 +23,17 @@ impl ClientDatabase {
         text: Text,
         params: Arc<Params>,
     ) -> Result<(Effect, usize), Failure> {
-        let mut work = Work::new(self, &text, params)?;
+        let mut work = Execution::new(self, &text, params)?;
         loop {
-            let (grants, pace) = (std::mem::take(&mut work.grants), work.pace);
-            let ran = match pace {
-                ExecutionMode::Inline => self.run_here(|session| {
-                    session.with_statement(&text, &work.params, grants, pace, ClientSession::effect)
+            let (grants, mode) = (std::mem::take(&mut work.grants), work.mode);
+            let ran = match mode {
+                ExecutionMode::Inline => self.run_inline(|session| {
+                    session.with_statement(&text, &work.params, grants, mode, ClientSession::effect)
                 })?,
                 ExecutionMode::Blocking => {
                     let (text, params) = (text.clone(), Arc::clone(&work.params));
                     self.run(move |session| {
-                        session.with_statement(&text, &params, grants, pace, ClientSession::effect)
+                        session.with_statement(&text, &params, grants, mode, ClientSession::effect)
                     })
                     .await?
                 }
@@ -57,12 +57,12 @@ impl ClientDatabase {
         params: Arc<Params>,
         client: &mut impl Client<F>,
     ) -> Result<(), Failure> {
-        let mut work = Work::new(self, &text, params)?;
+        let mut work = Execution::new(self, &text, params)?;
         loop {
-            let (grants, pace) = (std::mem::take(&mut work.grants), work.pace);
-            let ran = match pace {
-                ExecutionMode::Inline => self.run_here(|session| {
-                    session.with_statement(&text, &work.params, grants, pace, |session, cached| {
+            let (grants, mode) = (std::mem::take(&mut work.grants), work.mode);
+            let ran = match mode {
+                ExecutionMode::Inline => self.run_inline(|session| {
+                    session.with_statement(&text, &work.params, grants, mode, |session, cached| {
                         if cached.statement.needs_write_lock() {
                             session.held_rows::<F>(cached)
                         } else {
@@ -96,7 +96,7 @@ impl ClientDatabase {
         params: Arc<Params>,
         grants: Grants,
         client: &mut impl Client<F>,
-    ) -> Result<Ran<Vec<F::Part>>, Failure> {
+    ) -> Result<RunResult<Vec<F::Part>>, Failure> {
         let workers = self.handle.workers;
         let (parts, mut ready) = streaming::queue(workers);
         let (observed, observes) = oneshot::channel::<CommitWait>();
@@ -126,9 +126,9 @@ impl ClientDatabase {
         let stream = async {
             // Nothing comes here for a result that fits one part: the sender is dropped unused.
             if let Ok(release) = observes.await {
-                release_answer(&handle, &database, release).await?;
+                wait_for_commit(&handle, &database, release).await?;
             }
-            snapshots::pass_on::<F>(&mut ready, &held, client).await?;
+            snapshots::forward_parts::<F>(&mut ready, &held, client).await?;
             // The receiver goes with this block, so that a query nobody listens to ends.
             drop(ready);
             Ok::<(), Failure>(())
@@ -151,7 +151,7 @@ impl ClientDatabase {
             Ending::Unsettled => self.run(ClientSession::settle_large).await?,
         };
         let database = Arc::clone(&self.session()?.database);
-        release_answer(&self.handle, &database, release).await?;
+        wait_for_commit(&self.handle, &database, release).await?;
         self.session()?.released(release);
         Ok(ended.result?)
     }

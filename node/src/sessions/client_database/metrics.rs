@@ -14,7 +14,7 @@ use crate::sessions::statements::Cost;
 use crate::sessions::text::Text;
 
 /// A statement that has begun.
-pub(super) struct Begun {
+pub(super) struct StatementStart {
     at: Instant,
     /// Whether it writes, or ends a transaction that has; not known of one that is new.
     writes: Option<bool>,
@@ -38,7 +38,7 @@ impl ClientDatabase {
         matches!(&self.state, SessionState::Open(session) if session.sql.has_write_lock())
     }
 
-    pub(super) fn begins(&mut self, text: &Text) -> Result<Begun, Failure> {
+    pub(super) fn record_start(&mut self, text: &Text) -> Result<StatementStart, Failure> {
         let in_transaction = self.in_transaction();
         if self.interrupts.ends(in_transaction) {
             // With the session goes all that was not committed.
@@ -56,7 +56,7 @@ impl ClientDatabase {
         }
         let writes = writes.map(|writes| writes || self.has_write_lock());
         self.may_commit = self.level >= Level::Write && writes != Some(false);
-        Ok(Begun {
+        Ok(StatementStart {
             at: Instant::now(),
             writes,
             is_noted,
@@ -73,7 +73,12 @@ impl ClientDatabase {
         }
     }
 
-    pub(super) fn ends(&mut self, begun: &Begun, text: &Text, failure: Option<&Failure>) {
+    pub(super) fn record_end(
+        &mut self,
+        begun: &StatementStart,
+        text: &Text,
+        failure: Option<&Failure>,
+    ) {
         self.may_commit = false;
         self.return_ticket();
         if begun.is_noted {

@@ -29,7 +29,7 @@ impl ClientDatabase {
     pub(super) async fn open_without_creating(&mut self) -> Result<(), Failure> {
         let (attempt, level) = (self.attempt(), self.level);
         self.set_access(level.min(Level::Read));
-        let opened = self.get_ready(&attempt).await;
+        let opened = self.ensure_session(&attempt).await;
         self.set_access(level);
         match opened {
             Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => {}
@@ -61,13 +61,15 @@ impl ClientDatabase {
         }
         self.park();
         if in_transaction {
-            self.begin_again(has_read).await.map_err(Failure::closing)?;
+            self.restart_transaction(has_read)
+                .await
+                .map_err(Failure::closing)?;
         }
         Ok(())
     }
 
     /// Continues the placeholder's transaction on the real database. If it `has_read`, that database must still be empty.
-    async fn begin_again(&mut self, has_read: bool) -> Result<(), Failure> {
+    async fn restart_transaction(&mut self, has_read: bool) -> Result<(), Failure> {
         self.exec_text("BEGIN", Vec::new()).await?;
         let objects = "SELECT 1 FROM sqlite_schema LIMIT 1";
         if has_read && !query(self, objects, Vec::new()).await?.is_empty() {

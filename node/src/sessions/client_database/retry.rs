@@ -45,12 +45,12 @@ impl ClientDatabase {
     }
 
     /// Has a session to run the statement in, which sees what it has to see.
-    pub(crate) async fn get_ready(&mut self, attempt: &Attempt) -> Result<(), Failure> {
+    pub(crate) async fn ensure_session(&mut self, attempt: &Attempt) -> Result<(), Failure> {
         if let SessionState::Open(session) = &self.state {
             self.handle.registry.touch(&session.database);
         }
         let Some(staleness) = self.staleness else {
-            return self.get_linearizable(attempt).await;
+            return self.ensure_leader_session(attempt).await;
         };
         loop {
             if self.is_usable() {
@@ -58,7 +58,7 @@ impl ClientDatabase {
                     return Ok(());
                 }
             } else if attempt.in_transaction {
-                return Err(self.give_up_transaction());
+                return Err(self.abort_transaction());
             } else {
                 let source = self.source(staleness, attempt).await?;
                 self.reconnect(source).await?;
@@ -67,7 +67,7 @@ impl ClientDatabase {
     }
 
     /// After a statement has failed: whether only its database was closed under it, so that it may be run again.
-    pub(super) fn may_repeat(&mut self, attempt: &Attempt) -> bool {
+    pub(super) fn may_retry(&mut self, attempt: &Attempt) -> bool {
         let only_read = self.session().is_ok_and(|session| session.only_read);
         self.staleness.is_some()
             && only_read
@@ -78,7 +78,7 @@ impl ClientDatabase {
 
     /// A linearizable statement needs a session on a node that leads. Where the node has led before, the session of that time is
     /// of no more use, and the client goes on with another.
-    async fn get_linearizable(&mut self, attempt: &Attempt) -> Result<(), Failure> {
+    async fn ensure_leader_session(&mut self, attempt: &Attempt) -> Result<(), Failure> {
         loop {
             let can_move = match &self.state {
                 // A new one of that name is not what its client had.
@@ -171,16 +171,16 @@ impl ClientDatabase {
                         ..
                     } = *parked;
                     session.sql.adopt(&settings);
-                    session.statements = statements.for_another(|sql| session.sql.prepare(sql));
+                    session.statements = statements.for_new_session(|sql| session.sql.prepare(sql));
                     session.counters = counters;
                     Ok(session)
                 }
                 Err(failure) => Err((failure, parked)),
             }
         };
-        let place = self.handle.places.enter(Purpose::Preparing).await;
+        let permit = self.handle.places.enter(Purpose::Preparing).await;
         let connected = self.handle.workers.run(connect).await;
-        drop(place);
+        drop(permit);
         let connected = connected.map_err(|_| Failure::engine_failed())?;
         match connected {
             Ok(mut session) => {

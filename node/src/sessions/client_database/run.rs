@@ -12,7 +12,7 @@ use super::ClientDatabase;
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
 use crate::sessions::params::Params;
-use crate::sessions::result_set::Done;
+use crate::sessions::result_set::ExecSummary;
 use crate::sessions::staleness;
 use crate::sessions::streaming::{Client, RowFormat};
 use crate::sessions::text::Text;
@@ -84,9 +84,9 @@ impl ClientDatabase {
         mut delivery: D,
     ) -> Result<D::Output, Failure> {
         self.admit(&text).await?;
-        let begun = self.begins(&text)?;
+        let begun = self.record_start(&text)?;
         let done = self.run_with_retries(&text, params, &mut delivery).await;
-        self.ends(&begun, &text, done.as_ref().err());
+        self.record_end(&begun, &text, done.as_ref().err());
         done
     }
 
@@ -96,18 +96,18 @@ impl ClientDatabase {
         params: Vec<Value>,
         delivery: &mut D,
     ) -> Result<D::Output, Failure> {
-        if let Some((setting, end)) = self.settle_setting(text)? {
-            let value = staleness::shown(setting, self.staleness);
+        if let Some((setting, end)) = self.run_setting(text)? {
+            let value = staleness::result_column(setting, self.staleness);
             return delivery.setting(text, value, end).await;
         }
-        if let Some(end) = self.settle_deletion(text).await? {
+        if let Some(end) = self.commit_deletion(text).await? {
             return delivery.setting(text, None, end).await;
         }
         let (attempt, mut params) = (self.attempt(), Arc::new(Params::new(params)));
         loop {
-            self.get_ready(&attempt).await?;
+            self.ensure_session(&attempt).await?;
             if D::GROUP_COMMIT {
-                match self.share(text, params).await? {
+                match self.try_group_commit(text, params).await? {
                     Ok((effect, end)) => {
                         return delivery.group_committed(self, text, effect, end).await;
                     }
@@ -115,7 +115,7 @@ impl ClientDatabase {
                 }
             }
             match delivery.run(self, text.clone(), Arc::clone(&params)).await {
-                Err(_) if !delivery.has_output() && self.may_repeat(&attempt) => {}
+                Err(_) if !delivery.has_output() && self.may_retry(&attempt) => {}
                 done => return done,
             }
         }
@@ -198,7 +198,7 @@ impl<F: RowFormat, C: Client<F>> Delivery for Rows<'_, F, C> {
         end: usize,
     ) -> Result<(), Failure> {
         let known = database.statements()?.get(text);
-        let part = F::of_write(Done {
+        let part = F::of_write(ExecSummary {
             effect,
             parameters: known.map_or(0, |known| known.statement.parameter_count()),
             end: end - text.start(),

@@ -77,7 +77,7 @@ impl ClientDatabase {
             return Ok(0);
         }
         let sql: Arc<str> = Arc::from(text);
-        self.prepare_by(move |session| {
+        self.prepare_with_retries(move |session| {
             let statement = session.sql.prepare(&sql)?;
             Ok(statement.map_or(0, |statement| statement.parameter_count()))
         })

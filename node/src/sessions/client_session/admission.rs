@@ -22,23 +22,23 @@ use crate::scheduling::permits::{Permit, Purpose};
 use crate::storage::disk_space::Short;
 
 /// With at least this many free pages a database takes writes on a disk that is nearly full.
-const OWN_ROOM_PAGES: u32 = 256;
+const MIN_FREE_PAGES: u32 = 256;
 
 /// Why a statement was not run, or has to be run once more.
 #[derive(Debug)]
 pub(crate) enum Blocked {
     /// It has to wait for the write lock first.
-    NeedsWriteLock(Claim),
+    NeedsWriteLock(LockRequest),
     /// It takes long, and has to wait for a [place](crate::scheduling::permits) first.
-    NeedsPlace(Purpose),
+    NeedsPermit(Purpose),
     /// Something was in the way for a moment.
-    Again,
+    Retry,
     /// A quorum is slow: this many bytes wait for it, and no write begins before it has caught up.
-    Behind(u64),
+    QuorumLag(u64),
     /// The disk is nearly full, and may not be in a moment.
-    Short(Short),
+    LowDiskSpace(Short),
     /// It takes too long to run inline. Nothing of it was done, and a write lock that it was given is kept.
-    TooLong,
+    ExceedsInlineBudget,
     /// Others have written since its transaction has read: there is nothing to wait for.
     SnapshotPassed,
     /// It cannot be run.
@@ -53,13 +53,13 @@ impl From<Failure> for Blocked {
 
 /// Why a statement waits for the write lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Claim {
+pub(crate) enum LockRequest {
     /// It writes.
     Writes,
     /// It writes, in a transaction that has read already.
     Upgrades,
     /// It reads, and later ones of its transaction will probably write. It can do without.
-    Foresees,
+    Predicted,
 }
 
 impl ClientSession {
@@ -69,39 +69,39 @@ impl ClientSession {
         cached: &mut CachedStatement,
         Grants {
             lock,
-            place,
+            permit,
             observer,
         }: Grants,
-        pace: ExecutionMode,
+        mode: ExecutionMode,
     ) -> Result<Option<Permit>, Blocked> {
-        if pace == ExecutionMode::Inline && !cached.statement.is_ordinary() {
+        if mode == ExecutionMode::Inline && !cached.statement.is_ordinary() {
             cached.cost = Cost::Heavy;
-            return Err(Blocked::TooLong);
+            return Err(Blocked::ExceedsInlineBudget);
         }
         self.only_read = !cached.statement.needs_write_lock() && !self.sql.has_write_lock();
-        if let Some(claim) = self.claim(cached)? {
-            self.get_write_lock(claim, lock)?;
+        if let Some(lock_request) = self.lock_request(cached)? {
+            self.get_write_lock(lock_request, lock)?;
         }
         if let Some(observer) = observer {
             observer.runs_long(&cached.sql, self.sql.has_write_lock());
         }
-        if place.is_some()
-            || pace == ExecutionMode::Inline
+        if permit.is_some()
+            || mode == ExecutionMode::Inline
             || cached.statement.is_transaction_control()
         {
-            return Ok(place);
+            return Ok(permit);
         }
         let purpose = if self.sql.has_write_lock() {
             Purpose::Writing
         } else {
             Purpose::Reading
         };
-        let place = self.handle.places.try_enter(purpose);
-        place.map(Some).ok_or(Blocked::NeedsPlace(purpose))
+        let permit = self.handle.places.try_enter(purpose);
+        permit.map(Some).ok_or(Blocked::NeedsPermit(purpose))
     }
 
     /// Why the statement is to have the write lock, if it is and does not have it.
-    fn claim(&mut self, cached: &CachedStatement) -> Result<Option<Claim>, Blocked> {
+    fn lock_request(&mut self, cached: &CachedStatement) -> Result<Option<LockRequest>, Blocked> {
         let statement = &cached.statement;
         if self.refuses_writes && statement.needs_write_lock() {
             let message = "attempt to write a readonly database";
@@ -112,13 +112,13 @@ impl ClientSession {
         {
             *wrote = true;
         }
-        if self.transaction.only_frees && self.sql.has_write_lock() && takes_room(cached) {
+        if self.transaction.only_frees && self.sql.has_write_lock() && uses_space(cached) {
             // The reserve was opened for what makes room.
             return Err(Failure::from(self.handle.store.space.shortage()).into());
         }
         if !self.sql.lacks_write_lock(statement) {
-            let foresees = self.begins_to_read(cached) && self.will_write(cached);
-            return Ok(foresees.then_some(Claim::Foresees));
+            let is_predicted = self.begins_to_read(cached) && self.will_write(cached);
+            return Ok(is_predicted.then_some(LockRequest::Predicted));
         }
         if self.attached.is_some() {
             let leader = self.handle.status().leader;
@@ -129,29 +129,29 @@ impl ClientSession {
         if upgrades && self.transaction.seen.is_some_and(|seen| seen != state) {
             return Err(Blocked::SnapshotPassed);
         }
-        self.check_room(cached)?;
+        self.check_disk_space(cached)?;
         let behind_bytes = self.handle.behind_bytes();
         if behind_bytes > MAX_BEHIND_BYTES {
-            return Err(Blocked::Behind(behind_bytes));
+            return Err(Blocked::QuorumLag(behind_bytes));
         }
         Ok(Some(if upgrades {
-            Claim::Upgrades
+            LockRequest::Upgrades
         } else {
-            Claim::Writes
+            LockRequest::Writes
         }))
     }
 
     /// Whether a write may begin, as far as the disk is concerned.
-    fn check_room(&self, cached: &CachedStatement) -> Result<(), Blocked> {
-        let makes_room = || {
+    fn check_disk_space(&self, cached: &CachedStatement) -> Result<(), Blocked> {
+        let frees_space = || {
             cached.statement.frees_room()
                 || cached.statement.is_transaction_control()
-                || self.has_own_room()
+                || self.has_free_pages()
         };
-        let checked = self.handle.store.space.begin_write(makes_room);
+        let checked = self.handle.store.space.begin_write(frees_space);
         checked.map_err(|short| {
             if short.may_pass {
-                Blocked::Short(short)
+                Blocked::LowDiskSpace(short)
             } else {
                 Failure::from(short).into()
             }
@@ -159,25 +159,29 @@ impl ClientSession {
     }
 
     /// Takes the write lock that was granted, or that is free. One that is granted and not needed any more passes on.
-    fn get_write_lock(&mut self, claim: Claim, lock: Option<WriteLock>) -> Result<(), Blocked> {
+    fn get_write_lock(
+        &mut self,
+        lock_request: LockRequest,
+        lock: Option<WriteLock>,
+    ) -> Result<(), Blocked> {
         if let Some(lock) = lock.or_else(|| self.database.sql.write_queue().try_take()) {
             self.sql.take_write_lock(lock);
             self.began.store(WRITES, Ordering::Release);
             self.transaction.only_frees =
-                self.handle.store.space.is_short() && !self.has_own_room();
+                self.handle.store.space.is_short() && !self.has_free_pages();
             return Ok(());
         }
         let was_offered = std::mem::replace(&mut self.transaction.was_offered_lock, true);
-        if claim == Claim::Foresees && was_offered {
+        if lock_request == LockRequest::Predicted && was_offered {
             Ok(())
         } else {
-            Err(Blocked::NeedsWriteLock(claim))
+            Err(Blocked::NeedsWriteLock(lock_request))
         }
     }
 
     /// Whether the database has room within its file: its rows were deleted.
-    fn has_own_room(&self) -> bool {
-        self.database.sql.free_pages() >= OWN_ROOM_PAGES
+    fn has_free_pages(&self) -> bool {
+        self.database.sql.free_pages() >= MIN_FREE_PAGES
     }
 
     /// Whether an explicit transaction takes its snapshot with this query, or may.
@@ -201,13 +205,13 @@ impl ClientSession {
 
     /// Takes account of what a statement has made of the transaction. The database had `before` transactions when the statement
     /// began, if there was no snapshot yet.
-    pub(super) fn note_transaction(&mut self, before: Option<u64>, well: bool) {
+    pub(super) fn note_transaction(&mut self, before: Option<u64>, succeeded: bool) {
         if !self.sql.in_transaction() {
             if let Some((opening, wrote)) = self.opening.take() {
                 self.database.write_predictor.learn(opening, wrote);
                 self.wrote_after_reading = wrote;
             }
-        } else if !well {
+        } else if !succeeded {
             // The engine may have begun another, or the transaction be lost.
             self.transaction.seen = None;
             self.transaction.was_offered_lock = true;
@@ -219,7 +223,7 @@ impl ClientSession {
 }
 
 /// Whether there may be less room on the disk after the statement.
-fn takes_room(cached: &CachedStatement) -> bool {
+fn uses_space(cached: &CachedStatement) -> bool {
     let statement = &cached.statement;
     statement.needs_write_lock() && !statement.frees_room() && !statement.is_transaction_control()
 }

@@ -77,10 +77,10 @@ impl ClientSession {
     }
 
     /// Ends a statement, and with it its transaction if that is over; `control` is whether it only controls one.
-    pub(super) fn ending(&mut self, pace: ExecutionMode, control: bool) -> Ending {
+    pub(super) fn ending(&mut self, mode: ExecutionMode, control: bool) -> Ending {
         let is_large = || self.database.sql.view().staged_frames() > self.thresholds.inline_frames;
         let ended = self.sql.has_write_lock() && !self.sql.in_transaction();
-        if pace == ExecutionMode::Inline && ended && is_large() {
+        if mode == ExecutionMode::Inline && ended && is_large() {
             Ending::Unsettled
         } else {
             Ending::Settled(self.release_after(control))

@@ -48,7 +48,7 @@ impl ClientSession {
     ) -> Result<Vec<F::Part>, Error> {
         let mut held = Vec::new();
         let mut held_bytes = 0;
-        let overflows = Arc::clone(&self.holds_too_much);
+        let overflows = Arc::clone(&self.result_overflowed);
         // An error from here would only reset the statement, and the engine commits a write that has begun to return rows. An
         // interrupt undoes it.
         let last = F::make(self, cached, &mut |part: F::Part| {

@@ -50,7 +50,7 @@ fn a_commit_that_was_waited_for_does_not_confirm_a_read() {
         confirm: true,
     };
     let refused = async { Err(NodeError::Consensus(Refusal::NotLeader { leader: None })) };
-    let mut answer = pin!(release_once(&database, read, refused));
+    let mut answer = pin!(wait_and_confirm(&database, read, refused));
     assert!(answer.as_mut().poll(&mut context).is_pending());
     commit(&database, 1);
     let Poll::Ready(Err(failure)) = answer.as_mut().poll(&mut context) else {
@@ -81,7 +81,7 @@ fn what_is_confirmed_and_by_what() {
     let database = database(directory.path());
     let mut context = Context::from_waker(Waker::noop());
     let mut outcome = |release, confirmed: Result<(), NodeError>| {
-        let released = release_once(&database, release, std::future::ready(confirmed));
+        let released = wait_and_confirm(&database, release, std::future::ready(confirmed));
         pin!(released)
             .poll(&mut context)
             .map_err(|failure| failure.code)
@@ -116,7 +116,7 @@ fn only_changes_have_an_unknown_outcome() {
             changed,
             confirm: false,
         };
-        let released = release_once(&database, release, std::future::ready(Ok(())));
+        let released = wait_and_confirm(&database, release, std::future::ready(Ok(())));
         pin!(released)
             .poll(&mut context)
             .map_err(|failure| failure.code)

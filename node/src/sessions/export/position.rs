@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_consensus::Index;
-use ferrolite_sql::Copy;
+use ferrolite_sql::PageSnapshot;
 
-use super::off;
+use super::run_blocking;
 use crate::databases::live::LiveDatabase;
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
@@ -22,7 +22,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
 pub(super) async fn exact_copy(
     handle: &Handle,
     database: &Arc<LiveDatabase>,
-) -> Result<(Copy, Index), Failure> {
+) -> Result<(PageSnapshot, Index), Failure> {
     let mut lock = None;
     loop {
         let number = database.observable();
@@ -31,7 +31,7 @@ pub(super) async fn exact_copy(
         let published = handle.status.borrow().committed;
         let index = published.max(database.committed_through().index);
         let copied = Arc::clone(database);
-        let copy = off(move || copied.sql.copy()).await??;
+        let copy = run_blocking(move || copied.sql.copy()).await??;
         if database.sql.is_closed() {
             return Err(Failure::not_leader());
         }

@@ -12,7 +12,7 @@
 //!
 //! # When
 //!
-//! Whatever waits is run at once while little is on its way to a quorum. With [`UNDER_WAY`] transactions on their way, more
+//! Whatever waits is run at once while little is on its way to a quorum. With [`MAX_IN_FLIGHT`] transactions on their way, more
 //! gather: those could not be synced before the next sync anyway.
 //!
 //! Those who follow a database are told who has changed it. There a transaction has the writes of one user, and those of several
@@ -39,27 +39,27 @@ use tokio::sync::oneshot;
 use super::session::{GroupCommitSession, Verdict};
 use crate::databases::live::LiveDatabase;
 use crate::replica::handle::Handle;
-use crate::sessions::client_session::{MAX_BEHIND_BYTES, reopen_if_confused};
-use crate::sessions::commit_wait::{CommitWait, release_answer};
+use crate::sessions::client_session::{MAX_BEHIND_BYTES, reopen_if_schema_inconsistent};
+use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
 use crate::sessions::waiting::{RETRY_PAUSE, wait_for_write_lock};
 
 /// Transactions that may be on their way to a quorum before writes gather.
-const UNDER_WAY: usize = 2;
+const MAX_IN_FLIGHT: usize = 2;
 /// The shared session waits for the write lock as long as anybody waits for it; each of those has a limit of its own.
-const PATIENCE: Duration = Duration::from_secs(3600);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// A write whose session waits for its outcome.
 #[derive(Debug)]
 pub(crate) struct Write {
     number: u64,
-    pub(in crate::sessions) asked: Asked,
-    answer: oneshot::Sender<Answer>,
+    pub(in crate::sessions) request: WriteRequest,
+    answer: oneshot::Sender<WriteOutcome>,
 }
 
 /// What a session wants to have written.
 #[derive(Debug, Default)]
-pub(crate) struct Asked {
+pub(crate) struct WriteRequest {
     pub(in crate::sessions) sql: Arc<str>,
     pub(in crate::sessions) params: Vec<Value>,
     /// Who its client is.
@@ -72,9 +72,9 @@ impl Write {
     pub(in crate::sessions) fn unanswered(sql: &str) -> Self {
         Self {
             number: 0,
-            asked: Asked {
+            request: WriteRequest {
                 sql: sql.into(),
-                ..Asked::default()
+                ..WriteRequest::default()
             },
             answer: oneshot::channel().0,
         }
@@ -83,11 +83,11 @@ impl Write {
 
 /// The outcome of a write, as its session is told.
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum WriteOutcome {
     /// It was run, and a quorum has what its outcome depends on.
     Done(Result<Changed, Error>),
     /// It was not run, or nothing of it was kept: its own session is to run it, with these parameters.
-    GivenBack(Vec<Value>),
+    Returned(Vec<Value>),
     /// Nothing can be said about it, or nothing can be written.
     Failed(Failure),
 }
@@ -124,7 +124,7 @@ struct Queue {
 pub(crate) struct QueuedWrite {
     shared: Arc<GroupCommit>,
     number: u64,
-    answer: oneshot::Receiver<Answer>,
+    answer: oneshot::Receiver<WriteOutcome>,
 }
 
 impl GroupCommit {
@@ -158,34 +158,34 @@ pub(crate) fn waiting_writers(database: &LiveDatabase) -> usize {
 pub(in crate::sessions) async fn run(
     handle: &Handle,
     database: &Arc<LiveDatabase>,
-    asked: Asked,
+    request: WriteRequest,
     busy_timeout: Duration,
-) -> Answer {
+) -> WriteOutcome {
     let shared = match GroupCommit::of(database) {
         Ok(shared) => shared,
-        Err(failure) => return Answer::Failed(failure),
+        Err(failure) => return WriteOutcome::Failed(failure),
     };
-    let mut place = join(handle, database, shared, asked);
+    let mut place = join(handle, database, shared, request);
     let answered = tokio::select! {
         biased;
         answered = &mut place.answer => answered,
         () = tokio::time::sleep(busy_timeout) => {
             if place.leave() {
-                return Answer::Failed(Failure::from(Error::Busy));
+                return WriteOutcome::Failed(Failure::from(Error::Busy));
             }
             // It is being run.
             (&mut place.answer).await
         }
     };
     // The task that runs them panicked inside the engine, or the node stops.
-    answered.unwrap_or_else(|_| Answer::Failed(Failure::engine_failed()))
+    answered.unwrap_or_else(|_| WriteOutcome::Failed(Failure::engine_failed()))
 }
 
 fn join(
     handle: &Handle,
     database: &Arc<LiveDatabase>,
     shared: Arc<GroupCommit>,
-    asked: Asked,
+    request: WriteRequest,
 ) -> QueuedWrite {
     let (answer, answered) = oneshot::channel();
     let mut queue = shared.queue.lock();
@@ -193,7 +193,7 @@ fn join(
     queue.next_number += 1;
     queue.waiting.push_back(Write {
         number,
-        asked,
+        request,
         answer,
     });
     if !std::mem::replace(&mut queue.running, true) {
@@ -202,7 +202,7 @@ fn join(
             database: Arc::clone(database),
             shared: Arc::clone(&shared),
             session: queue.session.take(),
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             gathered: 0,
             done: false,
         };
@@ -227,10 +227,10 @@ impl Queue {
         let user = self
             .waiting
             .front()
-            .and_then(|first| first.asked.user.clone());
+            .and_then(|first| first.request.user.clone());
         let (mut taken, mut left) = (Vec::new(), VecDeque::new());
         for write in self.waiting.drain(..) {
-            if taken.len() < limit && write.asked.user == user {
+            if taken.len() < limit && write.request.user == user {
                 taken.push(write);
             } else {
                 left.push_back(write);
@@ -243,8 +243,8 @@ impl Queue {
 
 /// Whose writes they are, if they are all of one.
 fn user_of(writes: &[Write]) -> Option<Arc<str>> {
-    let user = &writes.first()?.asked.user;
-    let are_all = writes.iter().all(|write| write.asked.user == *user);
+    let user = &writes.first()?.request.user;
+    let are_all = writes.iter().all(|write| write.request.user == *user);
     user.clone().filter(|_| are_all)
 }
 
@@ -272,7 +272,7 @@ struct Runner {
     shared: Arc<GroupCommit>,
     session: Option<Box<GroupCommitSession>>,
     /// What is on its way to a quorum: up to which write it had gathered, and the number of its last transaction.
-    under_way: VecDeque<(u64, u64)>,
+    in_flight: VecDeque<(u64, u64)>,
     /// Writes with lower numbers have gathered, and need not wait any more.
     gathered: u64,
     /// Nothing waits any more; the next write begins another task.
@@ -305,7 +305,7 @@ impl Runner {
             // Those of several users that have gathered are on their way together, though not in one transaction.
             let is_next = oldest.is_some_and(|oldest| oldest < self.gathered);
             if !is_next {
-                self.let_gather().await;
+                self.wait_for_capacity().await;
                 self.gathered = self.shared.queue.lock().next_number;
             }
             if let Err(failure) = self.round().await {
@@ -325,16 +325,16 @@ impl Runner {
     }
 
     /// Waits while enough is on its way to a quorum.
-    async fn let_gather(&mut self) {
-        while let Some((_, oldest)) = self.under_way.front() {
+    async fn wait_for_capacity(&mut self) {
+        while let Some((_, oldest)) = self.in_flight.front() {
             let wait = self.database.commits.wait(*oldest);
-            if self.under_way.len() >= UNDER_WAY {
+            if self.in_flight.len() >= MAX_IN_FLIGHT {
                 // Where it is lost, its writers learn it; what comes next is told by the closed database.
                 let _ = wait.await;
             } else if !self.database.commits.is_reached(*oldest) {
                 return;
             }
-            self.under_way.pop_front();
+            self.in_flight.pop_front();
         }
         // Writers that time out remove themselves.
         while self.handle.behind_bytes() > MAX_BEHIND_BYTES && !self.database.sql.is_closed() {
@@ -345,7 +345,7 @@ impl Runner {
     /// Runs what waits, and puts it on its way.
     async fn round(&mut self) -> Result<(), Failure> {
         let lock = loop {
-            let lock = wait_for_write_lock(&self.database, PATIENCE).await?;
+            let lock = wait_for_write_lock(&self.database, LOCK_TIMEOUT).await?;
             match self.handle.store.space.check(0) {
                 Ok(()) => break lock,
                 Err(short) if short.may_pass => drop(lock),
@@ -371,7 +371,7 @@ impl Runner {
         drop(occupied);
         for verdict in &verdicts {
             if let Verdict::Done(Err(error)) = verdict {
-                reopen_if_confused(&self.handle, &self.database, error, false);
+                reopen_if_schema_inconsistent(&self.handle, &self.database, error, false);
             }
         }
         if session.is_large() {
@@ -401,20 +401,22 @@ impl Runner {
         };
         if submitted {
             let is_same = |(gathered, _): &mut (u64, u64)| *gathered == self.gathered;
-            self.under_way.pop_back_if(is_same);
-            self.under_way.push_back((self.gathered, release.number));
+            self.in_flight.pop_back_if(is_same);
+            self.in_flight.push_back((self.gathered, release.number));
         }
         self.handle.driver.drive();
         let (handle, database) = (self.handle.clone(), Arc::clone(&self.database));
         tokio::spawn(async move {
-            let released = release_answer(&handle, &database, release).await;
+            let released = wait_for_commit(&handle, &database, release).await;
             for (write, verdict) in writes.into_iter().zip(verdicts) {
                 let answer = match (verdict, &released) {
-                    (Verdict::GivenBack, _) => Answer::GivenBack(write.asked.params),
-                    (Verdict::Done(result), Ok(())) => Answer::Done(result),
+                    (Verdict::Returned, _) => WriteOutcome::Returned(write.request.params),
+                    (Verdict::Done(result), Ok(())) => WriteOutcome::Done(result),
                     // It has changed nothing, whatever becomes of those that it shared a transaction with.
-                    (Verdict::Done(Err(_)), Err(failure)) => Answer::Failed(failure.unchanged()),
-                    (Verdict::Done(Ok(_)), Err(failure)) => Answer::Failed(failure.clone()),
+                    (Verdict::Done(Err(_)), Err(failure)) => {
+                        WriteOutcome::Failed(failure.unchanged())
+                    }
+                    (Verdict::Done(Ok(_)), Err(failure)) => WriteOutcome::Failed(failure.clone()),
                 };
                 // Its sender may have left.
                 let _ = write.answer.send(answer);
@@ -426,7 +428,7 @@ impl Runner {
     fn refuse(&self, failure: &Failure) {
         let waiting = std::mem::take(&mut self.shared.queue.lock().waiting);
         for write in waiting {
-            let _ = write.answer.send(Answer::Failed(failure.clone()));
+            let _ = write.answer.send(WriteOutcome::Failed(failure.clone()));
         }
     }
 }
@@ -443,7 +445,7 @@ mod tests {
             let mut write = Write::unanswered("");
             write.number = number;
             // Nobody is logged in.
-            write.asked.user = (user != '-').then(|| user.to_string().into());
+            write.request.user = (user != '-').then(|| user.to_string().into());
             write
         });
         Queue {

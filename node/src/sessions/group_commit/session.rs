@@ -13,9 +13,9 @@ use crate::sessions::values::value_ref;
 use crate::thresholds::Thresholds;
 
 /// How often a statement is given back after it was heavy, before it is tried again.
-const GIVE_BACK: u32 = 64;
+const HEAVY_BACKOFF: u32 = 64;
 /// Statements that are cached.
-const STATEMENTS: usize = 128;
+const MAX_CACHED_STATEMENTS: usize = 128;
 
 /// What is to be told about a write.
 #[derive(Debug)]
@@ -23,18 +23,18 @@ pub(crate) enum Verdict {
     /// It was run.
     Done(Result<Changed, Error>),
     /// Nothing of it was kept.
-    GivenBack,
+    Returned,
 }
 
 /// A statement that is run for others.
 #[derive(Debug)]
-struct Kept {
+struct SharedStatement {
     sql: Arc<str>,
     statement: Statement,
     /// It was run before.
     is_known: bool,
     /// How often it is still given back, because it was heavy when it was last run.
-    give_back: u32,
+    backoff: u32,
     /// What it did can be told from what the session says afterwards.
     is_plain: bool,
 }
@@ -58,7 +58,7 @@ pub(crate) struct GroupCommitSession {
     begin: Statement,
     commit: Statement,
     /// The one that was used last is the last.
-    statements: VecDeque<Kept>,
+    statements: VecDeque<SharedStatement>,
     schema: Schema,
     thresholds: Thresholds,
 }
@@ -155,51 +155,51 @@ impl GroupCommitSession {
         Ok(())
     }
 
-    fn place_of(&self, sql: &str) -> Option<usize> {
+    fn position_of(&self, sql: &str) -> Option<usize> {
         self.statements.iter().rposition(|kept| *kept.sql == *sql)
     }
 
     /// Whether a write is known to take little.
     fn is_light(&self, write: &Write) -> bool {
-        let known = self.place_of(&write.asked.sql);
+        let known = self.position_of(&write.request.sql);
         let known = known.and_then(|place| self.statements.get(place));
-        known.is_some_and(|kept| kept.is_known && kept.give_back == 0 && kept.is_plain)
+        known.is_some_and(|kept| kept.is_known && kept.backoff == 0 && kept.is_plain)
     }
 
     /// Takes the statement out of those that are kept, or prepares it.
-    fn take(&mut self, sql: &Arc<str>) -> Result<Kept, Error> {
+    fn take(&mut self, sql: &Arc<str>) -> Result<SharedStatement, Error> {
         if let Some(kept) = self
-            .place_of(sql)
+            .position_of(sql)
             .and_then(|place| self.statements.remove(place))
         {
             return Ok(kept);
         }
         let statement = self.session.prepare(sql)?;
         let statement = statement.ok_or_else(|| Error::Refused("empty statement".to_owned()))?;
-        Ok(Kept {
+        Ok(SharedStatement {
             sql: Arc::clone(sql),
             is_plain: !self.schema.is_personal,
             statement,
             is_known: false,
-            give_back: 0,
+            backoff: 0,
         })
     }
 
-    fn put_back(&mut self, kept: Kept) {
-        if self.statements.len() >= STATEMENTS {
+    fn put_back(&mut self, kept: SharedStatement) {
+        if self.statements.len() >= MAX_CACHED_STATEMENTS {
             self.statements.pop_front();
         }
         self.statements.push_back(kept);
     }
 
-    fn change(&mut self, kept: &mut Kept, write: &Write) -> Result<Changed, Error> {
+    fn change(&mut self, kept: &mut SharedStatement, write: &Write) -> Result<Changed, Error> {
         self.session
             .set_allowance(Some(self.thresholds.inline_instructions));
         let before = kept.statement.instructions();
         let total = self.session.total_changes();
         let mut result = kept
             .statement
-            .bind(write.asked.params.iter().map(value_ref));
+            .bind(write.request.params.iter().map(value_ref));
         while result.is_ok() {
             match self.session.step(&mut kept.statement) {
                 Ok(Step::Row) => {}
@@ -215,10 +215,10 @@ impl GroupCommitSession {
         let took = kept.statement.instructions().saturating_sub(before);
         let took = took.max(self.session.last_instructions());
         // Not by the time that it took: a thread that is kept from its core for a moment says nothing about a statement.
-        kept.give_back = if took > self.thresholds.light_instructions
+        kept.backoff = if took > self.thresholds.light_instructions
             || result == Err(Error::AllowanceExceeded)
         {
-            GIVE_BACK
+            HEAVY_BACKOFF
         } else {
             0
         };
@@ -240,21 +240,21 @@ impl GroupCommitSession {
 
     /// Runs a write in a transaction by itself.
     fn run_alone(&mut self, write: &Write) -> Verdict {
-        let mut kept = match self.take(&write.asked.sql) {
+        let mut kept = match self.take(&write.request.sql) {
             Ok(kept) => kept,
             Err(error) => return Verdict::Done(Err(error)),
         };
-        if kept.give_back > 0 || !kept.is_plain {
-            kept.give_back = kept.give_back.saturating_sub(1);
+        if kept.backoff > 0 || !kept.is_plain {
+            kept.backoff = kept.backoff.saturating_sub(1);
             self.put_back(kept);
-            return Verdict::GivenBack;
+            return Verdict::Returned;
         }
         let changed = self.change(&mut kept, write);
         let verdict = match changed {
             // Either the allowance is used up, or something was in the way: its session waits and tries again.
             Err(Error::AllowanceExceeded | Error::Busy) => {
-                kept.give_back = GIVE_BACK;
-                Verdict::GivenBack
+                kept.backoff = HEAVY_BACKOFF;
+                Verdict::Returned
             }
             other => Verdict::Done(other),
         };
@@ -272,7 +272,7 @@ impl GroupCommitSession {
                 }
                 let verdict = || match &error {
                     Error::Closed => Verdict::Done(Err(Error::Closed)),
-                    _ => Verdict::GivenBack,
+                    _ => Verdict::Returned,
                 };
                 writes.iter().map(|_| verdict()).collect()
             }
@@ -283,11 +283,11 @@ impl GroupCommitSession {
         control(&self.session, &mut self.begin)?;
         let mut verdicts = Vec::with_capacity(writes.len());
         for write in writes {
-            let mut kept = self.take(&write.asked.sql)?;
+            let mut kept = self.take(&write.request.sql)?;
             let changed = self.change(&mut kept, write);
             self.put_back(kept);
             match changed {
-                Err(Error::AllowanceExceeded) => verdicts.push(Verdict::GivenBack),
+                Err(Error::AllowanceExceeded) => verdicts.push(Verdict::Returned),
                 Err(error) if !self.session.in_transaction() || !error.is_of_statement() => {
                     return Err(error);
                 }

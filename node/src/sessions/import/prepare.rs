@@ -5,21 +5,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ferrolite_sql::NEWEST_SCHEMA_FORMAT;
-use ferrolite_sql::convert::{self, Concessions, Target, Watch};
+use ferrolite_sql::convert::{self, ConversionOptions, Target};
 use tokio::task::JoinHandle;
 
-use super::staging::{Kind, StagingFile, Verdict};
-use super::{Import, PARTS_UNDER_WAY, refused};
-use crate::sessions::export::off;
+use super::staging::{FileTraits, StagingFile, Verdict};
+use super::{Import, MAX_PARTS_IN_FLIGHT, refused};
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
 /// How long a client waits at most to hear how far it is.
-const ANSWER_AFTER: Duration = Duration::from_millis(500);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// How much of a converted database is read at a time.
 const READ_BYTES: usize = 1 << 20;
 
 /// An import that is being looked at, and made into what a cluster can have. It is given up with this.
-pub(crate) struct Preparing {
+pub(crate) struct ImportPreparation {
     task: JoinHandle<Result<Import, Failure>>,
     progress: Arc<Progress>,
 }
@@ -27,30 +27,30 @@ pub(crate) struct Preparing {
 /// How far it is. A conversion reads all pages of the old file, and then all of the new one go into the log.
 #[derive(Debug)]
 struct Progress {
-    watch: Watch,
+    watch: convert::Progress,
     /// Pages of the old file.
     pages: u64,
     /// How much of the new file is in the log, in pages of the old one.
     logged: AtomicU64,
 }
 
-impl Preparing {
+impl ImportPreparation {
     /// Begins, if all pages are there.
-    pub(crate) fn begin(import: Import, concessions: Concessions) -> Result<Self, Failure> {
+    pub(crate) fn begin(import: Import, conversion: ConversionOptions) -> Result<Self, Failure> {
         import.expect_all()?;
         let progress = Arc::new(Progress {
-            watch: Watch::default(),
+            watch: convert::Progress::default(),
             pages: import.pages.into(),
             logged: AtomicU64::new(0),
         });
         let watched = Arc::clone(&progress);
-        let task = tokio::spawn(import.prepare(concessions, watched));
+        let task = tokio::spawn(import.prepare(conversion, watched));
         Ok(Self { task, progress })
     }
 
     /// Waits a moment for the end. Otherwise says how much is done, and of how much.
     pub(crate) async fn look(&mut self) -> Result<Result<Import, (u64, u64)>, Failure> {
-        match tokio::time::timeout(ANSWER_AFTER, &mut self.task).await {
+        match tokio::time::timeout(PROGRESS_INTERVAL, &mut self.task).await {
             Ok(ended) => Ok(Ok(ended.map_err(|_| failed())??)),
             Err(_) => {
                 let Progress {
@@ -77,7 +77,7 @@ fn failed() -> Failure {
     )
 }
 
-impl Drop for Preparing {
+impl Drop for ImportPreparation {
     fn drop(&mut self) {
         self.progress.watch.give_up();
         self.task.abort();
@@ -88,62 +88,62 @@ impl Import {
     /// Looks at the file, and if it has to be another, makes that and puts it into the log in place of this one.
     async fn prepare(
         mut self,
-        concessions: Concessions,
+        conversion: ConversionOptions,
         progress: Arc<Progress>,
     ) -> Result<Self, Failure> {
-        let kind = Kind {
+        let kind = FileTraits {
             page_size: self.cluster_page_size,
             schema_format: self.schema_format,
             is_foreign: self.writer.is_none(),
         };
-        if self.aside.examine(kind, concessions.clone()).await? == Verdict::Fits {
+        if self.staging.examine(kind, conversion.clone()).await? == Verdict::Compatible {
             self.is_ready = true;
             return Ok(self);
         }
         self.abandon();
-        let new = self.convert(concessions, &progress).await?;
-        let kind = Kind {
+        let new = self.convert(conversion, &progress).await?;
+        let kind = FileTraits {
             schema_format: NEWEST_SCHEMA_FORMAT,
             is_foreign: false,
             ..kind
         };
-        if new.examine(kind, Concessions::default()).await? == Verdict::Converts {
+        if new.examine(kind, ConversionOptions::default()).await? == Verdict::NeedsConversion {
             return Err(refused(
                 "it has something that this node can neither use nor convert; make a new file: sqlite3 FILE .dump | sqlite3 NEWFILE",
             ));
         }
         self.log(&new, &progress).await?;
-        self.aside = new;
+        self.staging = new;
         self.is_ready = true;
         Ok(self)
     }
 
     async fn convert(
         &self,
-        concessions: Concessions,
+        conversion: ConversionOptions,
         progress: &Arc<Progress>,
     ) -> Result<StagingFile, Failure> {
         let bytes = u64::from(self.pages) * self.page_size as u64 * 3;
         let store = Arc::clone(&self.handle.store);
-        off(move || store.space.check(bytes)).await??;
+        run_blocking(move || store.space.check(bytes)).await??;
         let target = Target {
             page_size: self.cluster_page_size,
             schema_cookie: self.cookie,
             schema_format: self.schema_format,
         };
         let (old, new) = (
-            self.aside.path().to_owned(),
+            self.staging.path().to_owned(),
             StagingFile::create(&self.handle)?,
         );
         let progress = Arc::clone(progress);
         // The new file belongs to the work, so that it is gone when nobody waits for that any more.
         let convert = move || {
-            let found = convert::convert(&old, new.path(), &target, &concessions, &progress.watch);
+            let found = convert::convert(&old, new.path(), &target, &conversion, &progress.watch);
             found.map(|found| (new, found))
         };
-        match off(convert).await?? {
+        match run_blocking(convert).await?? {
             (new, None) => Ok(new),
-            (_, Some(obstacle)) => Err(refused(&obstacle.to_string())),
+            (_, Some(blocked)) => Err(refused(&blocked.to_string())),
         }
     }
 
@@ -164,7 +164,7 @@ impl Import {
             at += chunk.len() as u64;
             let done = progress.pages * at / end;
             progress.logged.store(done, Ordering::Relaxed);
-            self.wait(PARTS_UNDER_WAY).await?;
+            self.wait(MAX_PARTS_IN_FLIGHT).await?;
         }
         Ok(())
     }

@@ -14,11 +14,11 @@ use ferrolite_wire::ErrorCode;
 use super::{Import, refused};
 use crate::journal::SWITCH;
 use crate::sessions::client_database::UNUSED_LOG_BYTES;
-use crate::sessions::export::off;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
 /// What a replacement of the users must have if the present users have it, and the query that finds it.
-const KEPT: [(&str, &str); 2] = [
+const REQUIRED_ROWS: [(&str, &str); 2] = [
     (
         "user or key",
         "SELECT 1 FROM user UNION ALL SELECT 1 FROM public_key",
@@ -53,7 +53,7 @@ impl Import {
         let Some(name) = reserved(&self.database.name) else {
             return Ok(());
         };
-        let (path, page_size) = (self.aside.path().to_owned(), self.cluster_page_size);
+        let (path, page_size) = (self.staging.path().to_owned(), self.cluster_page_size);
         let present = Arc::clone(&self.database.sql);
         let examine = move || {
             let file = open(&path, page_size)?;
@@ -62,7 +62,7 @@ impl Import {
                 _ => defect_of_switch(&file),
             })
         };
-        match off(examine).await?? {
+        match run_blocking(examine).await?? {
             Some(defect) => Err(refused(&format!("it cannot replace {name}: {defect}"))),
             None => Ok(()),
         }
@@ -93,7 +93,7 @@ fn defect_of_users(file: &Session, present: Option<&Session>) -> Option<String> 
     let is_lost = |(_, sql): &(&str, &'static str)| {
         present.is_some_and(|present| has(present, *sql)) && !has(file, *sql)
     };
-    let (lost, _) = KEPT.into_iter().find(is_lost)?;
+    let (lost, _) = REQUIRED_ROWS.into_iter().find(is_lost)?;
     Some(format!("it has no {lost}"))
 }
 

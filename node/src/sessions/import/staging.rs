@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolite_pager::validate::{self, ForeignText, ForeignTexts};
-use ferrolite_sql::convert::{self, Concessions};
-use ferrolite_sql::foreign;
+use ferrolite_sql::convert::{self, ConversionOptions};
+use ferrolite_sql::import_check;
 
 use super::refused;
 use crate::error::Error;
 use crate::replica::handle::Handle;
-use crate::sessions::export::off;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 use crate::sys::fs::{FileExt, private_file};
 
@@ -26,14 +26,14 @@ pub(super) struct StagingFile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// It can be a cluster's as it is.
-    Fits,
+    Compatible,
     /// One can be made of it, unless that finds something.
-    Converts,
+    NeedsConversion,
 }
 
 /// What is known of the file besides what it says.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Kind {
+pub(super) struct FileTraits {
     /// Bytes of a page of the cluster.
     pub(super) page_size: u32,
     /// The schema format that it had.
@@ -63,7 +63,7 @@ impl StagingFile {
 
     pub(super) async fn write(&self, pages: Bytes, at: u64) -> Result<(), Failure> {
         let file = Arc::clone(&self.file);
-        off(move || file.write_all_at(&pages, at))
+        run_blocking(move || file.write_all_at(&pages, at))
             .await?
             .map_err(|error| match Error::io("keeping an import aside", error) {
                 error if error.is_full() => Failure::full(0),
@@ -78,7 +78,7 @@ impl StagingFile {
             let mut bytes = vec![0; len];
             file.read_exact_at(&mut bytes, at).map(|()| bytes)
         };
-        let read = off(read).await?;
+        let read = run_blocking(read).await?;
         read.map_err(|error| Error::io("reading a database that was converted", error).into())
     }
 
@@ -93,15 +93,19 @@ impl StagingFile {
     /// Refuses what is damaged, and says what can be done with the rest.
     pub(super) async fn examine(
         &self,
-        kind: Kind,
-        concessions: Concessions,
+        kind: FileTraits,
+        conversion: ConversionOptions,
     ) -> Result<Verdict, Failure> {
         let path = self.path.clone();
-        off(move || examine(&path, kind, &concessions)).await?
+        run_blocking(move || examine(&path, kind, &conversion)).await?
     }
 }
 
-fn examine(path: &Path, kind: Kind, concessions: &Concessions) -> Result<Verdict, Failure> {
+fn examine(
+    path: &Path,
+    kind: FileTraits,
+    conversion: &ConversionOptions,
+) -> Result<Verdict, Failure> {
     let (report, texts) = match validate::examine_texts(path) {
         Ok(examined) => examined,
         // Not with the path: the file is another one to its owner.
@@ -114,16 +118,16 @@ fn examine(path: &Path, kind: Kind, concessions: &Concessions) -> Result<Verdict
              sqlite3 FILE .dump | sed 's/^ROLLBACK.*/COMMIT;/' | sqlite3 NEWFILE"
         )));
     }
-    if !concessions.lossy && texts.count > 0 {
+    if !conversion.lossy && texts.count > 0 {
         return Err(refused(&not_utf8(&texts)));
     }
-    if kind.is_foreign || *concessions != Concessions::default() || convert::is_needed(path)? {
-        return Ok(Verdict::Converts);
+    if kind.is_foreign || *conversion != ConversionOptions::default() || convert::is_needed(path)? {
+        return Ok(Verdict::NeedsConversion);
     }
     // What the engine cannot do with the file as it is may be possible with one that is made of it.
-    match foreign::examine(path, kind.page_size, kind.schema_format)? {
-        Some(_) => Ok(Verdict::Converts),
-        None => Ok(Verdict::Fits),
+    match import_check::examine(path, kind.page_size, kind.schema_format)? {
+        Some(_) => Ok(Verdict::NeedsConversion),
+        None => Ok(Verdict::Compatible),
     }
 }
 

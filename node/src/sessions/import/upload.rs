@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use ferrolite_sql::convert::Concessions;
+use ferrolite_sql::convert::ConversionOptions;
 
 use super::staging::StagingFile;
-use super::{Announced, Import, Preparing, refused};
+use super::{FileInfo, Import, ImportPreparation, refused};
 use crate::replica::handle::Handle;
-use crate::sessions::export::off;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
 /// So many bytes are written and read at a time.
@@ -20,18 +20,18 @@ const PART_BYTES: usize = 1 << 20;
 const HEADER_BYTES: usize = 100;
 
 /// See the [module](self). What came is gone with this.
-pub(crate) struct Uploaded {
+pub(crate) struct FileUpload {
     handle: Handle,
-    aside: StagingFile,
+    staging: StagingFile,
     written: u64,
     waiting: BytesMut,
 }
 
-impl Uploaded {
+impl FileUpload {
     pub(crate) fn new(handle: &Handle) -> Result<Self, Failure> {
         Ok(Self {
             handle: handle.clone(),
-            aside: StagingFile::create(handle)?,
+            staging: StagingFile::create(handle)?,
             written: 0,
             waiting: BytesMut::new(),
         })
@@ -49,8 +49,8 @@ impl Uploaded {
     async fn write(&mut self) -> Result<(), Failure> {
         let part = self.waiting.split().freeze();
         let (store, bytes) = (Arc::clone(&self.handle.store), part.len() as u64);
-        off(move || store.space.check(bytes)).await??;
-        self.aside.write(part, self.written).await?;
+        run_blocking(move || store.space.check(bytes)).await??;
+        self.staging.write(part, self.written).await?;
         self.written += bytes;
         Ok(())
     }
@@ -66,7 +66,7 @@ impl Uploaded {
         if self.written < HEADER_BYTES as u64 {
             return Err(refused("it is no SQLite database"));
         }
-        let header = self.aside.read(0, HEADER_BYTES).await?;
+        let header = self.staging.read(0, HEADER_BYTES).await?;
         let announced = announced(&header, self.written);
         let announced = announced.ok_or_else(|| refused("it is cut off, or no SQLite database"))?;
         let mut import = Import::begin(&self.handle, name, announced, busy_timeout).await?;
@@ -75,19 +75,19 @@ impl Uploaded {
         while page < announced.pages {
             let count = at_once.min(announced.pages - page);
             let len = usize::try_from(count).unwrap_or(0) * page_size;
-            let pages = self.aside.read(page * announced.page_size, len).await?;
+            let pages = self.staging.read(page * announced.page_size, len).await?;
             import.take(page + 1, &pages).await?;
             page += count;
         }
         // The import has a copy of its own.
         drop(self);
-        let import = Preparing::begin(import, Concessions::default())?;
+        let import = ImportPreparation::begin(import, ConversionOptions::default())?;
         import.end().await?.commit(user).await
     }
 }
 
 /// What a header says of its file, which has `len` bytes.
-fn announced(header: &[u8], len: u64) -> Option<Announced> {
+fn announced(header: &[u8], len: u64) -> Option<FileInfo> {
     let page_size = header.get(16..).and_then(<[u8]>::first_chunk::<2>)?;
     let page_size = match u16::from_be_bytes(*page_size) {
         1 => 65536,
@@ -102,7 +102,7 @@ fn announced(header: &[u8], len: u64) -> Option<Announced> {
     let is_true = field(24) == field(92);
     let told = field(28).filter(|pages| *pages > 0 && is_true);
     let pages = told.map_or(in_file, u64::from);
-    (pages <= in_file).then_some(Announced {
+    (pages <= in_file).then_some(FileInfo {
         page_size,
         pages,
         replaces: true,

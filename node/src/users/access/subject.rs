@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_users::schema::DATABASE;
-use ferrolite_users::{Claim, Level, Person, Rights};
+use ferrolite_users::{Credentials, Level, Principal, Rights};
 
-use crate::users::{Caller, Known, Users, name_in, now};
+use crate::users::{Caller, LoadedUsers, Users, name_in, now};
 
 /// How long a connection may remain unauthenticated on a cluster that requires authentication.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -17,15 +17,15 @@ pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const LOGIN_BYTES: usize = 32 << 10;
 /// How long work on the users database continues after revocation. The revocation may be that work's own commit, which must still
 /// be acknowledged.
-const OWN_COMMIT: Duration = Duration::from_millis(500);
+const OWN_COMMIT_GRACE: Duration = Duration::from_millis(500);
 /// Expiry is wall-clock time, and timers are not: the clock is read again at least this often.
-const LONGEST_SLEEP: Duration = Duration::from_secs(3600);
+const MAX_SLEEP: Duration = Duration::from_secs(3600);
 
 /// See the [module](self).
 #[derive(Debug, Clone)]
 pub(crate) struct Subject {
     pub(super) users: Arc<Users>,
-    pub(super) person: Person,
+    pub(super) person: Principal,
 }
 
 impl Subject {
@@ -36,8 +36,15 @@ impl Subject {
     }
 
     /// The sender of a request. With wrong credentials it is anonymous.
-    pub(crate) async fn of_request(users: Arc<Users>, caller: &Caller, claim: &Claim) -> Self {
-        let person = users.identify(caller, claim).await.unwrap_or_default();
+    pub(crate) async fn of_request(
+        users: Arc<Users>,
+        caller: &Caller,
+        credentials: &Credentials,
+    ) -> Self {
+        let person = users
+            .identify(caller, credentials)
+            .await
+            .unwrap_or_default();
         Self { users, person }
     }
 
@@ -46,7 +53,7 @@ impl Subject {
         if !self.users.is_node(&self.loaded(), &self.person) {
             return None;
         }
-        let person = user.map_or(Person::Stranger, |name| Person::Holder {
+        let person = user.map_or(Principal::Stranger, |name| Principal::Holder {
             name: Some(name.to_owned()),
             is_node: false,
         });
@@ -65,7 +72,7 @@ impl Subject {
         name_in(&*self.users.known().await, &self.person)
     }
 
-    fn loaded(&self) -> Arc<Known> {
+    fn loaded(&self) -> Arc<LoadedUsers> {
         Arc::clone(&self.users.known.borrow())
     }
 
@@ -108,7 +115,7 @@ impl Subject {
         let is_lost = |(name, level): &&(String, Level)| self.loaded_rights(name).database < *level;
         let lost = self.until(|| needed.iter().find(is_lost)).await;
         if needed.iter().any(|(name, _)| name == DATABASE) {
-            tokio::time::sleep(OWN_COMMIT).await;
+            tokio::time::sleep(OWN_COMMIT_GRACE).await;
         }
         lost
     }
@@ -137,5 +144,5 @@ async fn reached(second: Option<u64>) {
     };
     let elapsed = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let left = Duration::from_secs(second).saturating_sub(elapsed.unwrap_or_default());
-    tokio::time::sleep(left.min(LONGEST_SLEEP)).await;
+    tokio::time::sleep(left.min(MAX_SLEEP)).await;
 }

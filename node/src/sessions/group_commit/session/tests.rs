@@ -42,7 +42,7 @@ fn a_heavy_write_leaves_its_group() {
         session.session.settle(drop);
         let total = verdicts.map(|verdict| match verdict {
             Verdict::Done(changed) => Some(changed.unwrap().total),
-            Verdict::GivenBack => None,
+            Verdict::Returned => None,
         });
         total.collect::<Vec<_>>()
     };
