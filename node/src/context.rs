@@ -9,15 +9,15 @@ use crate::certificates::Certificates;
 use crate::replica::handle::Handle;
 use crate::users::Users;
 
-/// What every connection needs to know about its node.
+/// The node's handle, limits and services, as a connection needs them.
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) handle: Handle,
     pub(crate) max_body_bytes: u64,
     pub(crate) busy_timeout: Duration,
-    /// Zero: no limit.
+    /// Timeout for a client that is idle in a transaction. Zero means no limit.
     pub(crate) idle_transaction: Duration,
-    /// The same for a client that has the write lock while others wait for it. Zero: no limit of its own.
+    /// Timeout for an idle client that holds the write lock while others wait for it. Zero means no separate limit.
     pub(crate) idle_writer: Duration,
     pub(crate) heartbeat: Duration,
     pub(crate) failure_domain: u64,
@@ -25,6 +25,6 @@ pub(crate) struct Context {
     pub(crate) page_size: u32,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) users: Arc<Users>,
-    /// How the backup is doing, where there is one.
+    /// The backup status, if a backup is configured.
     pub(crate) backup: Option<Arc<Progress>>,
 }

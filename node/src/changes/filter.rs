@@ -1,4 +1,4 @@
-//! Which changes a reader wants, and what of them.
+//! Table and column filters for the change feed.
 
 use std::sync::Arc;
 
@@ -7,15 +7,15 @@ use ferrolite_wire::changes::{Change, ChangedRow, ChangedTable, Changes, RowChan
 
 use crate::sessions::failure::Failure;
 
-/// The tables and columns that a reader has named, if any. Like all names of SQL they are the same in capitals.
+/// The tables and columns that a subscriber has selected, if any. Like all SQL names, they are case-insensitive.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Filter {
     tables: Vec<String>,
     /// `COLUMN` of any table, or `TABLE.COLUMN`.
     columns: Vec<String>,
-    /// The reader is of an earlier release, and would take who has made the changes for damage.
+    /// The subscriber runs an earlier release and would treat the user name as corruption.
     without_users: bool,
-    /// The last table, as it is, and with the columns that are wanted and their places in it.
+    /// A cache for the most recent table: the table, its projection, and the positions of the selected columns.
     table: Option<(Arc<ChangedTable>, Arc<ChangedTable>, Vec<usize>)>,
 }
 
@@ -29,13 +29,13 @@ impl Filter {
         }
     }
 
-    /// The same for a reader who does not read who has made the changes.
+    /// Also removes user names, for a subscriber that cannot decode them.
     pub(crate) fn without_users(mut self) -> Self {
         self.without_users = true;
         self
     }
 
-    /// What of these encoded changes is wanted, if anything is.
+    /// Filters encoded changes. Returns `None` if nothing is left.
     pub(crate) fn apply(&mut self, changes: Bytes) -> Result<Option<Bytes>, Failure> {
         let wants_all = self.tables.is_empty() && self.columns.is_empty();
         if wants_all && !self.without_users {
@@ -142,7 +142,7 @@ mod tests {
         })
     }
 
-    /// Of a change only what was asked for is told, and none that is not of it; numbers stay, for they are positions.
+    /// Only the selected tables and columns are delivered. Change numbers are preserved, because they are positions.
     #[test]
     fn what_was_asked_for() {
         let all = Changes {
@@ -176,7 +176,7 @@ mod tests {
         assert_eq!(told(&[], &["t.b", "u.a"]), [(1, 1), (3, 1)]);
         assert_eq!(told(&["u"], &["t.a"]), []);
 
-        // A client of an earlier release gets what the nodes of that release have told.
+        // A client of an earlier release receives the format of that release.
         let decoded = Changes::decode(&all).unwrap();
         let nobody = Changes {
             user: None,

@@ -1,4 +1,7 @@
-//! Ends a feed whose node no longer receives what the cluster commits. Its reader would take the silence for an idle database.
+//! Replication lag check for change feeds.
+//!
+//! A feed ends when its node no longer receives commits. Otherwise the subscriber would mistake the silence for an idle
+//! database.
 
 use std::time::Duration;
 
@@ -13,7 +16,7 @@ use crate::sessions::failure::Failure;
 
 /// How long a node may be without a leader.
 const MAX_LEADERLESS: Duration = Duration::from_secs(5);
-/// How often a follower asks the leader for its commit index.
+/// How often a follower requests the leader's commit index.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How long a follower may take to apply the log up to that index.
 const MAX_LAG: Duration = Duration::from_secs(15);

@@ -1,10 +1,12 @@
-//! Those who follow what changes in a database, and how they have its changes kept.
+//! Change data capture: change feeds, and enabling capture for a database.
 //!
-//! A [`Feed`] reads this node's [journal](crate::journal), and has it take in what was committed whenever it has read all that is there. So
-//! a change is told some milliseconds after its commit, and where nobody reads nothing is done before the next checkpoint.
+//! A [`Feed`] reads this node's [journal](crate::journal). When it reaches the end, it makes the journal decode the
+//! newly committed entries. A change is therefore delivered within milliseconds of its commit, and without subscribers
+//! no work is done before the next checkpoint.
 //!
-//! Whose changes are kept stands in a [replicated database](SWITCH): whoever asks for the changes of another one writes it down there.
-//! Positions are log indexes with a [history](crate::journal::history). A reader can [resume] on any node that has all changes since.
+//! A [replicated database](SWITCH) lists the captured databases. The first subscription to a database adds it there.
+//! Positions are log indexes with a [history](crate::journal::history). A subscriber can [resume] on any node that has
+//! all changes after its position.
 
 mod filter;
 mod lag_check;
@@ -31,27 +33,27 @@ use crate::sessions::client_database::{ClientDatabase, OpenOptions};
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
-/// How often a reader hears from a feed that has nothing to tell.
+/// The interval between heartbeats on an idle feed.
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the journal may take to hear that changes are to be kept, and a node to come as far as another.
+/// Timeout for the journal to start capturing, and for this node to reach a subscriber's position.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What somebody wants to be told.
+/// A request for a change feed.
 #[derive(Debug, Clone)]
 pub(crate) struct Subscription {
     /// The database.
     pub(crate) name: String,
     pub(crate) from: ChangesFrom,
-    /// The history of the position in `from`, if the reader knows it.
+    /// The history of the position in `from`, if the subscriber knows it.
     pub(crate) history: Option<History>,
-    /// The feed ends with what has been committed by now.
+    /// The feed ends after the changes that are committed now.
     pub(crate) until_now: bool,
     pub(crate) filter: Filter,
-    /// Whether changes may be kept from now on that are not so far.
+    /// Whether the subscription may enable capture for the database.
     pub(crate) may_enable: bool,
 }
 
-/// What changes in a database, for one reader. See the [module](self).
+/// The change feed of one subscriber. See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Feed {
     handle: Handle,
@@ -60,18 +62,18 @@ pub(crate) struct Feed {
     until: Option<Index>,
     filter: Filter,
     progress: watch::Receiver<Index>,
-    /// The reader does not know yet where the feed begins.
+    /// The subscriber has not yet received the start position.
     is_new: bool,
     /// The feed begins with the oldest change that is retained when it first reads.
     is_from_first: bool,
-    /// When the reader last received something.
+    /// When the subscriber last received a message.
     last_sent: Instant,
     lag_check: LagCheck,
     /// The last message without changes, and its index.
     heartbeat: Option<(Index, Batch)>,
 }
 
-/// Some changes of one transaction. A batch without any reports how far the feed is.
+/// Some changes of one transaction. An empty batch reports the position of the feed.
 #[derive(Debug, Clone)]
 pub(crate) struct Batch {
     /// The encoded [`Changes`].
@@ -80,11 +82,11 @@ pub(crate) struct Batch {
     pub(crate) history: Option<History>,
 }
 
-/// The next that there is to tell.
+/// The next output of a feed.
 #[derive(Debug)]
 pub(crate) struct FeedItem {
     pub(crate) changes: Vec<Batch>,
-    /// There will be no more.
+    /// The feed ends after this item.
     pub(crate) is_last: bool,
 }
 
@@ -95,7 +97,8 @@ impl Feed {
     ) -> Result<Self, Failure> {
         let Subscription { name, from, .. } = subscription;
         let progress = handle.journal.progress();
-        // Whoever has told it knew that changes are kept. A node that has come as far knows, too.
+        // The node that issued the position knew that capture is enabled. This node knows it too once it has reached
+        // the position.
         if let ChangesFrom::After(position) = from {
             let history = subscription.history;
             resume::check(handle, FullPosition { position, history }).await?;
@@ -115,7 +118,7 @@ impl Feed {
             ChangesFrom::First => Position::after(handle.journal.first(&name).unwrap_or(committed)),
             ChangesFrom::After(position) => position,
         };
-        // A leader that has been replaced may not know of the last commits.
+        // A deposed leader may not know the latest commits.
         if subscription.until_now && leads {
             handle.confirm().await?;
         }
@@ -134,7 +137,7 @@ impl Feed {
         })
     }
 
-    /// Waits for what there is to tell. That may be nothing but how far the feed is.
+    /// Waits for the next changes, or for a heartbeat that only reports the position.
     pub(crate) async fn next(&mut self) -> Result<FeedItem, Failure> {
         loop {
             if self.handle.journal.is_ending() {
@@ -142,7 +145,7 @@ impl Feed {
                 return Err(Failure::new(ErrorCode::BUSY, message));
             }
             let applied = *self.progress.borrow_and_update();
-            // To read is to wake another thread, which a cluster at rest can be spared.
+            // Reading wakes another thread, which is avoided on an idle cluster.
             let has_all = !self.is_new && self.cursor.position.whole() >= applied;
             let read = match has_all {
                 true => Vec::new(),
@@ -167,7 +170,7 @@ impl Feed {
                 return Ok(FeedItem { changes, is_last });
             }
             if !has_read {
-                // Either way it is looked what there is.
+                // The loop checks for changes after both progress and a timeout.
                 let rest = HEARTBEAT_INTERVAL.saturating_sub(self.last_sent.elapsed());
                 let _ = tokio::time::timeout(rest, self.progress.changed()).await;
                 self.lag_check.check(&self.handle)?;
@@ -237,7 +240,7 @@ fn unread(name: &str, reason: &ReadError) -> Failure {
     Failure::new(ErrorCode::RANGE_CHANGES, message)
 }
 
-/// From when on the changes of a database are kept here, as far as is known with all that is applied.
+/// The index after which this node has the changes of a database, taking all applied entries into account.
 async fn first(handle: &Handle, name: &str) -> Result<Option<Index>, Failure> {
     if let Some(first) = handle.journal.first(name) {
         return Ok(Some(first));
@@ -250,7 +253,7 @@ async fn first(handle: &Handle, name: &str) -> Result<Option<Index>, Failure> {
     run_blocking(look).await
 }
 
-/// Has the changes of a database kept on all nodes from now on.
+/// Enables capture for an existing database on all nodes.
 async fn keep(handle: &Handle, name: &str, may: bool) -> Result<(), Failure> {
     if !handle.status.borrow().leads {
         return Err(Failure::not_leader());
@@ -271,7 +274,7 @@ async fn keep(handle: &Handle, name: &str, may: bool) -> Result<(), Failure> {
     follow(handle, name).await
 }
 
-/// The same for a database that need not be there yet.
+/// Enables capture for a database that need not exist yet.
 async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
     if name.starts_with("ferrolite.") {
         let message = format!("{name:?} belongs to the cluster, and its changes are not told");
@@ -300,7 +303,7 @@ async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
         })
 }
 
-/// Has the changes of a database no longer kept.
+/// Disables capture for a database.
 pub(crate) async fn end(handle: &Handle, name: &str) -> Result<(), Failure> {
     let looker = handle.clone();
     let is_known = run_blocking(move || looker.has_database(SWITCH)).await??;

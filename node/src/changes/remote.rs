@@ -1,8 +1,8 @@
-//! A feed that one node reads from another, for webhook delivery.
+//! A change feed that one node reads from another, for webhook delivery.
 //!
-//! Without certificates a node has no credentials as a client. So it connects as a peer, with a CONNECT whose address is [`MARKER`]
-//! and the cluster id, and then sends HISTORY and CHANGES of the client protocol. A node of an earlier release knows no such peer, and
-//! is asked as a client.
+//! Without certificates a node has no client credentials. It therefore connects as a peer, with a CONNECT whose address
+//! is [`MARKER`] and the cluster ID, and then sends HISTORY and CHANGES of the client protocol. A node of an earlier
+//! release does not support this, and is contacted as a client.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
 
 const MARKER: &str = "changes of ";
-/// An idle feed sends a message every second. A connection that carries nothing for this long is given up.
+/// An idle feed sends a message every second. A connection that is silent for this long is closed.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_REQUEST_BYTES: u64 = 4 << 10;
 /// A message holds at least one row, before and after.
@@ -46,7 +46,7 @@ pub(super) struct Remote {
     has_history: bool,
 }
 
-/// The address by which a node of this cluster asks for a feed.
+/// The address with which a node of this cluster requests a feed.
 fn marker(handle: &Handle) -> String {
     format!("{MARKER}{:032x}", handle.journal.cluster())
 }
@@ -203,7 +203,7 @@ async fn send(socket: &Socket, response: &Response) -> Result<(), Failure> {
     socket.write_all(&out).await.map_err(broken)
 }
 
-/// The request for all changes of a database that are kept already.
+/// A subscription to all changes of a database whose capture is already enabled.
 pub(super) fn subscription(
     name: &str,
     from: ChangesFrom,

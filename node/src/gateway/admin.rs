@@ -1,7 +1,8 @@
-//! Requests about the cluster: who leads, who belongs to it, and changes of both; and which requests the client may make.
+//! Cluster administration requests, login, and per-request authorization.
 //!
-//! Who may read a database and not change it has it open like others, and is refused each statement that writes. Rights that are
-//! taken away are gone with the next request; a transaction that has written and may not go on ends with the connection.
+//! A client with read access opens a database like any other, and each of its writes is rejected. Revoked rights take
+//! effect with the next request. A transaction that has written and is no longer permitted ends together with its
+//! connection.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -19,18 +20,18 @@ use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
 use crate::users::Need;
 
-/// How often it is looked whether a client still waits that has to.
+/// How often a waiting request checks whether its client has cancelled it.
 const DISCONNECT_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Of a node's state, whoever may ask who leads is told this much. Nodes find each other by it.
+/// The status fields that need no authentication. Nodes use them to discover each other.
 const PUBLIC_FIELDS: [&str; 6] = ["id", "role", "leads", "serves", "term", "leader"];
-/// The error messages in a node's state. They can name any database.
+/// The error messages in a node's status. They can name any database.
 const ERROR_TEXTS: [&str; 4] = [
     "/halted",
     "/backup/trouble",
     "/webhook/error",
     "/webhook/last_gap",
 ];
-/// How long a leader may take to find out whether it still leads, before it tells who the members are all the same.
+/// How long a leader waits to confirm its leadership before it lists the members anyway.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Connection {
@@ -100,14 +101,14 @@ impl Connection {
         })
     }
 
-    /// A spare has no copy of the log. So a spare becomes a standby first, and a voter once it has caught
-    /// up; the replica waits for that.
+    /// Assigns a role. A spare has no log, so it becomes a standby first and a voter once it has caught up. The replica
+    /// waits for that.
     async fn assign(&self, id: u64, role: ferrolite_wire::Role) -> Result<(), Failure> {
         let role = consensus_role(role);
         self.change(Change::SetRole { id, role }).await
     }
 
-    /// Changes the members, for as long as the client waits for it.
+    /// Changes the membership, unless the client cancels the request first.
     async fn change(&self, change: Change) -> Result<(), Failure> {
         tokio::select! {
             changed = self.context.handle.change(change) => Ok(changed?),
@@ -118,8 +119,8 @@ impl Connection {
         }
     }
 
-    /// The members as this node knows them. A leader makes sure first that it leads, so that a client which has just added a node
-    /// sees it, whichever leader it asks. One that has lost its quorum answers too: somebody may have to find out who is left.
+    /// Lists the members. A leader first confirms its leadership, so that a client sees a node that it has just added.
+    /// A leader without a quorum still responds, because an operator may need to find the remaining members.
     async fn cluster(&self, format: NodesFormat) -> Response {
         let handle = &self.context.handle;
         if handle.status().leads {
@@ -144,7 +145,7 @@ impl Connection {
         Response::Nodes { format, nodes }
     }
 
-    /// The node's state, as far as the client may see it.
+    /// The node's status, restricted to what the client may see.
     async fn status_json(&self) -> String {
         let rights = self.access.rights("").await;
         let mut open = Vec::new();
@@ -210,7 +211,7 @@ impl Connection {
 }
 
 impl Connection {
-    /// Refuses what the client may not do.
+    /// Authorizes a request.
     pub(super) async fn allow(&mut self, request: &Request) -> Result<(), Failure> {
         match Need::of(request) {
             Need::Nothing => Ok(()),
@@ -223,7 +224,7 @@ impl Connection {
                     return Ok(());
                 }
                 if database.name == schema::DATABASE && self.access.is_own_password(request) {
-                    // Until that is done.
+                    // Granted for this request only.
                     self.database(db)?.set_access(Level::Write);
                     return Ok(());
                 }
@@ -233,7 +234,7 @@ impl Connection {
             }
             Need::Named(name, level) => self.allow_named(request, name, level).await,
             Need::Import => {
-                // What is no part of an import fails by itself.
+                // Without an import in progress, the request fails later.
                 let name = self.importing.as_deref().unwrap_or_default();
                 self.allow_named(request, name, Level::Admin).await
             }
@@ -273,8 +274,8 @@ impl Connection {
         Ok(())
     }
 
-    /// The database that a request names: what stands behind a `?` is no part of a name, unless a database that is to be copied has
-    /// all of it for its name.
+    /// The database that a request names. Parameters after `?` are not part of the name, unless the request is an
+    /// export or dump and a database has exactly that name.
     pub(super) async fn resolve_name<'n>(
         &self,
         request: &Request,
@@ -296,7 +297,7 @@ impl Connection {
         Ok(run_blocking(move || handle.has_database(&name)).await??)
     }
 
-    /// The client says who it is.
+    /// Handles LOGIN.
     pub(super) async fn log_in(
         &mut self,
         name: String,
@@ -319,7 +320,7 @@ impl Connection {
         Ok(Response::Empty)
     }
 
-    /// After a request about an open database: if that is the one with the users, they may have changed.
+    /// Reloads the users after a request on the users database, which may have changed them.
     pub(super) async fn note_users(&mut self, database: Option<u64>) {
         let database = database.and_then(|db| find(&mut self.databases, db).ok());
         let Some(database) = database.filter(|database| database.name == schema::DATABASE) else {
@@ -328,7 +329,7 @@ impl Connection {
         if !database.in_transaction() {
             self.access.renew().await;
         }
-        // Who may not do more has changed a password.
+        // Withdraws the write access that was granted for a password change.
         database.set_access(self.access.rights(schema::DATABASE).await.database);
     }
 
@@ -353,7 +354,7 @@ fn check_new_password(request: &Request) -> Result<(), Failure> {
         && sql == schema::CHANGE_PASSWORD
         && let Some(Value::Text(hash)) = params.first()
         && let Err(error) = password::check_new_hash(hash)
-        // A user is not authorized to store something that is no hash. An administrator may, which disables the password.
+        // A user is not authorized to store a malformed hash. An administrator may, which disables the password.
         && error != HashError::Malformed
     {
         return Err(Failure::new(ErrorCode::CONSTRAINT, error.to_string()));
@@ -361,7 +362,7 @@ fn check_new_password(request: &Request) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Whether the request makes a database if there is none of that name.
+/// Whether the request creates its database if that does not exist.
 fn creates_database(request: &Request) -> bool {
     let Request::Open { name, vfs, .. } = request else {
         return false;
@@ -370,7 +371,7 @@ fn creates_database(request: &Request) -> bool {
     !matches!(by_name, Ok((_, Some(_)))) && !matches!(Staleness::of_vfs(vfs), Ok(Some(_)))
 }
 
-/// Waits until nobody waits for the answer any more.
+/// Waits until the client interrupts the request or disconnects.
 pub(super) async fn client_cancelled(interrupts: &Interrupts) {
     while !interrupts.pending() {
         tokio::time::sleep(DISCONNECT_POLL_INTERVAL).await;

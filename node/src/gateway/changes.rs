@@ -1,4 +1,4 @@
-//! Clients that are told what changes in a database, for as long as they like.
+//! The change feed over the dqlite protocol.
 
 use ferrolite_users::Level;
 use ferrolite_wire::changes::{FullPosition, History};
@@ -10,7 +10,7 @@ use super::output::gone;
 use crate::changes::{self, Feed, Filter, Subscription};
 use crate::sessions::failure::Failure;
 
-/// What a connection remembers of positions between requests.
+/// The feed positions that a connection keeps between requests.
 #[derive(Debug, Default)]
 pub(super) struct Positions {
     /// The position of the last export.
@@ -22,7 +22,7 @@ pub(super) struct Positions {
 }
 
 impl Positions {
-    /// Answers HISTORY.
+    /// Handles HISTORY.
     pub(super) fn use_history(&mut self, from: Option<History>) -> Response {
         (self.with_history, self.from) = (true, from);
         Response::Position(None)
@@ -30,7 +30,7 @@ impl Positions {
 }
 
 impl Connection {
-    /// Answers CHANGES, until the client has gone or sends an INTERRUPT.
+    /// Handles CHANGES, until the client disconnects or sends an INTERRUPT.
     pub(super) async fn stream_changes(&mut self, request: Request) -> Result<(), Failure> {
         let Request::Changes {
             name,
@@ -83,7 +83,7 @@ impl Connection {
         }
     }
 
-    /// Answers END_CHANGES.
+    /// Handles END_CHANGES.
     pub(super) async fn end_changes(&self, name: &str) -> Result<Response, Failure> {
         self.wait_until_serving().await?;
         changes::end(&self.context.handle, name).await?;

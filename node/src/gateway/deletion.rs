@@ -1,15 +1,15 @@
-//! Databases that clients [delete](crate::storage::deletion), and clients whose database was deleted.
+//! Database [deletion](crate::storage::deletion), and errors for clients whose database was deleted.
 //!
-//! There are two ways to ask for it. The request DROP names a database, which need not be open, nor fit to be opened. And
-//! dqlite has a statement, for a transaction that has the write lock:
+//! There are two ways to delete a database. The DROP request names a database, which need not be open or even readable.
+//! dqlite also has a statement for a transaction that holds the write lock:
 //!
 //! ```sql
 //! BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT
 //! ```
 //!
-//! It takes effect with the COMMIT, and what else the transaction did goes with the database. That session goes on with a new,
-//! empty one. All others that had the database open are told so, and hung up on: what they believe to be there is gone, and
-//! programs that keep connections open must not go on with one that is of no use.
+//! It takes effect at COMMIT, and the transaction's other changes are deleted with the database. That session continues
+//! with a new, empty database. All other clients that had the database open get an error and are disconnected, so that
+//! connection pools do not keep unusable connections.
 //!
 //! The cluster's own databases cannot be deleted either way.
 
@@ -34,7 +34,7 @@ impl Connection {
         Ok(Response::Empty)
     }
 
-    /// What a request about an open database has failed with, unless the real reason is that the database was deleted.
+    /// Replaces a "not leader" failure with the real cause if the database was deleted.
     pub(super) fn explain(&self, database: Option<u64>, failure: Failure) -> Failure {
         let database = database.and_then(|id| self.databases.get(usize::try_from(id).ok()?));
         match database {
@@ -48,7 +48,7 @@ impl Connection {
     }
 }
 
-/// The open database that a request is about.
+/// The ID of the open database that a request addresses.
 pub(super) fn database_of(request: &Request) -> Option<u64> {
     match request {
         Request::Prepare { db, .. }

@@ -41,7 +41,7 @@ impl Connection {
             && !self.access.subject().is_admitted()
     }
 
-    /// Applies the client's present rights to what it has open.
+    /// Applies the client's current rights to its open databases and import.
     pub(super) async fn reassess(&mut self, watch: &mut Watch) {
         if let Err(failure) = self.restrict().await {
             self.abandon();
@@ -108,7 +108,7 @@ impl Connection {
         })
     }
 
-    /// Carries out an allowed request, unless access is revoked first.
+    /// Executes an authorized request, unless access is revoked first.
     pub(super) async fn execute_until_revoked(
         &mut self,
         request: Request,

@@ -1,6 +1,6 @@
-//! Requests for whole databases: export, dump, and the list of what there is.
+//! Requests for whole databases: export, dump and listing.
 //!
-//! A client may say after the name that the copy may be [stale](crate::sessions::staleness).
+//! A parameter after the database name can allow a [stale](crate::sessions::staleness) copy.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::sessions::export::{Export, PageSink, Pages};
 use crate::sessions::failure::Failure;
 use crate::sessions::staleness::Staleness;
 
-/// An export on its way to a client.
+/// Sends the pages of an export to the client.
 struct ExportSink<'c> {
     connection: &'c mut Connection,
 }
@@ -35,8 +35,8 @@ impl PageSink for ExportSink<'_> {
 }
 
 impl Connection {
-    /// What the name says of staleness, as in OPEN, unless a database has all of it for its name. OPEN cannot name such a one: this
-    /// is how it is saved.
+    /// Splits the staleness parameter off a name, as in OPEN, unless a database has exactly that name. OPEN cannot
+    /// address such a database, so an export is the only way to recover it.
     async fn read_name<'n>(&self, name: &'n str) -> Result<(&'n str, Option<Staleness>), Failure> {
         if name.contains('?') {
             let (handle, whole) = (self.context.handle.clone(), name.to_owned());
@@ -70,11 +70,11 @@ impl Connection {
 
     pub(super) async fn dump(&mut self, name: String) -> Result<Response, Failure> {
         let (name, staleness) = self.read_name(&name).await?;
-        // Clients of dqlite ask whichever node they like.
+        // dqlite clients send DUMP to any node.
         let follows = !self.context.handle.status.borrow().leads;
         let staleness = staleness.or(follows.then_some(Staleness::Unlimited));
         let copied = match self.copy(name, staleness).await {
-            // It leads no more, because no quorum is left. What it has it can still give.
+            // The leader has lost its quorum, but can still return its local data.
             Err(failure) if staleness.is_none() && failure.is_leadership_error() => {
                 self.copy(name, Some(Staleness::Unlimited)).await?
             }

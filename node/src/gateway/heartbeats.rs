@@ -21,7 +21,7 @@ pub(super) struct Heartbeats {
 struct State {
     /// When the last heartbeat was due. `None` until the client requests them.
     last: Option<Instant>,
-    /// Messages are being written, or their write was cancelled.
+    /// A write of messages is in progress, or was cancelled.
     is_writing: bool,
     /// The rest of a heartbeat of which the socket has accepted a part.
     unsent: &'static [u8],

@@ -1,4 +1,4 @@
-//! How long a client may be silent with what it keeps from others.
+//! Idle timeouts: limits how long a silent client can hold locks, snapshots and memory.
 
 use std::future::pending;
 use std::task::Poll;
@@ -12,14 +12,14 @@ use super::inbox::{Inbox, Received};
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::snapshots;
 
-/// A client that has sent nothing for this long keeps no pages in memory.
+/// The page caches of a client that is idle for this long are freed.
 const TRIM_AFTER: Duration = Duration::from_secs(10);
 /// A client that has sent nothing for this long releases its database if the node requests that.
 const RELEASE_AFTER: Duration = Duration::from_millis(250);
 
 impl Connection {
-    /// The next message; none when there will be no more, or none came for too long while others may be waiting for what
-    /// this client keeps from them.
+    /// Returns the next message. Returns `None` if the connection has ended, or if the client has timed out while it
+    /// may be blocking others.
     pub(super) async fn next_message(&mut self, inbox: &mut Inbox) -> Option<Received> {
         // A busy client with many databases must not keep them all open.
         if self.databases.len() > 1 {
@@ -57,11 +57,11 @@ impl Connection {
         }
     }
 
-    /// Waits until the client has been silent for longer than it may, in the middle of what it has begun.
+    /// Completes when the client has been idle for too long in a transaction or import.
     async fn idle_timeout_expires(&self) {
         let (limit, for_writers) = (self.context.idle_transaction, self.context.idle_writer);
         if !for_writers.is_zero() && (limit.is_zero() || for_writers < limit) {
-            // One after the other: in the ordinary case the client goes on at once, and none of it is needed.
+            // Sleep first: the client usually continues at once, and the rest is then never set up.
             tokio::time::sleep(for_writers).await;
             tokio::select! {
                 name = self.keeps_writers_waiting() => {
@@ -83,7 +83,7 @@ impl Connection {
         );
     }
 
-    /// Waits until somebody wants to write to a database whose write lock the client has, and returns the database's name.
+    /// Waits until another client waits for a write lock that this client holds, and returns the name of the database.
     async fn keeps_writers_waiting(&self) -> String {
         let kept = self
             .databases
@@ -106,8 +106,8 @@ impl Connection {
         .await
     }
 
-    /// The next message of a client that keeps nothing from others. If it takes long, what is open here only for this client
-    /// is not to stay open.
+    /// Returns the next message of a client that blocks no others. During a long wait, the resources held for it are
+    /// released.
     async fn next_of_idle(&mut self, inbox: &mut Inbox) -> Option<Received> {
         if self.databases.iter().any(ClientDatabase::is_idle_follower) {
             let idle = self.context.handle.following.idle();
@@ -166,7 +166,7 @@ impl Connection {
         }
     }
 
-    /// Whether a transaction is open, or an import under way.
+    /// Whether a transaction or import is in progress.
     fn blocks_others(&self) -> bool {
         self.import.is_some()
             || self.preparing.is_some()
@@ -174,7 +174,7 @@ impl Connection {
     }
 }
 
-/// Waits for the time `limit`; for ever if that is zero.
+/// Sleeps for `limit`, or forever if it is zero.
 async fn sleep_unless_zero(limit: Duration) {
     if limit.is_zero() {
         pending().await

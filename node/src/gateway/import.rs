@@ -1,4 +1,4 @@
-//! Requests that bring whole databases, page by page.
+//! Import requests, which upload a database page by page.
 
 use bytes::Bytes;
 use ferrolite_sql::convert::ConversionOptions;
@@ -39,15 +39,15 @@ impl Connection {
         first_page: u64,
         pages: &Bytes,
     ) -> Result<Response, Failure> {
-        // Taken out: whatever fails below drops it, and that abandons the import.
+        // Taken out, so that a failure below drops the import, which abandons it.
         let mut import = self.import.take().ok_or_else(no_import)?;
         import.take(first_page, pages).await?;
         self.import = Some(import);
         Ok(Response::Empty)
     }
 
-    /// Has the import that is under way looked at, and converted if it must. Answers soon, with how much of that is done and of how much;
-    /// the import can be committed when these are the same.
+    /// Starts or polls the validation and conversion of the import. Responds promptly with the completed and total
+    /// work. The import can be committed once the two are equal.
     pub(super) async fn prepare_import(
         &mut self,
         lossy: bool,

@@ -1,12 +1,12 @@
-//! What a client sends: messages cut off its socket, in order.
+//! Reads and frames the messages of a client.
 //!
-//! A connection answers one request at a time, and reads the next only when it is done. While a request takes longer, somebody
-//! has to look out for the two things that cannot wait in the queue, an INTERRUPT and the end of the connection; both make
-//! the statement that runs end soon. That is [`Inbox::watch`], which runs beside the request and keeps what else it reads.
+//! A connection handles one request at a time and takes the next only afterwards. Two events cannot wait in the queue
+//! during a long request: an INTERRUPT and a disconnect. Both stop the running statement. [`Inbox::watch`] runs
+//! concurrently with the request to detect them, and queues any other messages.
 //!
-//! To wake a thread for a request costs more than to run a small statement. Where others wait for what this client does, in
-//! the middle of a write transaction, [`Inbox::next_soon`] looks out for the next request before it sleeps, as
-//! [`Socket`] says.
+//! Waking a thread for a request costs more than running a small statement. When other clients wait for this one, in
+//! the middle of a write transaction, [`Inbox::next_soon`] busy-polls the [`Socket`] for the next request before it
+//! sleeps.
 //!
 //! Until the client is [admitted](Inbox::admit), its messages must be small, and only one is read ahead.
 
@@ -24,22 +24,23 @@ use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::users::LOGIN_BYTES;
 
-/// A connection that says nothing keeps no more memory than this for its next request, nor for its next answer.
+/// An idle connection keeps at most this much memory for each of its input and output buffers.
 pub(super) const KEPT_BYTES: usize = 4 << 10;
-/// Room for the next request, most of which are smaller: a read that fills all of its room has to be followed by another.
+/// Minimum buffer space for a read. Most requests are smaller, which matters because a read that fills the buffer must
+/// be followed by another.
 const MIN_READ_BYTES: usize = 512;
-/// Requests that a client may send ahead of the answers.
+/// Maximum number of pipelined requests that are read ahead.
 const QUEUED_REQUESTS: usize = 64;
 /// The largest message other than LOGIN from a client that is not admitted.
 const ANONYMOUS_BYTES: usize = 4 << 10;
 
-/// A message, or why there will be no more.
+/// A message, or the error that ends the connection.
 pub(super) type Received = Result<(Header, Bytes), Failure>;
 
 /// See the [module](self).
 pub(super) struct Inbox {
     socket: Arc<Socket>,
-    /// Bytes that are no whole message yet.
+    /// Bytes that do not form a complete message yet.
     buffer: BytesMut,
     limit_bytes: u64,
     is_admitted: bool,
@@ -50,7 +51,7 @@ pub(super) struct Inbox {
 }
 
 impl Inbox {
-    /// Messages of at most `limit_bytes` from `socket`, of which `received` has come already.
+    /// Reads messages of at most `limit_bytes` from `socket`. `received` holds bytes that were already read.
     pub(super) fn new(socket: Arc<Socket>, received: BytesMut, limit_bytes: u64) -> Self {
         Self {
             heartbeats: Arc::new(Heartbeats::new(Arc::clone(&socket))),
@@ -69,7 +70,7 @@ impl Inbox {
         self.is_admitted = is_admitted;
     }
 
-    /// Says when the statement that runs is to end.
+    /// The flags that interrupt the running statement.
     pub(super) fn interrupts(&self) -> Arc<Interrupts> {
         Arc::clone(&self.interrupts)
     }
@@ -78,7 +79,7 @@ impl Inbox {
         Arc::clone(&self.heartbeats)
     }
 
-    /// The next message; none when there will be no more. It may be dropped while it waits.
+    /// Returns the next message, or `None` at the end of the connection. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<Received> {
         loop {
             if let Some(message) = self.waiting.pop_front() {
@@ -94,20 +95,20 @@ impl Inbox {
         }
     }
 
-    /// The next message, as [`next`](Self::next), from a client that others wait for.
+    /// Like [`next`](Self::next), but busy-polls first. For a client that others wait for.
     pub(super) async fn next_soon(&mut self) -> Option<Received> {
         if self.waiting.is_empty() && !self.ended {
-            // What came is in the buffer, if anything did.
+            // Any bytes that arrive are added to the buffer.
             self.socket.look_out(&mut self.buffer);
         }
         self.next().await
     }
 
-    /// Reads on while a request is being answered, for as long as the caller likes.
+    /// Reads ahead while a request is being handled. Never completes.
     pub(super) async fn watch(&mut self) -> Infallible {
         let limit = if self.is_admitted { QUEUED_REQUESTS } else { 1 };
         while !self.ended && self.waiting.len() < limit {
-            // The request that is being answered may be the login that makes this message acceptable.
+            // The current request may be the login that makes this message acceptable.
             if self.read().await.is_err() {
                 break;
             }
@@ -115,7 +116,7 @@ impl Inbox {
         pending().await
     }
 
-    /// Refuses a message that is too large for a client that is not admitted, as soon as its header is there.
+    /// Rejects a message that is too large for an unauthenticated client, as soon as its header has arrived.
     fn check_size(&self) -> Result<(), Failure> {
         let Some(word) = self.buffer.first_chunk().filter(|_| !self.is_admitted) else {
             return Ok(());
@@ -139,7 +140,7 @@ impl Inbox {
             match take_message(&mut self.buffer, self.limit_bytes) {
                 Ok(Progress::Message(header, body)) => {
                     if body.len() > KEPT_BYTES {
-                        // What is left is a part of the same memory, and would keep all of it.
+                        // The remainder shares the large allocation and would keep it alive.
                         self.buffer = BytesMut::from(&*self.buffer);
                     }
                     if header.kind == Request::INTERRUPT {
@@ -154,7 +155,7 @@ impl Inbox {
                     self.buffer.reserve(reserve_bytes.max(MIN_READ_BYTES));
                     match self.socket.read(&mut self.buffer).await {
                         Ok(1..) => {}
-                        // The end, orderly or not: nobody waits for an answer any more.
+                        // After an orderly close or an error, no client waits for a response.
                         Ok(0) | Err(_) => {
                             self.interrupts.client_gone();
                             self.ended = true;
@@ -174,7 +175,7 @@ impl Inbox {
 }
 
 impl Drop for Inbox {
-    /// Nobody reads what the client says any more, so a statement of it that runs is of no use: also when the node stops.
+    /// Interrupts the running statement, whose result can no longer be delivered. This also happens at shutdown.
     fn drop(&mut self) {
         self.interrupts.client_gone();
     }
@@ -189,7 +190,7 @@ mod tests {
 
     const LARGE: usize = 1 << 20;
 
-    /// A large request leaves nothing behind on a connection that stays open, also when another one came with it.
+    /// The memory of a large request is freed on an open connection, even if another request arrived with it.
     #[tokio::test]
     async fn the_memory_of_a_large_request_is_given_back() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,15 +1,17 @@
-//! The client protocol: what a connection asks, and who answers it.
+//! The front end for the dqlite wire protocol.
 //!
-//! Each connection has one task. It takes the requests one by one, in order, and writes the answers; while a request takes
-//! longer it also looks out for what cannot wait ([`inbox`]). A request that fails is answered with a FAILURE and the
-//! connection lives on, unless the bytes make no sense any more.
+//! Each connection has one task, which handles requests in order and writes the responses. During a long request it
+//! also watches for an interrupt or disconnect ([`inbox`]). A failed request gets a FAILURE response, and the
+//! connection stays open unless the error is fatal, such as broken framing.
 //!
-//! Everything that belongs to a connection, open databases, statements, a transaction and the write lock, is owned by that
-//! task. When the client vanishes it is dropped, and so is all of that.
+//! The task owns all state of the connection: open databases, statements, the transaction and the write lock. All of it
+//! is dropped when the client disconnects.
 //!
-//! What the client may do is asked of its [`Access`] before a request is carried out, and [enforced](enforcement) from then on.
+//! Each request is authorized against the client's [`Access`] before it runs, and rights are [enforced](enforcement)
+//! from then on.
 //!
-//! SQL is run by [`sessions`](crate::sessions); [`admin`] answers for the cluster, and [`export`] moves whole databases.
+//! [`sessions`](crate::sessions) runs the SQL and [`rows`] encodes its results. [`admin`] handles cluster requests, and
+//! [`export`] and [`import`] transfer whole databases.
 
 mod admin;
 mod changes;
@@ -47,12 +49,13 @@ use crate::sessions::staleness::Staleness;
 use crate::sessions::text::{Text, has_tail};
 use crate::users::{Access, Caller};
 
-/// Databases that one connection may have open.
+/// Maximum number of open databases per connection.
 const MAX_OPEN_DATABASES: usize = 256;
-/// How long a client that is being turned away may say nothing.
+/// Idle timeout for a client that is being rejected.
 const REJECTED_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Serves a client whose handshake was `version`; `received` is what came after it already.
+/// Serves a client after its handshake for `version`. `received` holds the bytes that were already read after the
+/// handshake.
 pub(crate) async fn serve(
     context: Arc<Context>,
     version: Version,
@@ -83,8 +86,8 @@ pub(crate) async fn serve(
     }
 }
 
-/// Serves a client for which there is no place: it learns what it asks about the cluster, and why it gets no database. It has to be
-/// quick.
+/// Serves a client that exceeds the connection limit, with a short idle timeout. It can query the cluster, but a
+/// request for a database fails with `reason`.
 pub(crate) async fn turn_away(
     context: Arc<Context>,
     version: Version,
@@ -116,16 +119,16 @@ struct Connection {
     out: Output,
     databases: Vec<ClientDatabase>,
     import: Option<Import>,
-    /// The database that is imported.
+    /// The name of the database that is being imported.
     importing: Option<String>,
     preparing: Option<ImportPreparation>,
-    /// Why this client can have no database, if it cannot.
+    /// If set, requests for a database are rejected with this reason.
     rejection: Option<String>,
     /// When the connection closes unless the client logs in.
     login_deadline: Option<Instant>,
-    /// The answer to the next request, if work was rolled back while the client was silent.
+    /// The response to the next request, if work was rolled back while the client was idle.
     revoked: Option<Failure>,
-    /// The present request was cancelled and gets no answer.
+    /// The current request was cancelled and gets no response.
     closes_silently: bool,
     positions: changes::Positions,
 }
@@ -159,7 +162,7 @@ impl Connection {
         (connection, inbox)
     }
 
-    /// Answers one message. An error is the reason to end the connection.
+    /// Handles one message. An error is the reason to close the connection.
     async fn answer(&mut self, message: Received, watch: &mut Watch) -> Result<(), String> {
         self.out.begin();
         let request = message.and_then(|(header, body)| Ok(decode_request(header, body)?));
@@ -203,7 +206,7 @@ impl Connection {
         Err(failure.message)
     }
 
-    /// Checks that the client may make a request, and carries it out.
+    /// Authorizes a request and executes it.
     async fn handle(&mut self, request: Request, watch: &mut Watch) -> Result<(), Failure> {
         if let Some(reason) = &self.rejection
             && needs_database(&request)
@@ -351,13 +354,13 @@ impl Connection {
     }
 }
 
-/// The database that a client calls `db`.
+/// The open database with the ID `db`.
 fn find(databases: &mut [ClientDatabase], db: u64) -> Result<&mut ClientDatabase, Failure> {
     usize::try_from(db)
         .ok()
         .and_then(|db| databases.get_mut(db))
         .ok_or_else(|| {
-            // On this code go-dqlite takes another connection.
+            // This code makes go-dqlite use another connection.
             Failure::new(ErrorCode::NOTFOUND, "no database opened with that id")
         })
 }

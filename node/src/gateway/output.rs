@@ -1,4 +1,4 @@
-//! What a client is sent.
+//! Buffered output to a client.
 
 use std::sync::Arc;
 
@@ -11,17 +11,17 @@ use super::inbox::KEPT_BYTES;
 use super::rows::BatchSink;
 use crate::sessions::failure::Failure;
 
-/// Answers are written out as soon as this much has gathered.
+/// The buffer is flushed when it reaches this size.
 const WRITE_BYTES: usize = 64 << 10;
 
-/// Answers on their way to a client, which are written together.
+/// Buffers responses so that they are written together.
 pub(super) struct Output {
     buffer: BytesMut,
     socket: Arc<Socket>,
     heartbeats: Arc<Heartbeats>,
-    /// A write is under way, or was cancelled after an unknown number of bytes.
+    /// A write is in progress, or was cancelled after an unknown number of bytes.
     is_writing: bool,
-    /// The present answer has rows, whose last message may be incomplete.
+    /// The current response has rows, whose last message may be incomplete.
     has_rows: bool,
 }
 
@@ -49,7 +49,7 @@ impl Output {
         })
     }
 
-    /// The answer to the next request begins.
+    /// Starts the response to the next request.
     pub(super) fn begin(&mut self) {
         self.has_rows = false;
     }
@@ -76,7 +76,7 @@ impl BatchSink for Output {
     async fn send(&mut self, batch: Bytes) -> Result<(), Failure> {
         self.has_rows = true;
         if batch.len() > WRITE_BYTES {
-            // A large value is not copied once more.
+            // A large batch bypasses the buffer to avoid a copy.
             self.flush().await.map_err(|error| gone(&error))?;
             let written = self.heartbeats.write_all(&batch).await;
             return written.map_err(|error| gone(&error));

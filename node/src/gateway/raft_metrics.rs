@@ -1,19 +1,19 @@
-//! What the consensus counts, as a node's status shows it under `raft`.
+//! Raft metrics for the `raft` field of a node's status.
 
 use ferrolite_consensus::{PeerMode, PeerStatus};
 use serde_json::{Map, Value};
 
 use crate::replica::event::Status;
 
-/// The fields of a struct under their own names.
+/// Builds a JSON map from the named fields of a struct.
 macro_rules! fields {
     ($from:expr; $($name:ident)*) => {
         Map::from_iter([$((stringify!($name).to_owned(), Value::from($from.$name))),*])
     };
 }
 
-/// The consensus's [`Metrics`](ferrolite_consensus::Metrics), except those that the status has elsewhere, and what a leader
-/// knows about its peers.
+/// The consensus [`Metrics`](ferrolite_consensus::Metrics) that are not elsewhere in the status, and the leader's view
+/// of its peers.
 pub(super) fn status(status: &Status) -> Value {
     let mut shown = fields! { status.metrics;
         pre_elections elections elections_won votes_granted quorum_lost

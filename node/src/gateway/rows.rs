@@ -1,4 +1,4 @@
-//! Results as messages of dqlite's protocol.
+//! The row format of the dqlite protocol: results encoded as ROWS messages.
 
 use std::sync::Arc;
 
@@ -18,14 +18,14 @@ use crate::sessions::streaming::{Client, RowFormat, Sink};
 #[derive(Debug)]
 pub(crate) enum Messages {}
 
-/// Whole messages, or one that comes in pieces.
+/// Complete messages, or one large message that is streamed in pieces.
 #[derive(Debug)]
 pub(crate) enum Batch {
     Whole(Bytes),
     Pieces(mpsc::Receiver<Bytes>),
 }
 
-/// Where batches of rows go.
+/// A sink for encoded batches of rows.
 pub(crate) trait BatchSink {
     async fn send(&mut self, batch: Bytes) -> Result<(), Failure>;
 }
@@ -54,7 +54,7 @@ impl RowFormat for Messages {
         cached: &mut CachedStatement,
         sink: &mut impl Sink<Self>,
     ) -> Result<Batch, Error> {
-        // The columns are known for certain once it runs.
+        // The columns are final only after the first step.
         let mut step = session.sql.step(&mut cached.statement)?;
         let shape = cached.shape();
         let (mut encoder, kinds) = (
@@ -104,7 +104,7 @@ impl RowFormat for Messages {
     }
 }
 
-/// Adds a row to a result, or gives it to `sink` in pieces. Says whether it is large.
+/// Adds a row to the result, or streams it to `sink` in pieces. Returns whether the row is large.
 fn push_row<'a>(
     encoder: &mut RowsEncoder,
     row: impl Iterator<Item = ferrolite_wire::ValueRef<'a>> + Clone,

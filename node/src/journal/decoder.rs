@@ -1,4 +1,4 @@
-//! The entries of the log, made into records of the journal.
+//! Decodes log entries into journal records.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -22,35 +22,35 @@ use crate::error::Error;
 use crate::storage::disk_space::DiskState;
 use crate::storage::store::Store;
 
-/// Changes of a large transaction are cut into records of about this many bytes.
+/// The changes of a large transaction are split into records of about this many bytes.
 const RECORD_BYTES: usize = 128 << 10;
-/// Records are written out when so many bytes of them have gathered.
+/// Buffered records are written when they reach this size.
 const WRITE_BYTES: usize = 1 << 20;
 /// The number of databases whose pages and schema stay cached.
 const CACHED_DATABASES: usize = 8;
 
-/// What is known while the journal is written.
+/// The state of the journal's writer.
 pub(super) struct Decoder {
-    /// Entries up to here were looked at.
+    /// The last entry that was scanned.
     seen: Index,
-    /// Entries up to here were in the log when [`SWITCH`] was loaded, and so are in its state.
+    /// Entries up to this one were in the log when [`SWITCH`] was loaded, so its state includes them.
     loaded: Index,
-    /// Of entries up to here the journal has the changes.
+    /// The last entry whose changes are in the journal.
     through: Index,
     open: Assembler,
-    /// The databases whose changes are kept.
+    /// The captured databases.
     followed: BTreeSet<String>,
-    /// [`SWITCH`], and those of them that are cached or were written since the last checkpoint.
+    /// [`SWITCH`], and the captured databases that are cached or were written since the last checkpoint.
     tracked: BTreeMap<String, Tracked>,
     /// The databases with caches, the most recently written last.
     cached: VecDeque<String>,
-    /// The fingerprint at the last entry that was taken in.
+    /// The fingerprint at the last decoded entry.
     fingerprint: u32,
-    /// Fingerprints that are in no record yet.
+    /// Fingerprints that are not in a record yet.
     fingerprints: Vec<u8>,
     /// Records that are not written yet.
     records: Vec<u8>,
-    /// There is less room on the disk than there should be.
+    /// Disk space is low.
     is_short: bool,
 }
 
@@ -65,7 +65,7 @@ impl fmt::Debug for Decoder {
 }
 
 impl Decoder {
-    /// Goes on where the journal ends, or anew if that lacks something.
+    /// Resumes at the end of the journal, or restarts it if entries are missing.
     pub(super) fn begin(journal: &Journal, store: &Store) -> Result<Self, Error> {
         let segment_set = &journal.segment_set;
         let target = store.mark.target();
@@ -85,7 +85,7 @@ impl Decoder {
         };
         let switch = Tracked::load(store, SWITCH, decoder.through)?;
         decoder.fingerprint = journal.fingerprint(store, decoder.through);
-        // The first scan of the log loads those of the databases that it has transactions of.
+        // The first scan of the log loads the databases that have transactions in it.
         match kept {
             Some((names, _)) => decoder.followed.extend(names),
             None => {
@@ -100,12 +100,12 @@ impl Decoder {
         Ok(decoder)
     }
 
-    /// Whether nobody wants any changes.
+    /// Whether no database is captured.
     pub(super) fn is_idle(&self) -> bool {
         self.followed.is_empty()
     }
 
-    /// Takes in the entries up to `to`.
+    /// Decodes the entries up to `to`.
     pub(super) fn take(
         &mut self,
         journal: &Journal,
@@ -120,7 +120,7 @@ impl Decoder {
         self.is_short = store.space.look() == Some(DiskState::Short);
         let mut attempts = 0;
         loop {
-            // At the beginning, the parts of transactions that have not ended are looked at once more. None is from before the mark.
+            // The first scan rereads the parts of unfinished transactions. None of them precedes the checkpoint mark.
             let from = self.seen.max(store.mark.done()).saturating_add(1);
             let scanned = store.scan(from, to.saturating_add(1), |entry| {
                 let index = entry.index;
@@ -149,9 +149,9 @@ impl Decoder {
         self.write(&journal.segment_set, self.through, false)
     }
 
-    /// Notes durably that all is here up to where it is.
+    /// Durably records that the journal is complete up to its current entry.
     pub(super) fn see(&mut self, segment_set: &SegmentSet, store: &Store) -> Result<(), Error> {
-        // Without a checkpoint in between nothing would be gained by another record.
+        // Another record is needed only if the journal is ahead of the checkpoint target.
         if self.through > store.mark.target() {
             put(&mut self.records, Kind::Seen, self.through, "", b"");
             self.write(segment_set, self.through, false)?;
@@ -177,7 +177,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// Makes a record of the fingerprints that have gathered, the last of which is that of the entry `index`.
+    /// Writes the buffered fingerprints to a record. The last one belongs to the entry `index`.
     fn put_fingerprints(&mut self, index: Index) {
         if !self.fingerprints.is_empty() {
             put(
@@ -212,7 +212,7 @@ impl Decoder {
         }
         let header = PartHeader::decode(&entry.payload)?;
         let committed = self.open.take(entry.index, &header);
-        // One that began before the mark was complete then.
+        // A transaction that began before the mark was already complete at the mark.
         let committed = committed.filter(|committed| committed.whole);
         match committed {
             Some(committed) if entry.index > self.loaded || header.database != SWITCH => {
@@ -241,7 +241,7 @@ impl Decoder {
         let last = Part::decode(entry.payload)?;
         let changed = Changed::new(store, committed, entry.index, &last)?;
         if entry.index <= self.through {
-            // The journal has had it since before a restart.
+            // The journal already has this transaction from before a restart.
             tracked.take(&changed);
         } else if name == SWITCH {
             let followed = followed(&tracked.after(store, &changed))?;
@@ -284,7 +284,7 @@ impl Decoder {
         Ok(())
     }
 
-    /// Keeps the changes of these databases, and of no others, from after the entry `since` on. Returns those that are new.
+    /// Captures exactly these databases after the entry `since`. Returns those that were added.
     fn follow(
         &mut self,
         segment_set: &SegmentSet,
@@ -309,7 +309,7 @@ impl Decoder {
     }
 }
 
-/// The databases whose changes are to be kept, as [`SWITCH`] says in this state.
+/// The captured databases, according to this state of [`SWITCH`].
 fn followed(state: &dyn State) -> Result<BTreeSet<String>, Error> {
     let mut names = BTreeSet::new();
     if state.pages() == 0 {
@@ -326,7 +326,7 @@ fn followed(state: &dyn State) -> Result<BTreeSet<String>, Error> {
             && row.table.name == "followed"
             && let Some(after) = row.after
             && let Some(ValueRef::Text(name)) = after.values.first()
-            // Its own changes are of no interest, and those of the users are secrets.
+            // The cluster's own databases are never captured. The users database contains secrets.
             && !name.starts_with("ferrolite.")
         {
             names.insert((*name).to_owned());
@@ -337,7 +337,7 @@ fn followed(state: &dyn State) -> Result<BTreeSet<String>, Error> {
     Ok(names)
 }
 
-/// What has happened to a part of the schema.
+/// The name of an operation on a schema object.
 fn deed(deed: Operation) -> &'static str {
     match deed {
         Operation::Insert => "create",
@@ -346,15 +346,15 @@ fn deed(deed: Operation) -> &'static str {
     }
 }
 
-/// The changes of a transaction on their way into records.
+/// Encodes the changes of a transaction into records.
 struct RecordWriter<'w> {
     decoder: &'w mut Decoder,
     segment_set: &'w SegmentSet,
     name: &'w str,
     changes: Changes,
-    /// About how long they are.
+    /// The approximate size of the buffered changes.
     bytes: usize,
-    /// The number of the next one.
+    /// The number of the next change.
     next: u64,
     /// The table of the last row.
     table: Option<(Arc<rows::Table>, Arc<ChangedTable>)>,
@@ -433,7 +433,7 @@ impl RecordWriter<'_> {
         }
     }
 
-    /// Makes a record of the changes that have gathered.
+    /// Writes the buffered changes to a record.
     fn put(&mut self, kind: Kind) -> Result<(), Error> {
         self.changes.is_last = kind == Kind::Changes;
         let content = self.changes.encode();
@@ -446,7 +446,7 @@ impl RecordWriter<'_> {
     }
 
     fn finish(mut self) -> Result<(), Error> {
-        // A transaction that has changed no row, such as a VACUUM, is not told.
+        // A transaction without row changes, such as a VACUUM, is not reported.
         match self.next {
             1 => Ok(()),
             _ => self.put(Kind::Changes),

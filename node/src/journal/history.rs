@@ -1,8 +1,9 @@
-//! Fingerprints, which tell histories of a cluster apart.
+//! Fingerprints, which distinguish the histories of a cluster.
 //!
-//! The fingerprint at a log index is the checksum of the last entry, up to that index, that belongs to a transaction. Such an entry
-//! contains a random transaction id and its commit time, so clones never write the same one, even with equal terms. Two logs that
-//! share it share everything before it. The journal stores a fingerprint for each index, so they outlive the log.
+//! The fingerprint at a log index is the checksum of the last entry, up to that index, that belongs to a transaction.
+//! Such an entry contains a random transaction ID and its commit time, so clones never write the same one, even with
+//! equal terms. Two logs that share it share everything before it. The journal stores a fingerprint for each index, so
+//! they outlive the log.
 
 use ferrolite_consensus::{ClusterId, EntryKind, Index};
 use ferrolite_wire::changes::History;
@@ -10,7 +11,7 @@ use ferrolite_wire::changes::History;
 use super::Journal;
 use crate::storage::store::Store;
 
-/// In place of a fingerprint that this node cannot compute.
+/// Marks a fingerprint that this node cannot compute.
 pub(crate) const UNKNOWN: u32 = 0;
 
 /// The fingerprint of an entry that belongs to a transaction.

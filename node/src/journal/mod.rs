@@ -1,23 +1,25 @@
-//! The journal of changes: what transactions have changed, row by row, in the databases whose changes somebody has asked for.
+//! The change journal: the row-level changes of the databases that have capture enabled.
 //!
-//! All nodes have the same log, and so each can tell by itself what a transaction has changed: it looks at the pages
-//! as they were before it, and as they are after it ([`pages`]). What that comes to is written down, for as long as it is kept, and
-//! read by those who [follow](crate::changes) a database. A position is the same on all nodes.
+//! All nodes have the same log, so each derives the changes of a transaction independently, by comparing the pages
+//! before and after it ([`pages`]). The result is stored for the retention period and read by
+//! [change feeds](crate::changes). A position is the same on all nodes.
 //!
 //! ```text
-//!              applied, and somebody waits ──┐
-//!  log ──► pages before and after ──► rows ──┴─► changes/N ──► readers
+//!           applied, and a subscriber waits ──┐
+//!  log ──► pages before and after ──► rows ──┴─► changes/N ──► subscribers
 //!              └── before a checkpoint may overwrite them
 //! ```
 //!
-//! - **The invariant.** A database file holds no page of an entry that the journal has not seen. Whoever is about to write pages
-//!   of entries up to `to` says so first ([`CheckpointObserver::see`]), and goes on once the journal has taken all of them, durably. So the
-//!   file, and the log after it, always have each page as it was.
-//! - **Which databases** is told by rows of a replicated one, [`SWITCH`]. The journal reads them off the same log: on every node the
-//!   changes of a database are kept from the same entry on. Where there is no such database nothing of this is done.
-//! - **Nobody waits for it.** A journal that cannot be written is given up, and begun anew with a later checkpoint. Its readers are
-//!   told that there is a gap; another node may have what this one lacks. It begins anew as well where its files say less than
-//!   the checkpoint mark: after a snapshot, or another release that did not know of it.
+//! - **Invariant.** A database file holds no page of an entry that the journal has not processed. Before pages of the
+//!   entries up to `to` are written, the writer calls [`CheckpointObserver::see`] and continues only once the journal
+//!   has stored those entries durably. The file and the log after it therefore always contain the previous image of
+//!   each page.
+//! - **The captured databases** are listed in a replicated database, [`SWITCH`]. The journal reads that list from the
+//!   same log, so capture starts at the same entry on every node. If that database does not exist, the journal does no
+//!   work.
+//! - **A failure blocks nothing.** A journal that cannot be written is discarded and restarted at a later checkpoint.
+//!   Its subscribers are notified of the gap, and another node may still have the changes. The journal also restarts if
+//!   it ends before the checkpoint mark, which happens after a snapshot or after running a release without a journal.
 
 mod decoder;
 pub(crate) mod history;
@@ -44,9 +46,9 @@ use crate::storage::commit_times::CommitTimes;
 use crate::storage::pages::TransactionIds;
 use crate::storage::store::{CheckpointObserver, Store};
 
-/// The database that says whose changes are kept.
+/// The database that lists the captured databases.
 pub(crate) const SWITCH: &str = ferrolite_users::schema::CHANGES_DATABASE;
-/// Its table, with a row for each of them.
+/// Creates its table, which has one row for each captured database.
 pub(crate) const FOLLOWED: &str =
     "CREATE TABLE IF NOT EXISTS followed (database TEXT NOT NULL PRIMARY KEY)";
 
@@ -56,10 +58,10 @@ const DIRECTORY: &str = "changes";
 #[derive(Debug)]
 pub(crate) struct Journal {
     segment_set: SegmentSet,
-    /// The last entry that may have changed whose changes are kept; 0 if nobody ever asked for any.
+    /// The last entry that may have changed the set of captured databases, or 0 if capture was never enabled.
     switched: AtomicU64,
     applied: watch::Sender<Index>,
-    /// The node stops.
+    /// The node is shutting down.
     is_ending: AtomicBool,
     /// The id of the cluster, which positions contain.
     pub(crate) cluster: OnceLock<watch::Receiver<ClusterId>>,
@@ -70,20 +72,20 @@ pub(crate) struct Journal {
     pub(crate) webhook: Webhook,
 }
 
-/// Who writes the journal: one thread at a time.
+/// The writer's state, used by one thread at a time.
 #[derive(Debug, Default)]
 struct Writer {
     decoder: Option<Decoder>,
-    /// No changes are kept, and no entry up to this one says otherwise.
+    /// No database is captured, and no entry up to this one changes that.
     idle_through: Index,
-    /// It was said why there is no journal.
+    /// The journal has failed, and the reason has been logged.
     has_failed: bool,
-    /// The database files are being replaced, and say nothing meanwhile.
+    /// The database files are being replaced and must not be read.
     is_held: bool,
 }
 
 impl Journal {
-    /// The journal of a node whose files are ready.
+    /// Opens the journal. The node's files must be ready.
     pub(crate) fn open(store: &Store, limits: Limits) -> Result<Arc<Self>, Error> {
         let segment_set = SegmentSet::new(store.space.part(DIRECTORY)?, limits, now);
         if let Err(error) = segment_set.open() {
@@ -122,12 +124,12 @@ impl Journal {
         time.or_else(|| self.times.of(index)).unwrap_or_else(now)
     }
 
-    /// How far this node has applied the log.
+    /// Subscribes to this node's applied index.
     pub(crate) fn progress(&self) -> watch::Receiver<Index> {
         self.applied.subscribe()
     }
 
-    /// Has those who follow a database go on elsewhere: the node stops.
+    /// Ends all feeds at shutdown, so that their subscribers continue on another node.
     pub(crate) fn end(&self) {
         self.is_ending.store(true, Ordering::Release);
         self.applied.send_modify(|_| {});
@@ -137,19 +139,20 @@ impl Journal {
         self.is_ending.load(Ordering::Acquire)
     }
 
-    /// Whether the changes of a database may be kept on some node. This one may not have read yet that they are, or not any more.
+    /// Whether a database may be captured on some node. This node may not have processed the latest change to the list
+    /// yet.
     pub(crate) fn may_keep(&self, name: &str) -> bool {
         let switched = self.switched.load(Ordering::Acquire);
         switched > 0
             && (self.segment_set.through() < switched || self.segment_set.first(name).is_some())
     }
 
-    /// From after which entry on the changes of a database are kept here, if they are.
+    /// The index after which this node has the changes of a database, if it is captured.
     pub(crate) fn first(&self, name: &str) -> Option<Index> {
         self.segment_set.first(name)
     }
 
-    /// Takes in everything that is applied. Blocks on the disk.
+    /// Processes all applied entries. Blocks on the disk.
     pub(crate) fn catch_up(&self, store: &Store) {
         let applied = *self.applied.borrow();
         if applied > self.segment_set.through() {
@@ -157,12 +160,13 @@ impl Journal {
         }
     }
 
-    /// The changes of a database that follow the cursor; none if there are no more now. Blocks on the disk.
+    /// Returns the changes after the cursor, or an empty list if there are none yet. Blocks on the disk.
     pub(crate) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, ReadError> {
         self.segment_set.read(name, cursor)
     }
 
-    /// Takes in the entries up to `to`, `durably` if pages of them are about to reach the files. Says whether the log has them all.
+    /// Processes the entries up to `to`, `durably` if their pages are about to be written to the files. Returns false
+    /// if the log does not have them all yet, or the files are being replaced.
     fn take(&self, store: &Store, to: Index, durably: bool) -> bool {
         let switched = self.switched.load(Ordering::Acquire);
         let mut writer = self.writer.lock();
@@ -175,7 +179,7 @@ impl Journal {
         if writer.has_failed && !durably {
             return true;
         }
-        // An engine that leads runs ahead of its own log.
+        // The leader's engine runs ahead of its own log.
         if store.log.last_index() < to {
             return false;
         }
@@ -210,7 +214,7 @@ impl CheckpointObserver for Journal {
         let mut writer = self.writer.lock();
         writer.is_held = false;
         writer.idle_through = 0;
-        // There may be a database now that says whose changes are kept, and the journal has not seen it.
+        // The new files may include a [`SWITCH`] that the journal has not processed.
         let unseen = self.segment_set.through().saturating_add(1);
         self.switched.fetch_max(unseen, Ordering::AcqRel);
     }
@@ -246,7 +250,7 @@ fn unwritten(error: std::io::Error) -> Error {
     Error::io("writing the journal of changes", error)
 }
 
-/// The time, in microseconds since 1970.
+/// The Unix time in microseconds.
 fn now() -> u64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     since.map_or(0, |since| {

@@ -1,9 +1,9 @@
-//! The pages of a database as they were before a transaction, and as they are after it.
+//! Page images of a database before and after a transaction.
 //!
-//! No page reaches the database file before the journal has seen the transaction that changed it. So the file, and the log
-//! after the checkpoint mark, have each page as it was: where the log has changed it since, its last image there is the one, and
-//! otherwise that of the file, which nobody writes to meanwhile. What a checkpoint has made good the log may let go of; then the
-//! file has that very image.
+//! No page reaches the database file before the journal has processed the transaction that changed it. The file and the
+//! log after the checkpoint mark therefore contain the previous image of each page: the last image in the log if there
+//! is one, and otherwise the image in the file, which is not written meanwhile. The log may discard entries that have
+//! been checkpointed, and the file then has the same image.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
@@ -20,26 +20,26 @@ use crate::error::Error;
 use crate::storage::deletion;
 use crate::storage::store::Store;
 
-/// Maximum bytes of images that are remembered for each database.
+/// Maximum size of the page cache for each database.
 const MAX_CACHE_BYTES: usize = 4 << 20;
-/// Where a database says how many pages it has.
+/// The header field that holds the database size in pages.
 const SIZE: std::ops::Range<usize> = 28..32;
-/// How often the log may let go of what is being read.
+/// Maximum number of retries when the log is compacted during a read.
 pub(super) const ATTEMPTS: usize = 10;
 
-/// In place of the size of a database that the log says nothing of: its file has it.
+/// Marks a size that the log does not provide. It has to be read from the file.
 const UNKNOWN: u32 = u32::MAX;
 
 type Image = Arc<[u8]>;
 
-/// A database whose transactions are followed.
+/// The page-level state of a captured database.
 pub(super) struct Tracked {
     name: String,
-    /// Pages that it has.
+    /// The size in pages.
     size: u32,
     /// The last images of pages in the log since the checkpoint mark, each with the entry that committed it.
     places: BTreeMap<u32, (FramePlace, Index)>,
-    /// The mark when it was last looked at.
+    /// The checkpoint mark when it was last checked.
     done: Index,
     /// The entry that committed its last transaction since the mark; 0 if there is none.
     last: Index,
@@ -47,7 +47,7 @@ pub(super) struct Tracked {
     pub(super) reader: Reader,
 }
 
-/// Images of the present state, as far as they are remembered.
+/// A cache of page images.
 #[derive(Default)]
 struct Images {
     known: HashMap<u32, Image>,
@@ -72,18 +72,18 @@ impl Images {
 
 /// The pages that a transaction has changed.
 pub(super) struct Changed {
-    /// By their numbers: the last image of each, with the entry that has it.
+    /// The last image of each page, with the entry that contains it, by page number.
     frames: BTreeMap<u32, (Index, Written)>,
-    /// Pages that the database has after it; none if that deletes the database.
+    /// The database size in pages after the transaction, or 0 if it deletes the database.
     size: u32,
-    /// The entry that commits it.
+    /// The entry that commits the transaction.
     index: Index,
 }
 
 enum Written {
-    /// It is in memory already.
+    /// The frame is already in memory.
     Frame(Frame),
-    /// Of a large transaction.
+    /// The location of a frame of a large transaction.
     Place(FramePlace),
 }
 
@@ -97,7 +97,7 @@ impl Written {
 }
 
 impl Changed {
-    /// Those of the transaction that ends with this entry.
+    /// Collects the changed pages of the transaction that ends with this entry.
     pub(super) fn new(
         store: &Store,
         committed: &Committed,
@@ -121,7 +121,7 @@ impl Changed {
             };
             frames.insert(frame.page_no(), (index, written));
         }
-        // A page that the same transaction cut off again is not there afterwards.
+        // Drops pages that the same transaction has truncated.
         frames.retain(|number, _| *number <= size);
         Ok(Self {
             frames,
@@ -137,7 +137,7 @@ impl Changed {
 }
 
 impl Tracked {
-    /// A database as the entry `to` has left it.
+    /// Loads the state of a database after the entry `to`.
     pub(super) fn load(store: &Store, name: &str, to: Index) -> Result<Self, Error> {
         let mut attempts = 0;
         loop {
@@ -158,7 +158,8 @@ impl Tracked {
         Ok(tracked)
     }
 
-    /// The same, where the next step is to [`take`](Self::take) a transaction, which has the size.
+    /// Like [`of_file`](Self::of_file), for a caller that will [`take`](Self::take) a transaction next, which provides
+    /// the size.
     pub(super) fn without_size(store: &Store, name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -192,7 +193,7 @@ impl Tracked {
         let mut tracked = Self::without_size(store, name);
         let done = tracked.done;
         let mut open = Assembler::default();
-        // After a crash the log may lack what the journal has seen. It comes again.
+        // After a crash, the log may lack entries that the journal has processed. They are replicated again.
         let last = to.min(store.log.last_index());
         store.scan(done.saturating_add(1), last.saturating_add(1), |entry| {
             if entry.kind == EntryKind::Noop {
@@ -205,7 +206,7 @@ impl Tracked {
             if header.database != name {
                 return Ok(());
             }
-            // One that began before the mark is in the file.
+            // A transaction that began before the mark is in the file.
             let committed = open.take(entry.index, &header);
             if let Some(committed) = committed.filter(|committed| committed.whole) {
                 let part = Part::decode(entry.payload)?;
@@ -227,7 +228,7 @@ impl Tracked {
         }
     }
 
-    /// The state after it.
+    /// The state after a transaction.
     pub(super) fn after<'a>(&'a self, store: &'a Store, changed: &'a Changed) -> After<'a> {
         After {
             before: self.before(store),
@@ -236,7 +237,7 @@ impl Tracked {
         }
     }
 
-    /// Goes on to the state after a transaction.
+    /// Advances to the state after a transaction.
     pub(super) fn take(&mut self, changed: &Changed) {
         let images = self.images.get_mut();
         for (number, (index, written)) in &changed.frames {
@@ -253,7 +254,7 @@ impl Tracked {
         self.last = changed.index;
     }
 
-    /// The same, with the images that were read of that state.
+    /// Like [`take`](Self::take), and caches the images that were read from the new state.
     pub(super) fn take_with(&mut self, changed: &Changed, read: Read) {
         self.take(changed);
         let images = self.images.get_mut();
@@ -262,7 +263,7 @@ impl Tracked {
         }
     }
 
-    /// Lets go of what a checkpoint has brought into the file.
+    /// Forgets the log locations of pages that a checkpoint has written to the file.
     pub(super) fn note_checkpoint(&mut self, done: Index) {
         if self.done < done {
             self.done = done;
@@ -284,7 +285,7 @@ impl Tracked {
             let mut page = vec![0; page_bytes(store)];
             match frames::page_at(&store.log, number, *place, &mut page) {
                 Ok(()) => return Ok(page.into()),
-                // It is in the file.
+                // The page has been checkpointed.
                 Err(error) if error.is_compacted() => {}
                 Err(error) => return Err(error.into()),
             }
@@ -299,7 +300,7 @@ fn page_bytes(store: &Store) -> usize {
     usize::try_from(store.page_size).unwrap_or(0)
 }
 
-/// How many pages the database in a file has. The file may be longer, until a checkpoint has cut it.
+/// The database size in pages. The file may be longer until a checkpoint truncates it.
 fn size_of(file: &PageFile) -> Result<u32, Error> {
     let pages = file.pages()?;
     if pages == 0 {
@@ -340,7 +341,7 @@ pub(super) struct After<'a> {
     images: RefCell<Images>,
 }
 
-/// Images that were read of the state after a transaction.
+/// The images that were read from the state after a transaction.
 pub(super) struct Read(HashMap<u32, Image>);
 
 impl After<'_> {
@@ -348,7 +349,7 @@ impl After<'_> {
         Read(self.images.into_inner().known)
     }
 
-    /// Most often a frame is a difference against the image before it, which is known.
+    /// Reconstructs a changed page. A frame is usually a delta against the previous image, which is known.
     fn image(&self, number: u32, index: Index, written: &Written) -> Result<Image, Error> {
         let Before { store, tracked } = self.before;
         let page_size = store.page_size;
@@ -392,7 +393,7 @@ impl State for After<'_> {
     }
 }
 
-/// A database without a page.
+/// A database without pages.
 pub(super) struct EmptyDatabase;
 
 impl State for EmptyDatabase {

@@ -1,4 +1,4 @@
-//! The records of the journal, and the files that they stand in. `docs/formats-node.md` has the layouts.
+//! Journal records and segment files. `docs/formats-node.md` specifies the formats.
 
 use std::io;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use ferrolite_wal::backend::{Backend, BackendFile, read_exact_at};
 
 const MAGIC: &[u8; 8] = b"FERRCHNG";
 const VERSION: u32 = 3;
-/// Version 1 has no user names, and version 2 no fingerprints. Their records are read, and none are added to them.
+/// Version 1 has no user names, and version 2 no fingerprints. Such files are read but never appended to.
 const OLDEST_VERSION: u32 = 1;
 /// Magic, version, checksum of what follows, base, time.
 const HEADER_BYTES: usize = 32;
@@ -18,21 +18,21 @@ const HEADER_BYTES: usize = 32;
 const PREFIX_BYTES: usize = 8;
 /// Kind, length of the name, index.
 const MIN_RECORD_BYTES: usize = 10;
-/// So much is read at once.
+/// The size of one read.
 const READ_BYTES: u64 = 256 << 10;
 
-/// What a record says.
+/// The type of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Changes of a transaction, which has no more after them.
+    /// The last or only changes of a transaction.
     Changes = 1,
-    /// Changes of a transaction, the next of which follow.
+    /// Changes of a transaction that continues in later records.
     Part = 2,
-    /// Everything up to this entry has been looked at.
+    /// All entries up to this one have been processed.
     Seen = 3,
-    /// From after this entry on the changes of the database are kept.
+    /// Capture of the database starts after this entry.
     On = 4,
-    /// From this entry on they are not.
+    /// Capture of the database stops at this entry.
     Off = 5,
     /// The [fingerprints](super::history) of consecutive entries, the last of which is this one.
     Fingerprints = 6,
@@ -57,7 +57,7 @@ impl Kind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Record {
     pub(super) kind: Kind,
-    /// The log entry that it is about.
+    /// The log entry that the record describes.
     pub(super) index: Index,
     /// The database.
     pub(super) name: Bytes,
@@ -102,7 +102,7 @@ pub(super) fn damaged(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-/// Takes the next record off `bytes`; none if it is not whole.
+/// Removes the next record from `bytes`. Returns `None` if it is incomplete.
 fn take(bytes: &mut Bytes) -> io::Result<Option<Record>> {
     let mut prefix = bytes.clone();
     let (Ok(len), Ok(crc)) = (prefix.try_get_u32_le(), prefix.try_get_u32_le()) else {
@@ -139,11 +139,11 @@ pub(super) struct Segment {
     pub(super) name: String,
     /// All changes of later entries are in this file and those after it.
     pub(super) base: Index,
-    /// When it was made, in microseconds since 1970.
+    /// The creation time, as Unix time in microseconds.
     pub(super) made: u64,
     version: u32,
     file: Arc<dyn BackendFile>,
-    /// How much of it holds records.
+    /// The number of bytes that are visible to readers.
     len: AtomicU64,
 }
 
@@ -174,7 +174,7 @@ impl Segment {
         })
     }
 
-    /// Opens one; an error if it is not what this program writes.
+    /// Opens a segment. Fails if its header is corrupt or its version is unsupported.
     pub(super) fn open(directory: &dyn Backend, name: String) -> io::Result<Self> {
         let file = directory.open(&name, false)?;
         let mut header = [0; HEADER_BYTES];
@@ -206,12 +206,12 @@ impl Segment {
         self.len.load(Ordering::Acquire)
     }
 
-    /// Whether it may have the records that this program writes.
+    /// Whether records in the current format may be appended.
     pub(super) fn is_current_version(&self) -> bool {
         self.version == VERSION
     }
 
-    /// Where the first record begins.
+    /// The offset of the first record.
     pub(super) fn begin() -> u64 {
         HEADER_BYTES as u64
     }
@@ -220,7 +220,7 @@ impl Segment {
         self.len() <= Self::begin()
     }
 
-    /// Adds records. Nobody reads them before all are there.
+    /// Appends records. Readers see them only once all have been written.
     pub(super) fn append(&self, records: &[u8]) -> io::Result<()> {
         let at = self.len();
         self.file.write_at(at, records)?;
@@ -232,7 +232,7 @@ impl Segment {
         self.file.sync()
     }
 
-    /// Cuts off what stands behind `len`.
+    /// Truncates the file to `len`.
     pub(super) fn cut(&self, len: u64) -> io::Result<()> {
         if len < self.len() {
             self.file.set_len(len)?;
@@ -241,7 +241,8 @@ impl Segment {
         Ok(())
     }
 
-    /// Some records from `at` on, each with where the next one begins. None if there are no whole ones.
+    /// Reads some records from offset `at`, each with the offset of the next. Returns an empty list if there is no
+    /// complete record.
     pub(super) fn read(&self, at: u64) -> io::Result<Vec<(Record, u64)>> {
         let end = self.len();
         let mut wanted = READ_BYTES;
@@ -270,7 +271,7 @@ mod tests {
 
     use super::*;
 
-    /// Records come back as they were written, those that are larger than what is read at once too; one that is damaged is known.
+    /// Records round-trip, including those larger than one read, and corruption is detected.
     #[test]
     fn records_come_back() {
         let directory = MemBackend::new();
@@ -301,7 +302,7 @@ mod tests {
                 (Kind::Seen, 9, 0)
             ]
         );
-        // The last write did not come to its end.
+        // Simulates a torn write.
         again.cut(again.len() - 1).unwrap();
         assert!(again.read(at - 18).unwrap().is_empty());
         again.file.write_at(Segment::begin() + 10, &[1]).unwrap();

@@ -1,7 +1,7 @@
-//! The files of the journal: one is written to, the older ones are read, and the oldest go.
+//! The journal's segment files: appending, reading, rotation and retention.
 //!
-//! What the journal is about stands in every file: it begins with a record for each database whose changes are kept, and from
-//! when on. So a start reads the last one only.
+//! Each segment begins with a record for every captured database and the index at which its capture started. Recovery
+//! therefore reads only the last segment.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,12 +17,12 @@ use parking_lot::Mutex;
 use super::history::UNKNOWN;
 use super::segment::{Kind, Record, Segment, damaged, put};
 
-/// A file is as large as this part of what all of them may take, and written for as long as this part of the time that changes are kept.
+/// A segment is rotated when it reaches the size limit or the retention period divided by this number.
 const PARTS: u32 = 16;
 const MIN_SEGMENT_BYTES: u64 = 64 << 10;
 const MAX_SEGMENT_BYTES: u64 = 16 << 20;
 
-/// How much is kept.
+/// Retention limits.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Limits {
     pub(crate) bytes: u64,
@@ -34,7 +34,7 @@ pub(crate) struct Limits {
 pub(super) struct SegmentSet {
     directory: Arc<dyn Backend>,
     limits: Limits,
-    /// In microseconds since 1970.
+    /// Returns the Unix time in microseconds.
     now: fn() -> u64,
     state: Mutex<State>,
 }
@@ -43,24 +43,24 @@ pub(super) struct SegmentSet {
 struct State {
     segments: BTreeMap<u64, Arc<Segment>>,
     next: u64,
-    /// The databases whose changes are kept, each with the entry after which that begins.
+    /// The captured databases, each with the entry after which capture starts.
     databases: BTreeMap<String, Index>,
-    /// Everything up to this entry is here.
+    /// The journal is complete up to this entry.
     through: Index,
-    /// The last transaction was written in part.
+    /// The last transaction is only partly written.
     is_within: bool,
     /// An entry, usually `through`, and its fingerprint.
     fingerprint: (Index, u32),
 }
 
-/// Why somebody cannot read on.
+/// Why changes cannot be read.
 #[derive(Debug)]
 pub(crate) enum ReadError {
-    /// The changes of the database are not kept.
+    /// The database is not captured.
     Off,
-    /// They are kept only from after this entry on.
+    /// Only the changes after this entry are retained.
     Gone(Index),
-    /// What is written cannot be read.
+    /// The journal is unreadable.
     Failed(io::Error),
 }
 
@@ -70,12 +70,12 @@ impl From<io::Error> for ReadError {
     }
 }
 
-/// Where a reader goes on.
+/// A reader's position in the journal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cursor {
-    /// What it has read.
+    /// The position up to which changes have been read.
     pub(crate) position: Position,
-    /// The file, and the place in it.
+    /// The segment number and the offset in it.
     place: Option<(u64, u64)>,
     /// The last fingerprint that it has passed, with its entry.
     fingerprint: (Index, u32),
@@ -110,7 +110,7 @@ impl SegmentSet {
         }
     }
 
-    /// Opens what an earlier process has left. An error if that cannot be used.
+    /// Recovers the existing segments. Fails if they are unusable.
     pub(super) fn open(&self) -> io::Result<()> {
         let mut state = self.state.lock();
         let mut numbers: Vec<u64> = Vec::new();
@@ -129,12 +129,12 @@ impl SegmentSet {
         let last = Arc::clone(last.get());
         state.through = last.base;
         let mut at = Segment::begin();
-        // A transaction that was written in part is written again.
+        // A partly written transaction is truncated and written again.
         let mut whole = at;
         loop {
             let records = match last.read(at) {
                 Ok(records) => records,
-                // The end of the last write is missing.
+                // The last write is torn.
                 Err(error) if error.kind() == io::ErrorKind::InvalidData => break,
                 Err(error) => return Err(error),
             };
@@ -152,19 +152,19 @@ impl SegmentSet {
         last.cut(whole)
     }
 
-    /// The databases whose changes are kept, and up to which entry they are; none if nothing is.
+    /// The captured databases and the entry up to which the journal is complete. `None` if there are no segments.
     pub(super) fn kept(&self) -> Option<(Vec<String>, Index)> {
         let state = self.state.lock();
         let names = state.databases.keys().cloned().collect();
         (!state.segments.is_empty()).then_some((names, state.through))
     }
 
-    /// Everything up to this entry is here.
+    /// The entry up to which the journal is complete.
     pub(super) fn through(&self) -> Index {
         self.state.lock().through
     }
 
-    /// From after which entry on changes of the database are here, if they are kept.
+    /// The entry after which the changes of a database are available, if it is captured.
     pub(crate) fn first(&self, name: &str) -> Option<Index> {
         self.state.lock().first(name)
     }
@@ -180,7 +180,8 @@ impl SegmentSet {
         (noted == index && fingerprint != UNKNOWN).then_some(fingerprint)
     }
 
-    /// Searches the files for the fingerprint of an entry. Damage is reported when the changes after it are read.
+    /// Searches the segments for the fingerprint of an entry. Corruption is reported when the changes after it are
+    /// read.
     pub(super) fn stored_fingerprint(&self, index: Index) -> Option<u32> {
         let segment = {
             let state = self.state.lock();
@@ -197,7 +198,7 @@ impl SegmentSet {
         }
     }
 
-    /// Removes everything, and begins anew after this entry.
+    /// Removes all segments and restarts after the entry `through`.
     pub(super) fn clear(&self, through: Index) -> io::Result<()> {
         let mut state = self.state.lock();
         let segments = std::mem::take(&mut state.segments);
@@ -206,13 +207,13 @@ impl SegmentSet {
         state.is_within = false;
         let mut removed = Ok(());
         for gone in segments.values() {
-            // As many as can be.
+            // Continues after an error, to remove as many as possible.
             removed = removed.and(self.directory.remove(&gone.name));
         }
         removed
     }
 
-    /// Removes everything, also what could not be opened, as far as that can be done.
+    /// Removes all files on a best-effort basis, including those that could not be opened.
     pub(super) fn forget(&self) {
         let cleared = self.clear(0).and_then(|()| {
             let names = self.directory.list()?.into_iter();
@@ -224,7 +225,8 @@ impl SegmentSet {
         }
     }
 
-    /// Appends what was made of the entries up to `through`. If that ends within a transaction, `through` is the entry before it.
+    /// Appends the records of the entries up to `through`. If they end within a transaction, `through` is the entry
+    /// before it.
     pub(super) fn append(
         &self,
         records: &mut Vec<u8>,
@@ -245,7 +247,7 @@ impl SegmentSet {
         self.drop_oldest(&mut state, is_short)
     }
 
-    /// The file to write to.
+    /// Returns the active segment, rotating it if necessary.
     fn segment(&self) -> io::Result<Arc<Segment>> {
         let mut state = self.state.lock();
         let now = (self.now)();
@@ -254,11 +256,12 @@ impl SegmentSet {
         let size = size.clamp(MIN_SEGMENT_BYTES, MAX_SEGMENT_BYTES);
         if let Some(last) = state.segments.values().next_back() {
             let is_old = last.made.saturating_add(part) < now && !last.is_empty();
-            // A transaction is never cut in two: who goes on before it would miss what stands in the older file.
+            // A transaction never spans segments: a reader that resumes before it would miss the part in the older
+            // segment.
             if state.is_within || (last.len() < size && !is_old && last.is_current_version()) {
                 return Ok(Arc::clone(last));
             }
-            // A start relies on all but the last file.
+            // Recovery assumes that all segments but the last are durable.
             last.sync()?;
         }
         let number = state.next;
@@ -287,7 +290,7 @@ impl SegmentSet {
         Ok(made)
     }
 
-    /// Lets go of files that are too old or too many; where the disk is short of room, of all but the last.
+    /// Deletes the segments that exceed the age or size limit. If disk space is low, deletes all but the last.
     fn drop_oldest(&self, state: &mut State, is_short: bool) -> io::Result<()> {
         let oldest = (self.now)().saturating_sub(micros(self.limits.age));
         let mut bytes: u64 = state.segments.values().map(|segment| segment.len()).sum();
@@ -304,13 +307,13 @@ impl SegmentSet {
         Ok(())
     }
 
-    /// Makes all that was written durable.
+    /// Makes all appended records durable.
     pub(super) fn sync(&self) -> io::Result<()> {
         let last = self.state.lock().segments.values().next_back().cloned();
         last.map_or(Ok(()), |last| last.sync())
     }
 
-    /// Notes that the changes of a database are kept from after an entry on, or not any more.
+    /// Records that a database is captured after the entry `since`, or no longer captured if that is `None`.
     pub(super) fn switch(&self, name: &str, since: Option<Index>) {
         let mut state = self.state.lock();
         match since {
@@ -319,7 +322,7 @@ impl SegmentSet {
         };
     }
 
-    /// The next changes of a database for somebody who has read that far; none if there are no more now.
+    /// Returns the next changes of a database after `cursor`, or an empty list if there are none yet.
     pub(super) fn read(&self, name: &str, cursor: &mut Cursor) -> Result<Vec<Stored>, ReadError> {
         loop {
             let (number, segment, at, through, following) = {
@@ -337,7 +340,7 @@ impl SegmentSet {
                     None => {
                         let mut before = state.segments.iter().rev();
                         let Some((number, _)) = before.find(|(_, it)| it.base <= whole) else {
-                            // There is nothing at all yet.
+                            // The journal is still empty.
                             cursor.position = cursor.position.max(Position::after(state.through));
                             return Ok(Vec::new());
                         };
@@ -349,7 +352,7 @@ impl SegmentSet {
                 };
                 let following = state.segments.range(number + 1..).next();
                 let following = following.map(|(number, segment)| (*number, segment.base));
-                // Of a transaction that is being written nothing is passed over.
+                // The cursor must not skip any part of a transaction that is being written.
                 let through = if state.is_within {
                     None
                 } else {
@@ -382,7 +385,8 @@ impl SegmentSet {
             cursor.place = Some((number, *next));
             let mut found = Vec::new();
             for (record, _) in records {
-                // Those of other databases say how far this one is, too. A file begins with databases that were switched on after its base.
+                // Records of other databases also advance the cursor. `On` records do not, because a segment can begin
+                // with databases whose capture started after its base.
                 if record.kind != Kind::On {
                     let before = Position::after(record.index.saturating_sub(1));
                     cursor.position = cursor.position.max(before);
@@ -411,7 +415,7 @@ impl SegmentSet {
     }
 }
 
-/// What of a record was not read yet.
+/// The part of a record that is after the cursor.
 fn unread(cursor: &mut Cursor, record: Record) -> Result<Option<Bytes>, ReadError> {
     let read = cursor.position;
     if record.index < read.index || Position::after(record.index) <= read {

@@ -11,7 +11,7 @@ use serde_json::{Value as Json, json};
 pub(crate) struct Delivery {
     /// The database whose changes are delivered.
     pub(crate) database: String,
-    /// This node leads, so it is the one that delivers.
+    /// This node is the leader, so it delivers.
     pub(crate) delivers: bool,
     /// The position up to which delivery is complete, as text.
     pub(crate) position: Option<String>,
@@ -68,7 +68,7 @@ struct State {
 }
 
 impl Webhook {
-    /// The present state; none if this node has no webhook.
+    /// The current state, or `None` if this node has no webhook.
     pub(crate) fn snapshot(&self) -> Option<Delivery> {
         let state = self.0.lock();
         let mut delivery = state.delivery.clone()?;

@@ -1,9 +1,9 @@
-//! What a session is asked about its earlier writes, though others may have run them for it.
+//! Per-client values of `last_insert_rowid()`, `changes()` and `total_changes()`.
 //!
-//! Writes that are [shared](super::group_commit::queue) are run by another session. `last_insert_rowid()`, `changes()` and
-//! `total_changes()` are about those of one's own. So a session keeps account of what was done for it, and answers requests
-//! by that; and before the first statement that may ask for it in SQL, or that makes the session unlike others, it takes
-//! over what was done for it, and shares no more.
+//! Writes in a [group commit](super::group_commit::queue) run in another session, but these functions must report on
+//! the client's own writes. A session therefore tracks the writes that were run for it, and builds its responses from
+//! these counters. Before the first statement that may read them in SQL, or that creates session state, it transfers
+//! the counters to its engine and stops using group commit.
 
 use ferrolite_sql::{Error, Session, Statement};
 
@@ -13,15 +13,15 @@ use super::group_commit::queue::Changed;
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct SessionCounters {
-    /// Whether its writes may be shared.
+    /// Whether the session's writes may join a group commit.
     shares: bool,
-    /// Whether it may have temporary objects, or settings that affect results.
+    /// Whether the session may have temporary objects, or settings that affect results.
     has_state: bool,
-    /// The last row that was inserted by the session, or for it.
+    /// The last rowid inserted by or for the session.
     rowid: i64,
-    /// How many rows the last change was of.
+    /// The row count of the last write.
     rows: i64,
-    /// All rows that were changed for it by others.
+    /// The total number of rows that group commits have changed for the session.
     total: i64,
     /// The rows that the engine has counted for earlier clients of the session.
     inherited: i64,
@@ -41,7 +41,7 @@ impl Default for SessionCounters {
 }
 
 impl SessionCounters {
-    /// The account as the next session of the same client goes on with it.
+    /// The counters for the same client's next session.
     pub(super) fn for_new_session(&self, session: &Session) -> Self {
         let shared = if self.shares { self.total } else { 0 };
         Self {
@@ -53,7 +53,7 @@ impl SessionCounters {
         }
     }
 
-    /// The account of the next client of a session that is [as it was opened](Self::shares).
+    /// The counters for the next client of a session that has [no state](Self::shares).
     pub(super) fn for_next_client(session: &Session) -> Self {
         Self {
             inherited: session.total_changes(),
@@ -66,7 +66,7 @@ impl SessionCounters {
         self.inherited > 0
     }
 
-    /// What is said of a statement that has changed nothing.
+    /// The effect to report for a statement that changed nothing.
     pub(super) fn known(&self) -> Effect {
         Effect {
             last_insert_id: self.rowid,
@@ -74,7 +74,7 @@ impl SessionCounters {
         }
     }
 
-    /// Whether the session's writes may be run by another.
+    /// Whether the session's writes may join a group commit.
     pub(super) fn shares(&self) -> bool {
         self.shares
     }
@@ -84,7 +84,7 @@ impl SessionCounters {
         self.has_state
     }
 
-    /// A write was run for the session.
+    /// Records a write that a group commit has run for the session.
     pub(super) fn shared(&mut self, changed: Changed) -> Effect {
         self.rowid = changed.rowid.unwrap_or(self.rowid);
         self.rows = changed.rows;
@@ -95,7 +95,7 @@ impl SessionCounters {
         }
     }
 
-    /// The session is about to run this statement: if that must not be shared, nothing is any more.
+    /// Called before the session runs a statement. One that depends on the session turns group commit off permanently.
     pub(super) fn before(&mut self, session: &Session, statement: &Statement) -> Result<(), Error> {
         self.has_state |= statement.has_session_state();
         if !self.shares || !statement.is_personal() {
@@ -109,7 +109,7 @@ impl SessionCounters {
         session.take_over(self.rowid, self.rows, total)
     }
 
-    /// The session has run a statement; before it, its own last rowid was `before`.
+    /// Records a statement that the session has run itself. `before` is the engine's last rowid before the statement.
     pub(super) fn after(
         &mut self,
         session: &Session,
@@ -117,7 +117,7 @@ impl SessionCounters {
         before: i64,
     ) -> Effect {
         let (own, rows) = (session.last_insert_rowid(), session.changes());
-        // An insert may have been of the row that the one before had.
+        // An insert can produce the same rowid as the previous one.
         if !self.shares || own != before || (statement.inserts() && rows > 0) {
             self.rowid = own;
         }

@@ -1,20 +1,20 @@
-//! A database that a client has opened, whatever this node is just now: what is asked of it, and where its session is meanwhile.
+//! A client's handle on a database. It outlives engine sessions and changes of the node's role.
 //!
-//! A statement needs a thread only while the engine works on it. In between the session waits here, without one, for three
-//! things: the write lock, the commit by a quorum of everything that its answer depends on, and the confirmation that this
-//! node still leads.
+//! A statement needs a thread only while the engine executes it. Otherwise the session waits here, without a thread,
+//! for three things: the write lock, the quorum commit of everything that its response depends on, and the confirmation
+//! that this node is still the leader.
 //!
-//! # What an explicit transaction is told before it ends
+//! # Responses inside an explicit transaction
 //!
-//! The engine runs ahead of the quorum, so a transaction may build on others that are still on their way and may yet be undone.
-//! Nobody is ever shown what those have written. So rows, and errors too, wait until a quorum has everything that they can
-//! depend on, inside a transaction as elsewhere.
+//! The engine runs ahead of the quorum, so a transaction may build on others that are not committed yet and may be
+//! undone. Their writes are never shown to a client. Rows and errors therefore wait until a quorum has everything that
+//! they can depend on, inside a transaction as well as outside.
 //!
-//! That BEGIN, INSERT, UPDATE or DELETE has been carried out (EXEC's answer: the last rowid, and how many rows have changed) is said at
-//! once. It tells of the client's own transaction, which nobody, the client included, may take for done before it has ended; and
-//! its end waits for all that the transaction depended on, be it COMMIT or ROLLBACK. If that gets lost, the end fails, and
-//! with it everything that was said. So a transaction of many statements takes one way to the quorum, its COMMIT's, and while it
-//! is on that way the next transaction is at work already.
+//! The acknowledgement of a BEGIN, INSERT, UPDATE or DELETE (the last rowid and the row count) is returned at once. It
+//! describes the client's own transaction, which is provisional until it ends, and both COMMIT and ROLLBACK wait for
+//! everything that the transaction depended on. If that is lost, they fail, which invalidates the earlier
+//! acknowledgements. A transaction with many statements thus needs one round trip to the quorum, for its COMMIT, during
+//! which the next transaction already runs.
 
 mod deletion;
 mod eviction;
@@ -62,15 +62,15 @@ pub(crate) struct ClientDatabase {
     pub(crate) handle: Handle,
     pub(super) busy_timeout: Duration,
     pub(super) interrupts: Arc<Interrupts>,
-    /// Tells others of its transaction.
+    /// The client's entry in the list of open transactions.
     pub(crate) client: Arc<Client>,
     /// Whether reads may be [stale](super::stale).
     pub(super) staleness: Option<Staleness>,
-    /// What its client may do with it.
+    /// The client's access level.
     pub(crate) level: Level,
-    /// By which name those who follow the database are told of the client.
+    /// The user name that the change feed reports for the client's writes.
     user: Option<Arc<str>>,
-    /// The present transaction [deletes](deletion) the database.
+    /// The current transaction [deletes](deletion) the database.
     deletes: bool,
     /// The running statement may commit a write.
     may_commit: bool,
@@ -78,24 +78,24 @@ pub(crate) struct ClientDatabase {
     is_placeholder: bool,
     /// No statement has ruled out the [`reuse`] of the session.
     is_stateless: bool,
-    /// Delays a planned [`handover`] while a statement, a request or a transaction is under way.
+    /// Delays a planned [`handover`] while a statement, a request or a transaction is in progress.
     ticket: Option<Ticket>,
     keeps_ticket: bool,
 }
 
-/// Where the session of a database is.
+/// The state of a client's engine session.
 pub(crate) enum SessionState {
     Open(Box<ClientSession>),
-    /// At work, or gone for good because that panicked.
+    /// The session is on a worker thread, or was lost in a panic.
     Away,
-    /// There is none now.
+    /// There is no session at the moment.
     Parked(Box<Parked>),
 }
 
-/// What the next session of a database has to know of the last one.
+/// The state that carries over to the client's next session.
 #[derive(Default)]
 pub(crate) struct Parked {
-    /// To be prepared again.
+    /// Prepared again in the next session.
     pub(super) statements: Statements,
     pub(super) counters: SessionCounters,
     pub(super) settings: Settings,
@@ -104,7 +104,7 @@ pub(crate) struct Parked {
 }
 
 impl ClientDatabase {
-    /// Says what the client may do with the database from now on.
+    /// Sets the client's access level for later statements.
     pub(crate) fn set_access(&mut self, level: Level) {
         self.level = level;
         if let SessionState::Open(session) = &mut self.state {
@@ -112,7 +112,7 @@ impl ClientDatabase {
         }
     }
 
-    /// Says who the client is from now on, for those who follow the database.
+    /// Sets the user name that the change feed reports for later writes.
     pub(crate) fn set_user(&mut self, user: Option<Arc<str>>) {
         if let SessionState::Open(session) = &mut self.state {
             session.user.clone_from(&user);
@@ -125,7 +125,7 @@ impl ClientDatabase {
         self.may_commit
     }
 
-    /// By which name others are told of the client.
+    /// The user name that the change feed reports.
     pub(crate) fn user(&self) -> Option<&Arc<str>> {
         self.user.as_ref()
     }
@@ -137,7 +137,7 @@ impl ClientDatabase {
         }
     }
 
-    /// What the client has prepared.
+    /// The client's prepared statements.
     pub(crate) fn statements(&mut self) -> Result<&mut Statements, Failure> {
         match &mut self.state {
             SessionState::Open(session) => Ok(&mut session.statements),
@@ -146,7 +146,7 @@ impl ClientDatabase {
         }
     }
 
-    /// The database whose write lock the client has.
+    /// The database, if the client holds its write lock.
     pub(crate) fn keeps_write_lock_of(&self) -> Option<Arc<LiveDatabase>> {
         match &self.state {
             SessionState::Open(session) if session.sql.has_write_lock() => {
@@ -156,7 +156,7 @@ impl ClientDatabase {
         }
     }
 
-    /// How long a statement waits for others: as long as its client has said, if it has.
+    /// The client's `PRAGMA busy_timeout` if it has set one, otherwise the default.
     pub(super) fn effective_busy_timeout(&self) -> Duration {
         let wish = match &self.state {
             SessionState::Open(session) => session.sql.settings().busy_timeout(),
@@ -177,7 +177,7 @@ impl ClientDatabase {
         }
     }
 
-    /// Lets go of the session, except for what the client has prepared, and what it is told of its earlier writes.
+    /// Closes the session, keeping the client's prepared statements, settings and change counters.
     pub(crate) fn park(&mut self) {
         self.is_placeholder = false;
         self.state = match std::mem::replace(&mut self.state, SessionState::Away) {
@@ -191,14 +191,14 @@ impl ClientDatabase {
         };
     }
 
-    /// Gives back what the session remembers of the database.
+    /// Frees the session's page cache.
     pub(crate) fn rest(&mut self) {
         if let SessionState::Open(session) = &mut self.state {
             session.sql.rest();
         }
     }
 
-    /// Whether the database is open on a node that follows, and its client is not in the middle of something.
+    /// Whether the session is on a follower and has no transaction or other state that binds it to its engine.
     pub(crate) fn is_idle_follower(&self) -> bool {
         matches!(&self.state, SessionState::Open(session) if session.attached.is_some() && !session.sql.is_bound())
     }
@@ -230,7 +230,7 @@ impl ClientDatabase {
         }
     }
 
-    /// As [`run`](Self::run), for what hundreds of clients may want at once.
+    /// Like [`run`](Self::run), but takes a worker permit, for work that hundreds of clients may request at once.
     async fn run_with_permit<T: Send + 'static>(
         &mut self,
         work: impl FnOnce(&mut ClientSession) -> T + Send + 'static,
@@ -241,7 +241,7 @@ impl ClientDatabase {
         outcome
     }
 
-    /// Runs `work`, which does not take long, on this thread.
+    /// Runs `work`, which must be short, on the current thread.
     fn run_inline<T>(&mut self, work: impl FnOnce(&mut ClientSession) -> T) -> Result<T, Failure> {
         let occupied = self.handle.occupy();
         let session = self.session()?;
@@ -250,7 +250,7 @@ impl ClientDatabase {
         match outcome {
             Ok(outcome) => Ok(outcome),
             Err(_) => {
-                // The engine failed in the middle of something: it must not be asked for more.
+                // The engine panicked in an unknown state and must not be used again.
                 if let SessionState::Open(session) =
                     std::mem::replace(&mut self.state, SessionState::Away)
                 {
@@ -263,8 +263,7 @@ impl ClientDatabase {
         }
     }
 
-    /// Prepares a statement that the client will name by a number. Returns that, the number of parameters, and where the
-    /// text goes on.
+    /// Prepares a statement. Returns its ID, its number of parameters, and the offset after it.
     pub(crate) async fn prepare(&mut self, sql: String) -> Result<(u32, u64, usize), Failure> {
         if let Some((setting, tail)) = Setting::read(&sql)? {
             return Ok((self.statements()?.keep_setting(setting)?, 0, tail));
@@ -280,14 +279,14 @@ impl ClientDatabase {
         .await
     }
 
-    /// What a statement is, without running it, and where the text goes on after it.
+    /// Describes a statement without running it. Also returns the offset after it.
     pub(crate) async fn describe(&mut self, text: &Text) -> Result<(ResultHeader, usize), Failure> {
         let text = text.clone();
         self.prepare_with_retries(move |session| session.describe(&text))
             .await
     }
 
-    /// Prepares something, in as many sessions as it takes.
+    /// Runs `work`, which compiles a statement, and retries it in a new session if the database was closed.
     async fn prepare_with_retries<T: Send + 'static>(
         &mut self,
         work: impl Fn(&mut ClientSession) -> Result<T, Failure> + Clone + Send + 'static,
@@ -297,7 +296,7 @@ impl ClientDatabase {
             self.ensure_session(&attempt).await?;
             let work = work.clone();
             let prepared = self.run_with_permit(move |session| {
-                // Nothing is done by it.
+                // Preparing has no effect, so it is safe to retry.
                 session.only_read = true;
                 work(session)
             });
@@ -308,7 +307,7 @@ impl ClientDatabase {
         }
     }
 
-    /// Refuses a text that is not one statement.
+    /// Fails unless `text` is exactly one statement.
     pub(crate) async fn expect_alone(&mut self, text: &Text) -> Result<(), Failure> {
         let Text::Sql { sql, .. } = text else {
             return Ok(());
@@ -320,7 +319,7 @@ impl ClientDatabase {
                 Ok(())
             };
         }
-        // A text that is cached is one statement, and nothing after it.
+        // Only single statements are cached.
         if self.statements()?.get(text).is_some() {
             return Ok(());
         }
@@ -329,7 +328,7 @@ impl ClientDatabase {
             .await
     }
 
-    /// Has a write run in a transaction that it may share. Gives the parameters back if its own session has to run it.
+    /// Runs a write in a group commit if possible. Returns the parameters if the client's own session has to run it.
     async fn try_group_commit(
         &mut self,
         text: &Text,
@@ -359,7 +358,8 @@ impl ClientDatabase {
         }
     }
 
-    /// Whether the statement is about the connection, not for the engine. Then it is done, and this is what it was and where it ends.
+    /// Runs the statement if it is a [`Setting`], which the node handles without the engine. Returns it and the offset
+    /// after it.
     pub(super) fn run_setting(&mut self, text: &Text) -> Result<Option<(Setting, usize)>, Failure> {
         let found = match text {
             Text::Prepared(_) => self.statements()?.setting(text).map(|setting| (setting, 0)),

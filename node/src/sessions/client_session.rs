@@ -1,17 +1,18 @@
-//! A client's database: what its statements do, and what must be true before their outcome may leave the node.
+//! A client's engine session: runs statements and determines what their responses must wait for.
 //!
-//! Most statements are small: a row by its key, a row more. Sending those to another thread and back would cost several
-//! times what they do, so they run where their request was read, [inline](ExecutionMode::Inline) on a network thread. What may take long
-//! must not: it would keep other clients and other nodes waiting. So a statement is given an allowance of instructions there.
-//! When that is used up, the statement is interrupted, which undoes what it did, and run once more from its beginning on a
-//! [thread that may block](ExecutionMode::Blocking). The session remembers which of its statements are heavy.
+//! Most statements are small, such as a lookup by key or a single insert. Moving them to another thread and back would
+//! cost several times their work, so they run [inline](ExecutionMode::Inline) on the network thread that read the
+//! request. A long statement must not, because it would delay other clients and nodes. An inline statement therefore
+//! has an instruction allowance. If it exceeds that, it is interrupted, which undoes its changes, and restarted on a
+//! [blocking thread](ExecutionMode::Blocking). The session remembers which statements are heavy.
 //!
-//! Only a few of those on blocking threads work at once ([`places`](crate::scheduling::permits)).
+//! [Permits](crate::scheduling::permits) limit how many statements run on blocking threads at once.
 //!
-//! Inside a transaction only statements run inline whose last run was light. A write there gets a statement journal, so that it
-//! can be undone alone.
+//! Inside a transaction, only statements whose last run was light run inline. A write there gets a statement journal,
+//! so that it can be undone alone.
 //!
-//! [`with_statement`](ClientSession::with_statement) is the way of every statement: it is admitted, run, weighed and concluded.
+//! Every statement goes through [`with_statement`](ClientSession::with_statement), which admits it, runs it, records
+//! its cost and concludes it.
 
 mod admission;
 mod ending;
@@ -43,16 +44,16 @@ use crate::replica::handle::Handle;
 use crate::scheduling::permits::{Permit, Working};
 use crate::thresholds::Thresholds;
 
-/// A statement that takes more time on a network thread is heavy.
+/// An inline statement that takes longer than this is heavy.
 const LIGHT_TIME: Duration = Duration::from_millis(2);
 
 /// New writes wait while more uncommitted bytes than this are in flight.
 pub(super) const MAX_BEHIND_BYTES: u64 = 64 << 20;
 
-/// A database that a client has open, while no work is under way.
+/// A client's session on an open database.
 pub(crate) struct ClientSession {
     pub(crate) database: Arc<LiveDatabase>,
-    /// Writes that may share transactions.
+    /// The database's group commit queue.
     shared: Arc<GroupCommit>,
     /// The engine's session.
     pub(crate) sql: Session,
@@ -60,47 +61,48 @@ pub(crate) struct ClientSession {
     pub(super) counters: SessionCounters,
     handle: Handle,
     pub(super) transaction: Transaction,
-    /// What [`LiveDatabase::snapshots`] was before the present transaction took its snapshot. The engine's thread asks for it.
+    /// The value of [`LiveDatabase::snapshots`] before the current transaction took its snapshot. Read by the engine's
+    /// interrupt callback.
     began: Arc<AtomicU64>,
-    /// The running statement has returned more rows than may wait for its commit.
+    /// The running statement has returned more rows than may be buffered until its commit.
     result_overflowed: Arc<AtomicBool>,
     pub(super) thresholds: Thresholds,
-    /// The place in which a statement works that takes long.
+    /// Holds the worker permit of a long statement while it runs.
     pub(super) working: Arc<Working>,
-    /// The database as it is open on a node that follows; all that is read there is committed.
+    /// Set on a follower, where everything that is read is committed.
     pub(crate) attached: Option<Attached>,
-    /// Whether what a read shows has to be the newest.
+    /// Whether reads must be linearizable.
     pub(super) linearizable: bool,
-    /// Its client may not write.
+    /// The client may not write.
     pub(super) refuses_writes: bool,
-    /// By which name others are told of its client.
+    /// The user name that the change feed reports.
     pub(super) user: Option<Arc<str>>,
-    /// The last statement could only read, and so did its transaction.
+    /// The last statement and its transaction were read-only.
     pub(super) only_read: bool,
-    /// How the last transaction has begun that began with a query, and whether it has wanted to write since. It is learned from
-    /// once that transaction is known to be over.
+    /// The first query of the latest transaction that began with one, and whether that transaction has tried to write.
+    /// The write predictor learns from it when the transaction ends.
     opening: Option<(Opening, bool)>,
     /// The last transaction that began with a query has written.
     wrote_after_reading: bool,
 }
 
-/// What a statement that was run for its effect has to say.
+/// The last rowid and the row count of a statement.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Effect {
     pub(crate) last_insert_id: i64,
     pub(crate) rows_affected: i64,
 }
 
-/// On which thread a statement runs; see the [module](self).
+/// The kind of thread on which a statement runs. See the [module](self).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ExecutionMode {
-    /// On one that others need, so not for long.
+    /// On a network thread, which must not be occupied for long.
     Inline,
-    /// On one that may block.
+    /// On a thread that may block.
     Blocking,
 }
 
-/// What a statement has waited for.
+/// The resources that a statement has waited for and acquired.
 #[derive(Debug, Default)]
 pub(crate) struct Grants {
     pub(super) lock: Option<WriteLock>,
@@ -109,14 +111,14 @@ pub(crate) struct Grants {
     pub(super) observer: Option<Arc<crate::metrics::Client>>,
 }
 
-/// How an attempt to run a statement came out.
+/// The result of one attempt to run a statement.
 pub(crate) type RunResult<T> = Result<Ended<T>, Blocked>;
 
-/// A statement that has ended, well or with an error.
+/// A statement that has completed, successfully or with an error.
 #[derive(Debug)]
 pub(crate) struct Ended<T> {
     pub(super) result: Result<T, Error>,
-    /// Where the text goes on after it.
+    /// The offset after the statement.
     pub(super) offset: usize,
     pub(super) ending: Ending,
 }
@@ -130,7 +132,7 @@ impl ClientSession {
         Self::on(handle, handle.open_database(name)?, None, interrupted)
     }
 
-    /// A session of a database that is open, on a node that leads or, `attached`, on one that follows.
+    /// Starts a session on an open database. `attached` is set on a follower.
     pub(super) fn on(
         handle: &Handle,
         database: Arc<LiveDatabase>,
@@ -173,12 +175,12 @@ impl ClientSession {
         })
     }
 
-    /// The snapshot of the present transaction or statement.
+    /// The snapshot of the current transaction or statement.
     pub(super) fn held(&self) -> HeldSnapshot {
         HeldSnapshot::new(&self.database, &self.began)
     }
 
-    /// At which pace a statement is to be tried first.
+    /// The mode in which a statement is tried first.
     pub(super) fn mode(&self, text: &Text, params: &Params) -> ExecutionMode {
         if params.is_large() {
             return ExecutionMode::Blocking;
@@ -186,7 +188,7 @@ impl ClientSession {
         let known = self.statements.get(text);
         let cost = known.map_or(Cost::Unknown, |cached| cached.cost);
         let inline = if self.sql.in_transaction() {
-            // To commit much takes long, and cannot be interrupted.
+            // Committing a large transaction is slow and cannot be interrupted.
             let much = self.transaction.instructions > self.thresholds.light_instructions;
             let ends = known.is_some_and(|cached| cached.statement.is_transaction_control());
             cost == Cost::Light && !(much && ends)
@@ -200,7 +202,7 @@ impl ClientSession {
         }
     }
 
-    /// The text of a statement that another session may run for this one, and where the text goes on after it.
+    /// If the statement may join a group commit, returns its SQL and the offset after it.
     pub(super) fn shareable(&self, text: &Text) -> Option<(Arc<str>, usize)> {
         if self.sql.is_bound()
             || !self.counters.shares()
@@ -209,7 +211,7 @@ impl ClientSession {
         {
             return None;
         }
-        // Which writes may use what is left of a full disk is decided for each.
+        // On a nearly full disk, each write is admitted individually.
         if self.handle.store.space.is_short() {
             return None;
         }
@@ -218,12 +220,12 @@ impl ClientSession {
         shareable.then(|| (Arc::clone(&cached.sql), text.after(&cached.statement)))
     }
 
-    /// The instructions that a statement may execute at this pace.
+    /// The instruction allowance in this mode.
     fn allowance(&self, mode: ExecutionMode) -> Option<u64> {
         (mode == ExecutionMode::Inline).then_some(self.thresholds.inline_instructions)
     }
 
-    /// Takes the statement out, and prepares it if it is not known.
+    /// Takes the statement out of the cache, or prepares it.
     fn statement(
         &mut self,
         text: &Text,
@@ -243,7 +245,7 @@ impl ClientSession {
         }
     }
 
-    /// Prepares a text that is to be one statement, and keeps it.
+    /// Prepares and caches `text`. Fails unless it is exactly one statement.
     pub(super) fn prepare_alone(&mut self, text: &Text) -> Result<(), Failure> {
         let cached = self.statement(text, ExecutionMode::Blocking)??;
         if let Text::Sql { sql, .. } = text
@@ -255,7 +257,7 @@ impl ClientSession {
         Ok(())
     }
 
-    /// What a statement is, without running it, and where the text goes on after it.
+    /// Describes a statement without running it. Also returns the offset after it.
     pub(super) fn describe(&mut self, text: &Text) -> Result<(ResultHeader, usize), Failure> {
         let mut cached = self.statement(text, ExecutionMode::Blocking)??;
         let described = (
@@ -266,7 +268,7 @@ impl ClientSession {
         Ok(described)
     }
 
-    /// Runs `work` on a statement, which is taken out of the session meanwhile and comes back reset.
+    /// Runs `work` on a statement, which is taken out of the cache meanwhile and is reset afterwards.
     pub(super) fn with_statement<T>(
         &mut self,
         text: &Text,
@@ -296,14 +298,14 @@ impl ClientSession {
         }
     }
 
-    /// Unless a transaction is open, a new one begins with the statement that comes.
+    /// Starts the bookkeeping for a new transaction, unless one is open.
     fn begin(&mut self) {
         if self.sql.in_transaction() && is_too_old(&self.database, &self.began) {
             self.sql.lose_snapshot(false);
         }
         if !self.sql.in_transaction() {
             self.transaction = Transaction::default();
-            // One that took too long to run inline has kept the write lock.
+            // A statement that exceeded its inline allowance has kept the write lock.
             let began = if self.sql.has_write_lock() {
                 WRITES
             } else {
@@ -313,7 +315,7 @@ impl ClientSession {
         }
     }
 
-    /// How many transactions the database has, if the open one has no snapshot yet.
+    /// The number of transactions in the database, if the open transaction has no snapshot yet.
     fn before_snapshot(&self) -> Option<u64> {
         let has_none = self.sql.in_transaction() && !self.sql.has_snapshot();
         has_none.then(|| self.database.observable())
@@ -345,7 +347,7 @@ impl ClientSession {
         let reset = cached.statement.reset();
         result = result.and_then(|value| reset.map(|()| value));
         drop(at_work);
-        // One that was stopped has not shown how much it needs.
+        // A statement that was stopped has not shown its full cost.
         let ended = !matches!(
             &result,
             Err(Error::Interrupted | Error::AllowanceExceeded | Error::Limit(_))
@@ -376,12 +378,12 @@ impl ClientSession {
 
     /// Whether a statement that took this many instructions since `begun` may run on a network thread.
     fn is_light(&self, mode: ExecutionMode, instructions: u64, begun: Instant) -> bool {
-        // On a blocking thread, time may have passed by waiting for the client.
+        // On a blocking thread, the elapsed time may include waiting for the client.
         instructions <= self.thresholds.light_instructions
             && (mode == ExecutionMode::Blocking || begun.elapsed() <= LIGHT_TIME)
     }
 
-    /// Remembers what a statement has cost.
+    /// Records the cost of a statement.
     fn record_cost(&mut self, cached: &mut CachedStatement, instructions: u64, light: bool) {
         let transaction = &mut self.transaction;
         transaction.instructions = transaction.instructions.saturating_add(instructions);
@@ -391,8 +393,8 @@ impl ClientSession {
         cached.cost = if light { Cost::Light } else { Cost::Heavy };
     }
 
-    /// Takes account of what a statement has made of its transaction, and submits that if it is over. The database had
-    /// `before_snapshot` transactions when the statement began, if there was no snapshot yet.
+    /// Updates the transaction state after a statement, and submits the transaction if it has ended. `before_snapshot`
+    /// is the number of transactions in the database when the statement began, if there was no snapshot yet.
     fn conclude<T>(
         &mut self,
         mut result: Result<T, Error>,
@@ -410,7 +412,7 @@ impl ClientSession {
             _ => {}
         }
         if matches!(&result, Err(Error::TransactionTooLarge { .. })) && !self.sql.in_transaction() {
-            // Part of it may have been spilled already; nothing of it can be kept.
+            // Part of the transaction may have been spilled already, so all of it is rolled back.
             self.sql.roll_back();
         }
         let in_transaction = self.sql.in_transaction();
@@ -423,7 +425,7 @@ impl ClientSession {
         let ended = self.ended(result, offset, mode, control);
         match &ended.result {
             Err(Error::Busy) => Err(Blocked::Retry),
-            // A new schema has come with the pages, and is not parsed yet.
+            // A new schema has been replicated and is not parsed yet.
             Err(error) if error.is_schema() && self.attached.is_some() => Err(Blocked::Retry),
             _ => Ok(ended),
         }
@@ -444,15 +446,15 @@ impl ClientSession {
     }
 }
 
-/// After an error of a statement: if the engine's idea of the schema has gone wrong, the database is reopened. Otherwise
-/// nothing could be done with it until another node leads.
+/// Reopens the database if a failed statement has left the engine's cached schema inconsistent. Otherwise the database
+/// would be unusable until the leader changes.
 pub(super) fn reopen_if_schema_inconsistent(
     handle: &Handle,
     database: &Arc<LiveDatabase>,
     error: &Error,
     changes_schema: bool,
 ) {
-    // A change of the schema that could not read a page leaves its session's idea of it half changed.
+    // A schema change that fails on I/O leaves the session's cached schema partly updated.
     let half_changed = changes_schema && error.is_io();
     if database.sql.is_closed() {
         return;

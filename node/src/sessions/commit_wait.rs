@@ -1,23 +1,23 @@
-//! What must be true before a statement's outcome may leave the node.
+//! Commit wait: holds back a response until a quorum has what it depends on and, if required, leadership is confirmed.
 
 use super::failure::Failure;
 use crate::databases::live::LiveDatabase;
 use crate::error::Error as NodeError;
 use crate::replica::handle::Handle;
 
-/// See the [module](self).
+/// The conditions under which an outcome may be sent to the client.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CommitWait {
-    /// This many of the database's transactions are committed.
+    /// This many of the database's transactions must be committed.
     pub(super) number: u64,
-    /// What the statement did itself is among them. Where that gets lost, nobody knows whether it took effect; without it the
-    /// statement has certainly changed nothing.
+    /// The statement's own changes are among those transactions. If they are lost, its outcome is unknown. Otherwise it
+    /// has certainly had no effect.
     pub(super) changed: bool,
-    /// This node led at a moment after the statement was run.
+    /// This node must be confirmed as the leader at some time after the statement ran.
     pub(super) confirm: bool,
 }
 
-/// Waits until an outcome may leave the node.
+/// Waits until an outcome may be sent to the client.
 pub(super) async fn wait_for_commit(
     handle: &Handle,
     database: &LiveDatabase,
@@ -26,11 +26,12 @@ pub(super) async fn wait_for_commit(
     wait_and_confirm(database, release, handle.confirm()).await
 }
 
-/// Waits until a quorum has what an outcome depends on, and `confirmed`, which begins only then, where that is wanted.
+/// Waits until a quorum has what an outcome depends on. Then, if a confirmation is required, starts and awaits
+/// `confirmed`.
 ///
-/// The commit does not make up for the confirmation, not even where it was waited for. The statement may depend on what
-/// was proposed before it began; a quorum may have had that long ago, and have followed another leader since, if this node
-/// slept meanwhile and finds the acknowledgements only now.
+/// The commit does not replace the confirmation, even if the statement had to wait for it. The statement may depend on
+/// entries that were proposed before it began. If this node was paused, a quorum may have acknowledged them long ago
+/// and elected another leader since, while this node processes the acknowledgements only now.
 async fn wait_and_confirm(
     database: &LiveDatabase,
     release: CommitWait,
@@ -50,8 +51,8 @@ async fn wait_and_confirm(
         })?;
     if release.confirm {
         confirmed.await?;
-        // This node leads, but perhaps again: then another engine has the database now, and this one may have answered from
-        // pages that it remembers. An engine that is open at this moment has been the only one since its statement began.
+        // This node is the leader, but possibly in a later term. Then another engine has the database, and this one may
+        // have read stale cached pages. An engine that is still open has been the only one since the statement began.
         if database.sql.is_closed() {
             return Err(Failure::not_leader());
         }

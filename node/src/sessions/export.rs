@@ -1,9 +1,10 @@
-//! Whole databases out, by their pages.
+//! Page-level export of a database.
 //!
-//! A copy is one state of the database, read while others write. It is what every node of a quorum has, unless the client says that
-//! it may be [stale](super::staleness): then a node that follows gives it, and the leader is spared.
+//! An export is a consistent snapshot that is read while other clients write. It contains only committed data and comes
+//! from the leader, unless the client allows it to be [stale](super::staleness). Then a follower can serve it, which
+//! offloads the leader.
 //!
-//! No copy needs an engine that understands the database: one that cannot be used can still be saved.
+//! An export does not require the engine to understand the database, so an unusable database can still be saved.
 
 mod position;
 
@@ -30,41 +31,41 @@ use crate::environment::Workers;
 use crate::replica::handle::Handle;
 use crate::storage::store::Store;
 
-/// So many bytes of pages are handed over at a time.
+/// The size of one batch of pages.
 const PART_BYTES: usize = 256 << 10;
-/// Parts that may be ready before the client has taken them.
+/// Maximum number of batches queued for the client.
 const READY_PARTS: usize = 4;
 
-/// A copy of a database, and what keeps that open as long as the copy is read.
+/// A snapshot of a database, and the handles that keep the database open while it is read.
 pub(crate) struct Export {
     copy: PageSnapshot,
     /// The copy has the transactions up to this log index, and no later one.
     pub(crate) index: Index,
     page_size: u32,
-    /// It keeps the database open.
+    /// Keeps the database open.
     snapshot: snapshots::HeldSnapshot,
     store: Arc<Store>,
-    /// On a node that follows, or may.
+    /// Set for a stale export, which may run on a follower.
     _database: Option<ClientDatabase>,
 }
 
-/// Some pages of a copy, in order.
+/// A batch of consecutive pages.
 #[derive(Debug)]
 pub(crate) struct Pages {
     pub(crate) first: u32,
-    /// How many the copy has.
+    /// The total number of pages in the export.
     pub(crate) total: u32,
     pub(crate) has_more: bool,
     pub(crate) content: Bytes,
 }
 
-/// A client that takes a copy.
+/// A sink for the pages of an export.
 pub(crate) trait PageSink {
     async fn take(&mut self, pages: Pages) -> Result<(), Failure>;
 }
 
 impl Export {
-    /// A copy of the database `name` on a node that leads.
+    /// Takes a linearizable snapshot of the database `name` on the leader.
     pub(crate) async fn newest(handle: &Handle, name: &str) -> Result<Self, Failure> {
         let (opener, wanted) = (handle.clone(), name.to_owned());
         if !run_blocking(move || opener.has_database(&wanted)).await?? {
@@ -84,7 +85,7 @@ impl Export {
         })
     }
 
-    /// A copy as old as the client allows, on any node.
+    /// Takes a snapshot with the allowed staleness, on any node.
     pub(crate) async fn stale(
         handle: &Handle,
         name: &str,
@@ -107,7 +108,7 @@ impl Export {
         let followed = session.attached.as_ref().map(Attached::shared);
         let snapshot = snapshots::HeldSnapshot::of_copy(&database);
         let (copy, index) = match followed {
-            // All that it has is committed.
+            // Everything on a follower is committed.
             Some(followed) => {
                 let copy = move || {
                     followed.paused(|index| Ok::<_, Failure>((copy_of_follower(&database)?, index)))
@@ -126,7 +127,7 @@ impl Export {
         })
     }
 
-    /// Gives all of it to a client, which may be slow.
+    /// Streams all pages to a client, with backpressure.
     pub(crate) async fn send(self, client: &mut impl PageSink) -> Result<(), Failure> {
         let Self {
             copy,
@@ -146,7 +147,7 @@ impl Export {
                     biased;
                     sent = &mut sending => sent,
                     () = snapshot.revoked() => {
-                        // No more is read; the client may take its time.
+                        // Stop reading. The client may finish this batch at its own pace.
                         ready.close();
                         sending.await
                     }
@@ -171,7 +172,7 @@ impl Export {
         }
     }
 
-    /// All of it at once.
+    /// Reads the whole file into memory.
     pub(crate) async fn gather(self) -> Result<Bytes, Failure> {
         let (copy, page_size) = (self.copy, self.page_size);
         let gathered = run_blocking(move || read_whole(&copy, page_size)).await??;
@@ -180,7 +181,7 @@ impl Export {
     }
 }
 
-/// The database on a node that leads, whether or not the engine can read it.
+/// Opens a database on the leader, whether or not the engine can read it.
 pub(crate) async fn open_any(handle: &Handle, name: String) -> Result<Arc<LiveDatabase>, Failure> {
     let handle = handle.clone();
     Ok(run_blocking(move || handle.open_database(&name)).await??)
@@ -188,13 +189,13 @@ pub(crate) async fn open_any(handle: &Handle, name: String) -> Result<Arc<LiveDa
 
 fn copy_of_follower(database: &LiveDatabase) -> Result<PageSnapshot, Failure> {
     if database.sql.has_pointer_map()? {
-        // The leader makes an ordinary database of it first.
+        // The leader has to convert the auto-vacuum database first.
         return Err(Failure::not_leader());
     }
     Ok(database.sql.copy()?)
 }
 
-/// All pages of a copy, as they are in the file.
+/// Reads all pages of a snapshot, unmodified.
 pub(crate) fn read_whole(
     copy: &PageSnapshot,
     page_size: u32,
@@ -208,7 +209,7 @@ pub(crate) fn read_whole(
     Ok(content)
 }
 
-/// Reads the whole copy. The header says "rollback journal", so that the file opens anywhere.
+/// Streams all pages of a snapshot. The header is set to rollback journal mode, so that the file opens anywhere.
 fn read_all(
     copy: &PageSnapshot,
     page_size: u32,
@@ -243,7 +244,7 @@ fn read_all(
     Ok(())
 }
 
-/// Runs blocking work on a thread for it.
+/// Runs `work` on a blocking thread.
 pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Failure> {

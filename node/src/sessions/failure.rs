@@ -1,4 +1,4 @@
-//! The answer to a request that failed, in the protocol's terms.
+//! The error type for client requests, with the protocol's result codes.
 
 use std::time::Duration;
 
@@ -8,12 +8,12 @@ use crate::databases::live::{Lost, OpenRefusal};
 use crate::error::Error;
 use crate::storage::disk_space::Short;
 
-/// Why a request failed, as its client is told.
+/// An error as it is reported to the client.
 #[derive(Debug, Clone)]
 pub(crate) struct Failure {
     pub(crate) code: ErrorCode,
     pub(crate) message: String,
-    /// Whether the connection is of no more use.
+    /// Whether the connection must be closed.
     pub(crate) close: bool,
 }
 
@@ -30,7 +30,7 @@ impl Failure {
         Self::new(ErrorCode::IOERR_NOT_LEADER, "not leader")
     }
 
-    /// Whether it failed because this node does not lead, or not any more.
+    /// Whether the cause is that this node is not the leader, or has lost leadership.
     pub(crate) fn is_leadership_error(&self) -> bool {
         matches!(
             self.code,
@@ -46,7 +46,7 @@ impl Failure {
         .closing()
     }
 
-    /// The same failure, told to somebody whose statement has certainly changed nothing.
+    /// Adapts the failure for a statement that certainly had no effect.
     pub(super) fn unchanged(&self) -> Self {
         if self.code == ErrorCode::IOERR_LEADERSHIP_LOST {
             Self::not_leader()
@@ -55,7 +55,7 @@ impl Failure {
         }
     }
 
-    /// A stale session was given something that only the leader can do.
+    /// A write was sent to a stale session on a follower.
     pub(super) fn only_reads(leader: Option<String>) -> Self {
         let leader = leader.map_or_else(String::new, |address| format!(", now at {address}"));
         Self::new(
@@ -66,7 +66,7 @@ impl Failure {
         )
     }
 
-    /// What this node has is older than the client allows, and `behind` says by how much, if that is known.
+    /// This node's data is staler than the client allows. `behind` is the replication lag, if known.
     pub(super) fn too_stale(bound: Duration, behind: Option<Duration>) -> Self {
         let behind = behind.map_or_else(
             || "it is not known how far this node is behind the cluster".to_owned(),
@@ -86,8 +86,8 @@ impl Failure {
         )
     }
 
-    /// The database was reopened under a transaction that has only read. It begins with SQLite's words for the code: programs
-    /// try again on them.
+    /// The database was reopened during a read transaction. The message begins with SQLite's text for the code, because
+    /// applications match on it to retry.
     pub(super) fn snapshot_lost() -> Self {
         Self::new(
             ErrorCode::BUSY_SNAPSHOT,
@@ -102,8 +102,8 @@ impl Failure {
         )
     }
 
-    /// The same on a node that may not have heard of the database: after a crash it does not know which of the last entries in its log
-    /// are committed, until there is a leader.
+    /// The database is not found on a node that may not know of it. After a crash, a node cannot tell which of its last
+    /// entries are committed until there is a leader.
     pub(crate) fn no_database_known(name: &str) -> Self {
         Self::new(
             ErrorCode::DQLITE_NOTFOUND,
@@ -113,7 +113,7 @@ impl Failure {
         )
     }
 
-    /// The database was deleted under the client. What it does next is for a new connection.
+    /// The database was deleted while the client had it open. The client has to reconnect.
     pub(crate) fn deleted(name: &str) -> Self {
         Self::new(
             ErrorCode::READONLY_DBMOVED,
@@ -185,7 +185,7 @@ impl From<Lost> for Failure {
     fn from(lost: Lost) -> Self {
         match lost {
             Lost::Unknown => Self::from(Error::LeadershipLost),
-            // Nothing of it took effect: the client may try it again elsewhere.
+            // The request had no effect, so the client may retry it on another node.
             Lost::Refused => Self::not_leader(),
         }
     }

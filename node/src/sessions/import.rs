@@ -1,16 +1,16 @@
-//! Whole databases in, by their pages.
+//! Page-level import of a database.
 //!
-//! An import does not pass through the engine. Its pages go into the log as they come, in parts that nothing
-//! is made of until the last one commits; so a database of any size is imported with little memory, and a
-//! client that vanishes in the middle leaves nothing behind. Meanwhile the import has the write lock. Its
-//! pages are kept in a file aside as well: only when all are there can it be told whether they are a sound
-//! database, and one with which the engine can work. Nothing else is committed, and until then the old database stays as it is.
+//! An import bypasses the engine. Its pages are appended to the log as they arrive, in parts that take effect only when
+//! the last one commits. A database of any size is thus imported with little memory, and an aborted import leaves no
+//! trace. The import holds the write lock throughout. The pages are also written to a staging file, because only the
+//! complete file can be checked for corruption and for compatibility with the engine. Only a file that passes is
+//! committed, and the old database is unchanged until then.
 //!
-//! A few pages are changed on the way: the header says that the database belongs to a log, and an auto-vacuum database
+//! A few pages are modified: the header is set to WAL mode, and an auto-vacuum database
 //! [becomes an ordinary one](ferrolite_pager::auto_vacuum).
 //!
-//! Of a file that cannot be taken by its pages, a new one is [made](ferrolite_sql::convert) when all of it is there, and the pages of that are
-//! imported. [`prepare`] does so while the client asks how far it is.
+//! A file whose pages cannot be used directly is [converted](ferrolite_sql::convert) once it is complete, and the
+//! result is imported. [`prepare`] does this while the client polls for progress.
 
 mod prepare;
 mod reserved;
@@ -44,37 +44,37 @@ use crate::error::Error;
 use crate::replica::event::{Event, ImportPart};
 use crate::replica::handle::Handle;
 
-/// Parts of an import that may be on their way to the quorum.
+/// Maximum number of parts in flight to the quorum.
 const MAX_PARTS_IN_FLIGHT: usize = 8;
 
-/// The file that is to be imported, as its owner announces it.
+/// The file to import, as the client describes it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct FileInfo {
-    /// Bytes of a page.
+    /// The page size in bytes.
     pub(crate) page_size: u64,
     pub(crate) pages: u64,
-    /// Whether it may replace a database that is there.
+    /// Whether the import may replace an existing database.
     pub(crate) replaces: bool,
 }
 
-/// An import under way.
+/// An import in progress.
 pub(crate) struct Import {
     handle: Handle,
     database: Arc<LiveDatabase>,
     cluster_page_size: u32,
-    /// Bytes of a page of the file.
+    /// The file's page size in bytes.
     page_size: usize,
     pages: u32,
     next_page: u32,
-    /// The schema's number in the database that is replaced, and then one more.
+    /// The schema cookie of the replaced database, plus one.
     cookie: u32,
-    /// The format that the file's schema had.
+    /// The file's original schema format.
     schema_format: u32,
-    /// The pages that are free because an auto-vacuum database becomes an ordinary one.
+    /// The pages that become free when an auto-vacuum database is made an ordinary one.
     freed: Option<Freed>,
-    /// The transaction that the pages are in the log. There is none as long as they are those of a file that has to be converted.
+    /// Writes the pages to the log as one transaction. `None` while the file still has to be converted.
     writer: Option<PartWriter>,
-    /// Whether nothing is left to do but to commit.
+    /// Whether only the commit remains.
     is_ready: bool,
     in_flight: VecDeque<oneshot::Receiver<Result<(), Error>>>,
     staging: StagingFile,
@@ -95,8 +95,7 @@ impl Drop for Import {
 }
 
 impl Import {
-    /// Begins an import of the database `name` on the leader, which has the write lock from then on. It waits for that no longer than
-    /// `busy_timeout`.
+    /// Starts an import of the database `name` on the leader and takes its write lock, waiting at most `busy_timeout`.
     pub(crate) async fn begin(
         handle: &Handle,
         name: &str,
@@ -116,14 +115,14 @@ impl Import {
         let pages = u32::try_from(pages).ok().filter(|pages| *pages > 0);
         let pages = pages
             .ok_or_else(|| Failure::new(ErrorCode::NOTADB, "the file has no pages, or too many"))?;
-        // They are kept aside, in the log, and in the end in the database.
+        // The pages are stored three times: in the staging file, in the log and in the database.
         let bytes = u64::from(pages) * page_size * 3;
         let store = Arc::clone(&handle.store);
         run_blocking(move || store.space.check(bytes)).await??;
         let (opener, wanted) = (handle.clone(), name.to_owned());
         let open = move || {
             let database = opener.open_database(&wanted)?;
-            // If there was none, there is to be none unless the import succeeds.
+            // A database that did not exist must not remain if the import fails.
             opener.registry.mark_maybe_blank(&wanted);
             Ok::<_, OpenRefusal>(database)
         };
@@ -165,7 +164,7 @@ impl Import {
         })
     }
 
-    /// Takes the next pages. After a failure the import is of no more use.
+    /// Receives the next pages. The import is unusable after a failure.
     pub(crate) async fn take(&mut self, first_page: u64, pages: &[u8]) -> Result<(), Failure> {
         if first_page != u64::from(self.next_page) {
             let message = format!("page {} comes next, not page {first_page}", self.next_page);
@@ -202,13 +201,12 @@ impl Import {
         self.wait(MAX_PARTS_IN_FLIGHT).await
     }
 
-    /// Whether nothing is left to do but to commit.
+    /// Whether only the commit remains.
     pub(crate) fn is_ready(&self) -> bool {
         self.is_ready
     }
 
-    /// Commits. What was not looked at yet is before.
-    /// `user` is who does that.
+    /// Commits the import on behalf of `user`. The file is validated first if that has not happened yet.
     pub(crate) async fn commit(self, user: Option<Arc<str>>) -> Result<(), Failure> {
         let mut import = if self.is_ready {
             self
@@ -218,7 +216,7 @@ impl Import {
                 .await?
         };
         import.check_reserved().await?;
-        // The last part commits: none of those before it may have been refused.
+        // The last part commits, so all earlier parts must have been accepted.
         import.wait(0).await?;
         if let Some(writer) = import.writer.take() {
             let user = user.filter(|_| import.handle.logs_users(&import.database.name));
@@ -228,7 +226,7 @@ impl Import {
         import.wait(0).await
     }
 
-    /// Has everyone forget the parts that are in the log.
+    /// Makes all nodes discard the parts that are in the log.
     fn abandon(&mut self) {
         if let Some(writer) = self.writer.take() {
             self.propose(writer.abandon(), false);
@@ -247,7 +245,7 @@ impl Import {
         self.in_flight.push_back(answer);
     }
 
-    /// Waits until at most `left` parts are on their way.
+    /// Waits until at most `left` parts are in flight.
     async fn wait(&mut self, left: usize) -> Result<(), Failure> {
         while self.in_flight.len() > left {
             if let Some(answer) = self.in_flight.pop_front() {
@@ -257,7 +255,7 @@ impl Import {
         Ok(())
     }
 
-    /// Looks at the first page. If all of them can go into the log, that begins.
+    /// Inspects the first page, and starts the log transaction if the pages can be used without conversion.
     fn inspect_first_page(&mut self, image: &[u8]) -> Result<(), Failure> {
         if !image.starts_with(ferrolite_pager::format::MAGIC) {
             return Err(refused("it is not an SQLite database, or it is encrypted"));
@@ -276,7 +274,7 @@ impl Import {
         Ok(())
     }
 
-    /// Makes a page what it will be in the cluster.
+    /// Modifies a page for use in the cluster.
     fn adapt(&mut self, page_no: u32, image: &mut [u8]) {
         if page_no == 1 {
             adapt_header(image, self.cookie);
@@ -290,7 +288,7 @@ impl Import {
         }
     }
 
-    /// Refuses to go on before all pages are there.
+    /// Fails unless all pages have arrived.
     fn expect_all(&self) -> Result<(), Failure> {
         if self.next_page > self.pages {
             return Ok(());
@@ -312,13 +310,13 @@ impl Import {
     }
 }
 
-/// Whether a database with this first page reserves bytes on every page, or has texts that are not in UTF-8.
+/// Whether a database with this first page reserves bytes on every page, or uses an encoding other than UTF-8.
 fn is_foreign(page: &[u8]) -> bool {
     page.get(20) != Some(&0) || !matches!(page.get(56..60), Some([0, 0, 0, 0 | 1]))
 }
 
-/// Makes the header in page 1 one as a database of a cluster has it: in WAL mode, of the newest schema format, and with another
-/// number for its schema than the database has had before, so that nobody takes the one for the other.
+/// Adapts the header in page 1 to the cluster: WAL mode, the newest schema format, and a schema cookie that differs
+/// from the replaced database's, so that cached schemas are invalidated.
 fn adapt_header(page: &mut [u8], cookie: u32) {
     let was = schema_format(page);
     if let Some(versions) = page.get_mut(18..20) {
@@ -327,7 +325,7 @@ fn adapt_header(page: &mut [u8], cookie: u32) {
     if let Some(stands) = page.get_mut(SCHEMA_COOKIE) {
         stands.copy_from_slice(&cookie.to_be_bytes());
     }
-    // An empty database may have none yet. The older ones differ in nothing that is there, unless an index descends.
+    // An empty database may have no format yet. The older formats differ only for descending indexes.
     if (1..NEWEST_SCHEMA_FORMAT).contains(&was)
         && let Some(format) = page.get_mut(SCHEMA_FORMAT)
     {

@@ -1,10 +1,22 @@
-//! SQL for clients, without their protocol.
+//! The session API: SQL execution for clients, independent of their protocol.
 //!
-//! A [`ClientDatabase`](client_database::ClientDatabase) is a database that a client has opened, whatever this node is just now. It
-//! has a [`ClientSession`](client_session::ClientSession) with the engine, which runs statements ([`statements`]) and waits for the right
-//! to write. Small writes are run together for many clients ([`group_commit::queue`]). No answer leaves before a quorum has all that it says or
-//! can have seen. Reads that may be [`stale`] are served by followers as well.
-//! Whole databases go [out](export) and [in](import) by their pages.
+//! Every front end uses a [`ClientDatabase`](client_database::ClientDatabase), which is a client's handle on a database
+//! whatever the node's current role:
+//!
+//! | Method | Purpose |
+//! |---|---|
+//! | `open` | Opens a database with an access level and a read consistency |
+//! | `query` | Runs a statement and streams its result in the front end's [`RowFormat`](streaming::RowFormat) |
+//! | `exec`, `exec_text` | Runs a statement or a script, and returns only the row count and the last rowid |
+//! | `prepare`, `describe` | Compiles a statement without running it |
+//! | `set_access`, `set_user` | Updates the client's rights and identity |
+//!
+//! [`Interrupts`](interrupts::Interrupts) cancel a running statement. Dropping the handle rolls back its transaction.
+//!
+//! The handle owns a [`ClientSession`](client_session::ClientSession) on the engine, which runs cached [`statements`]
+//! and waits for the write lock. Small writes of many clients share a [`group_commit`]. No response is sent before a
+//! quorum has everything that it reports or can have seen ([`commit_wait`]). Followers also serve [`stale`] reads.
+//! [`export`] and [`import`] transfer whole databases by pages.
 
 pub(crate) mod change_counters;
 pub(crate) mod client_database;

@@ -1,9 +1,10 @@
-//! A statement's parameters on their way into the engine.
+//! Parameter binding, with few copies of large values.
 //!
-//! Small ones are copied, and are there for another try. Of a value of many megabytes each copy counts: what came from the
-//! socket is given to the engine as it is. The engine makes two more while it puts the value into a row, and keeps them until
-//! the statement is dropped; and to commit it needs the changed pages twice. So a large write gets a transaction around it, and
-//! its statement is dropped before that is committed: then there are three copies at any time, not six.
+//! Small parameters are copied, so they remain available for a retry. For a value of many megabytes every copy matters,
+//! so the buffer from the socket is moved into the engine. The engine makes two more copies while it builds the row and
+//! keeps them until the statement is dropped, and a commit needs the changed pages twice. A large write is therefore
+//! wrapped in a transaction, and its statement is dropped before the commit. At most three copies then exist at a time
+//! instead of six.
 
 use std::sync::Arc;
 
@@ -13,14 +14,14 @@ use parking_lot::Mutex;
 
 use super::values::value_ref;
 
-/// Parameters with more bytes of texts and blobs are large.
+/// Parameters are large if their strings and blobs exceed this many bytes.
 pub(crate) const LARGE_BYTES: usize = 1 << 20;
 
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) enum Params {
     Small(Vec<Value>),
-    /// None once the engine has them.
+    /// `None` once the values have been moved into the engine.
     Large(Mutex<Option<Vec<Value>>>),
 }
 
@@ -37,7 +38,7 @@ impl Params {
         matches!(self, Self::Large(_))
     }
 
-    /// The values for another session. There are none that are large.
+    /// Returns the values for a group commit. Must not be called on large parameters.
     pub(super) fn into_small(self: Arc<Self>) -> Vec<Value> {
         match Arc::try_unwrap(self) {
             Ok(Self::Small(values)) => values,
@@ -49,7 +50,7 @@ impl Params {
         }
     }
 
-    /// Gives the parameters to a statement. Those that are large are gone afterwards, if this is the `last` try.
+    /// Binds the parameters to a statement. On the `last` attempt, large values are moved instead of copied.
     pub(super) fn bind(&self, statement: &mut Statement, last: bool) -> Result<(), Error> {
         let values = match self {
             Self::Small(values) => return statement.bind(values.iter().map(value_ref)),
@@ -78,7 +79,7 @@ impl Params {
             }
             match value {
                 Value::Text(text) | Value::Iso8601(text) => statement.give_text(nth, text)?,
-                // Without a copy, unless there are several in one message.
+                // This does not copy, unless the message contains several blobs.
                 Value::Blob(blob) => statement.give_blob(nth, blob.into())?,
                 _ => {}
             }
@@ -95,7 +96,7 @@ fn len(value: &Value) -> usize {
     }
 }
 
-/// Runs a statement that only controls a transaction.
+/// Runs a transaction control statement.
 pub(super) fn control(session: &Session, sql: &str) -> Result<(), Error> {
     let Some(mut statement) = session.prepare(sql)? else {
         return Ok(());

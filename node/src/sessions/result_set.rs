@@ -1,4 +1,4 @@
-//! Results as values, with all that is known of their statement: its columns and their types, and what it has done.
+//! The protocol-neutral row format: values, column metadata and an execution summary.
 
 use std::sync::Arc;
 
@@ -16,35 +16,35 @@ use super::streaming::{RowFormat, Sink};
 #[derive(Debug)]
 pub(crate) enum ResultSet {}
 
-/// What is known of a statement when it begins to run.
+/// The metadata that is available when a statement starts to run.
 #[derive(Debug, Clone)]
 pub(crate) struct ResultHeader {
     pub(crate) columns: Arc<Columns>,
-    /// Whether it needs no right to write.
+    /// Whether the statement needs no write access.
     pub(crate) only_reads: bool,
 }
 
-/// What a statement has done.
+/// The outcome of a successful statement.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ExecSummary {
-    /// How many rows it has changed itself, and the rowid that was inserted last in its session.
+    /// The rows that the statement changed directly, and the session's last inserted rowid.
     pub(crate) effect: Effect,
-    /// How many parameters it has.
+    /// The number of parameters.
     pub(crate) parameters: usize,
-    /// Where the text goes on after it.
+    /// The offset after the statement, relative to its start.
     pub(crate) end: usize,
 }
 
-/// Some of a result.
+/// One part of a result.
 #[derive(Debug, Default)]
 pub(crate) struct Part {
-    /// In the first.
+    /// Set in the first part.
     pub(crate) head: Option<ResultHeader>,
-    /// Rows, one after the other.
+    /// Whole rows in row-major order.
     pub(crate) values: Vec<Value>,
-    /// In the last.
+    /// Set in the last part.
     pub(crate) done: Option<ExecSummary>,
-    /// How much memory the values take.
+    /// The memory used by the values.
     bytes: usize,
 }
 
@@ -56,7 +56,7 @@ impl ResultHeader {
         }
     }
 
-    /// That of a write without rows.
+    /// The header of a write that returns no rows.
     fn of_write() -> Self {
         Self {
             columns: Arc::new(Columns {
@@ -79,7 +79,7 @@ impl Part {
         }
     }
 
-    /// The whole result of a statement that the engine does not know. It may have a column with one value.
+    /// The whole result of a statement that the node handles without the engine. It may have one column with one value.
     fn of_setting(shown: Option<(&str, Value)>, end: usize) -> Self {
         let (name, value) = shown.unzip();
         let head = ResultHeader {
@@ -127,7 +127,7 @@ impl RowFormat for ResultSet {
     ) -> Result<Part, Error> {
         let rowid = session.sql.last_insert_rowid();
         let changes = session.sql.total_changes();
-        // The columns are known for certain once it runs.
+        // The columns are final only after the first step.
         let mut step = session.sql.step(&mut cached.statement)?;
         let mut part = Part {
             head: Some(ResultHeader::of(&mut cached.statement)),
@@ -171,13 +171,13 @@ impl RowFormat for ResultSet {
     }
 
     fn shows(part: &Part) -> bool {
-        // That there are no rows tells something as well.
+        // An empty result also reveals data.
         let head = part.head.as_ref();
         head.is_some_and(|head| !head.columns.names.is_empty())
     }
 }
 
-/// Whether a statement is an INSERT, UPDATE or DELETE, or a query that writes what it needs on its way.
+/// Whether a statement is an INSERT, UPDATE or DELETE, or a query that writes as a side effect.
 fn may_change_rows(statement: &Statement) -> bool {
     statement.needs_write_lock() && statement.is_ordinary() && !statement.is_transaction_control()
 }

@@ -1,9 +1,9 @@
-//! Snapshots that keep too much of the log, and are let go of whatever their reader does.
+//! Revocation of read snapshots that retain too much of the log.
 //!
-//! A snapshot keeps what was written after it in the log. Past a bound ([`reader_log_bytes`](crate::Options::reader_log_bytes))
-//! the checkpointer gives all snapshots up. A statement that runs notices by itself and ends. But a reader may also stand still:
-//! in the middle of a result that nobody takes from it, or between two statements of a transaction. It is told then
-//! ([`HeldSnapshot::revoked`]), its snapshot goes at once, and its client learns of it whenever it goes on.
+//! A snapshot keeps all later writes in the log. Beyond [`reader_log_bytes`](crate::Options::reader_log_bytes), the
+//! checkpointer revokes all snapshots. A running statement notices that and fails. But a reader can also be stalled, on
+//! a client that does not read its result or between two statements of a transaction. It is then woken
+//! ([`HeldSnapshot::revoked`]) and releases its snapshot at once. The client gets the error when it continues.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -17,15 +17,15 @@ use super::failure::Failure;
 use super::streaming::{Client, RowFormat};
 use crate::databases::live::LiveDatabase;
 
-/// In place of a number of [`LiveDatabase::snapshots`]: a writer has the write lock, and nothing that it keeps from others can be
-/// had earlier by ending it.
+/// Replaces a value of [`LiveDatabase::snapshots`] for a transaction that holds the write lock. It is never revoked,
+/// because ending it would free nothing sooner.
 pub(super) const WRITES: u64 = u64::MAX;
 
-/// The snapshot that a session has, or will have.
+/// The snapshot that a session holds or is about to take.
 #[derive(Debug, Clone)]
 pub(crate) struct HeldSnapshot {
     database: Arc<LiveDatabase>,
-    /// What [`LiveDatabase::snapshots`] was before it was taken.
+    /// The value of [`LiveDatabase::snapshots`] before the snapshot was taken.
     began: Arc<AtomicU64>,
 }
 
@@ -37,21 +37,21 @@ impl HeldSnapshot {
         }
     }
 
-    /// That of a copy of the whole database, which is about to be made.
+    /// The snapshot of an export that is about to start.
     pub(crate) fn of_copy(database: &Arc<LiveDatabase>) -> Self {
         Self::new(database, &Arc::new(AtomicU64::new(database.snapshots())))
     }
 
-    /// Whether it has been given up.
+    /// Whether the snapshot has been revoked.
     pub(crate) fn is_too_old(&self) -> bool {
         is_too_old(&self.database, &self.began)
     }
 
-    /// Waits until it is given up.
+    /// Waits until the snapshot is revoked.
     pub(crate) async fn revoked(&self) {
         loop {
             let mut notified = pin!(self.database.snapshots_revoked());
-            // From here on it is told.
+            // Register before checking, so that no notification is missed.
             notified.as_mut().enable();
             if self.is_too_old() {
                 return;
@@ -61,14 +61,14 @@ impl HeldSnapshot {
     }
 }
 
-/// Whether the snapshot that was taken then has been given up.
+/// Whether the snapshot that was taken at `began` has been revoked.
 pub(super) fn is_too_old(database: &LiveDatabase, began: &AtomicU64) -> bool {
     let began = began.load(Ordering::Acquire);
     began != WRITES && began != database.snapshots()
 }
 
-/// Gives a client what is `ready`. If the snapshot that it comes from is given up first, the statement that makes more of it is told that
-/// nobody wants that; the client may take what is left as slowly as it likes.
+/// Forwards the `ready` parts to a client. If the snapshot is revoked meanwhile, the channel is closed, which stops the
+/// statement. The client may read the remaining parts at its own pace.
 pub(super) async fn forward_parts<F: RowFormat>(
     ready: &mut mpsc::Receiver<F::Part>,
     held: &HeldSnapshot,
@@ -96,7 +96,7 @@ pub(super) async fn forward_parts<F: RowFormat>(
     Ok(())
 }
 
-/// Waits until one of these is given up; for ever if there are none.
+/// Waits until one of the snapshots is revoked. Never completes if there are none.
 pub(crate) async fn any_revoked(held: Vec<HeldSnapshot>) {
     type Wait<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
     let wait = |held| -> Wait<'_> { Box::pin(HeldSnapshot::revoked(held)) };
@@ -113,7 +113,7 @@ pub(crate) async fn any_revoked(held: Vec<HeldSnapshot>) {
 }
 
 impl ClientDatabase {
-    /// The snapshot of the transaction that is open, if it only reads.
+    /// The snapshot of the open transaction, if that is read-only.
     pub(crate) fn held(&self) -> Option<HeldSnapshot> {
         match &self.state {
             SessionState::Open(session)
@@ -125,7 +125,7 @@ impl ClientDatabase {
         }
     }
 
-    /// Ends a transaction whose snapshot was given up while its client said nothing. The next statement says so.
+    /// Ends an idle transaction whose snapshot was revoked. The next statement reports the error.
     pub(crate) fn end_if_revoked(&mut self) {
         if self.held().is_some_and(|held| held.is_too_old())
             && let SessionState::Open(session) = &self.state

@@ -1,14 +1,14 @@
-//! Reads that may be stale: where they are run, and when they may.
+//! Stale reads, on followers and on the leader.
 //!
-//! A client that allows them is not bound to what the node is. While the node follows, the client has a session of a database that is
-//! [open for that](crate::databases::follower_reads); while it leads, one of the engine that everybody uses, whose answers still wait until a
-//! quorum has what they show, but not for a proof that this node is the leader. When the one is closed, the client goes on with
-//! the other, with what its client has prepared; so all that a client notices of an election is that a statement took longer.
-//! Only a transaction cannot be taken along.
+//! A client that allows stale reads does not depend on the node's role. On a follower, its session uses a database that
+//! is [opened for follower reads](crate::databases::follower_reads). On the leader, it uses the regular engine, whose
+//! responses still wait until a quorum has what they show, but not for a leadership confirmation. When the role
+//! changes, the client moves to the other engine with its prepared statements, so an election only delays a statement.
+//! Only a transaction cannot be moved.
 //!
-//! A bound counts from the moment in which the statement has come: what was committed longer before that than the bound is
-//! shown. So a bound of nothing at all can be met, and makes reads on a node that follows linearizable; one that counted from the
-//! moment of the snapshot would ask for what no network can do.
+//! A staleness bound is measured from the arrival of the statement: everything committed more than the bound before
+//! that is visible. A bound of zero can therefore be met, and makes follower reads linearizable. A bound measured from
+//! the snapshot could not be zero, because of network latency.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,14 +23,14 @@ use crate::databases::follower_reads::Unopened;
 use crate::databases::freshness::{MIN_QUERY_INTERVAL, Question};
 use crate::replica::event::Event;
 
-/// A question to the leader that was not answered within this time is asked again.
+/// An unanswered freshness query to the leader is repeated after this time.
 const QUERY_RETRY_INTERVAL: Duration = Duration::from_millis(50);
-/// If it was answered, and what is to be applied does not come within this time, it is asked again: with its answer, a leader tells
-/// what is committed of what this node is known to hold, and when it answered first, that may not have been all.
+/// An answered query is repeated after this time if the entries have not been applied. The leader reports only the
+/// committed entries that it knows this node to have, which may not have been all at the first response.
 const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 impl ClientDatabase {
-    /// Opens the database, as old as it may be. A bound is for the statements that come.
+    /// Opens the database at any staleness. A bound applies only to the statements that follow.
     pub(super) async fn open_stale(&mut self) -> Result<(), Failure> {
         let attempt = self.attempt();
         while !self.is_usable() {
@@ -41,7 +41,7 @@ impl ClientDatabase {
         Ok(())
     }
 
-    /// A transaction goes with the database that it was in.
+    /// Ends a transaction whose database was closed, and returns the error for the client.
     pub(super) fn abort_transaction(&mut self) -> Failure {
         let has_followed = self
             .session()
@@ -50,12 +50,12 @@ impl ClientDatabase {
         if has_followed {
             Failure::snapshot_lost()
         } else {
-            // It may have written: what comes for it now must not be committed by itself.
+            // The transaction may have written, so its remaining statements must not run in autocommit mode.
             Failure::not_leader().closing()
         }
     }
 
-    /// The database, opened as what the node is now.
+    /// Opens the database for the node's current role.
     pub(super) async fn source(
         &self,
         staleness: Staleness,
@@ -68,7 +68,7 @@ impl ClientDatabase {
             };
             if serves {
                 match self.open_live(false).await {
-                    // It leads no more, or the database is just being replaced.
+                    // The node has lost leadership, or the database is being replaced.
                     Err(failure) if failure.code == ErrorCode::IOERR_NOT_LEADER => {}
                     Err(failure) if failure.code == ErrorCode::BUSY => {}
                     opened => return Ok((opened?, None)),
@@ -98,7 +98,7 @@ impl ClientDatabase {
         }
     }
 
-    /// Whether a database that is not here cannot be one that this node has not heard of yet.
+    /// Whether this node is current enough to report that a database does not exist.
     fn is_up_to_date(&self, staleness: Staleness, attempt: &Attempt) -> bool {
         let Staleness::Within(bound) = staleness else {
             return true;
@@ -112,7 +112,7 @@ impl ClientDatabase {
         false
     }
 
-    /// Waits until a statement that begins now sees what it has to. False if the database was closed meanwhile.
+    /// Waits until this node meets the staleness bound. Returns false if the database was closed meanwhile.
     pub(super) async fn is_fresh(
         &mut self,
         staleness: Staleness,
@@ -133,15 +133,15 @@ impl ClientDatabase {
         let database = Arc::clone(&session.database);
         let since = self.since(bound, attempt);
         let Some(mut progress) = progress else {
-            // It has everything that is committed.
+            // The leader has all committed entries.
             if handle.freshness.as_of(u64::MAX) >= Some(since) {
                 return Ok(!database.sql.is_closed());
             }
             let deadline = attempt.deadline;
             return match tokio::time::timeout_at(deadline, handle.confirm()).await {
-                // It leads, but perhaps again, and with another engine.
+                // The node is the leader, but possibly in a later term with another engine.
                 Ok(Ok(())) => Ok(!database.sql.is_closed()),
-                // It leads no more, and its databases are closed, or will be.
+                // The node has lost leadership, so its databases are closed or about to be.
                 Ok(Err(_)) => {
                     tokio::time::sleep(REOPEN_PAUSE).await;
                     Ok(false)
@@ -154,7 +154,7 @@ impl ClientDatabase {
         loop {
             let as_of = handle.freshness.as_of(*progress.borrow_and_update());
             if as_of >= Some(since) {
-                // Those that come after this one need not wait, if they come soon.
+                // Refresh early, so that the next statements need not wait.
                 let ahead = since + bound / 2;
                 if as_of < Some(ahead) {
                     self.ask(ahead);
@@ -187,14 +187,14 @@ impl ClientDatabase {
         }
     }
 
-    /// The moment before which everything has to be there.
+    /// The time before which all commits must be visible.
     fn since(&self, bound: Duration, attempt: &Attempt) -> Instant {
         let since = attempt.arrived.checked_sub(bound);
         since.unwrap_or_else(|| self.handle.freshness.began())
     }
 
-    /// Asks the leader how far the cluster is, unless somebody has, later than `since`. Returns for how long to wait for what
-    /// comes of it.
+    /// Queries the leader for its commit index, unless a query was sent after `since`. Returns how long to wait for the
+    /// result.
     fn ask(&self, since: Instant) -> Duration {
         let freshness = &self.handle.freshness;
         match freshness.question(since, QUERY_RETRY_INTERVAL) {

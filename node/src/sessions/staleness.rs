@@ -1,15 +1,15 @@
-//! How a client says that its reads may be stale, and by how much.
+//! Parses the staleness that a client allows for its reads.
 //!
-//! There are three ways, because clients differ in what they can say:
+//! There are three ways to set it, because drivers differ in what they can send:
 //!
-//! | where | stale, however old | with a bound of 500 ms |
+//! | Where | Unbounded | Bound of 500 ms |
 //! |---|---|---|
-//! | the VFS of OPEN | `stale` | `stale:500` |
-//! | the name in OPEN | `app?stale` | `app?stale=500` |
-//! | a statement | `PRAGMA ferrolite_staleness = unlimited` | `PRAGMA ferrolite_staleness = 500` |
+//! | The VFS in OPEN | `stale` | `stale:500` |
+//! | The name in OPEN | `app?stale` | `app?stale=500` |
+//! | A statement | `PRAGMA ferrolite_staleness = unlimited` | `PRAGMA ferrolite_staleness = 500` |
 //!
-//! `PRAGMA ferrolite_staleness = off` goes back to what reads are by default, linearizable; without a value it says what
-//! they are. Any other VFS is ignored, as clients send all kinds of them.
+//! `PRAGMA ferrolite_staleness = off` restores the default, linearizable reads. Without a value, the PRAGMA returns the
+//! current setting. Any other VFS is ignored, because clients send arbitrary ones.
 
 use std::time::Duration;
 
@@ -24,17 +24,17 @@ const STALE: &str = "stale";
 const UNLIMITED: &str = "unlimited";
 const OFF: &str = "off";
 
-/// How old what a reader is shown may be.
+/// The allowed staleness of reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Staleness {
-    /// As old as what this node has applied.
+    /// Reads see whatever this node has applied.
     Unlimited,
-    /// With everything that was committed longer than this before the statement came.
+    /// Reads see everything that was committed more than this long before the statement arrived.
     Within(Duration),
 }
 
 impl Staleness {
-    /// What the VFS of OPEN asks for.
+    /// Parses the VFS in OPEN.
     pub(crate) fn of_vfs(vfs: &str) -> Result<Option<Self>, Failure> {
         match vfs.split_once(':') {
             None if vfs == STALE => Ok(Some(Self::Unlimited)),
@@ -43,8 +43,8 @@ impl Staleness {
         }
     }
 
-    /// Takes the parameters off the name in OPEN. Programs write there what their SQLite driver knows, so others than those about
-    /// staleness are ignored.
+    /// Splits the parameters off the name in OPEN. Applications add parameters for their SQLite driver, so all but
+    /// `stale` are ignored.
     pub(crate) fn of_name(name: &str) -> Result<(&str, Option<Self>), Failure> {
         let (name, parameters) = name.split_once('?').unwrap_or((name, ""));
         let mut staleness = None;
@@ -69,19 +69,19 @@ impl Staleness {
     }
 }
 
-/// A statement that the engine does not know: about staleness, or the whole database.
+/// A PRAGMA that the node handles without the engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Setting {
-    /// Says what is set.
+    /// Returns the staleness.
     Get,
-    /// Sets it; nothing is "off".
+    /// Sets the staleness. `None` is `off`.
     Set(Option<Staleness>),
     /// The transaction deletes the database.
     Delete,
 }
 
 impl Setting {
-    /// Reads the first statement of a text, if it is one of these; and where it ends.
+    /// Parses the first statement in `sql` if it is such a PRAGMA. Also returns the offset after it.
     pub(super) fn read(sql: &str) -> Result<Option<(Self, usize)>, Failure> {
         let pragma = ferrolite_sql::pragma(sql);
         if let Some(pragma) = pragma
@@ -111,7 +111,7 @@ impl Setting {
     }
 }
 
-/// What such a statement shows: the name of its column, and what is set. The other ones show nothing.
+/// The column name and value that a setting returns. A deletion returns nothing.
 pub(super) fn result_column(
     setting: Setting,
     staleness: Option<Staleness>,
@@ -138,7 +138,7 @@ mod tests {
 
     const HALF_A_SECOND: Staleness = Staleness::Within(Duration::from_millis(500));
 
-    /// What clients send in OPEN, those that know nothing of this among them.
+    /// Parses the VFS and the name in OPEN, including those of clients that do not use staleness.
     #[test]
     fn opened_so() {
         for vfs in ["", "volatile", "unix", "stales", "x:500"] {
@@ -170,7 +170,7 @@ mod tests {
         assert!(Staleness::of_vfs("stale:").is_err());
     }
 
-    /// The setting in its forms; every other statement is somebody else's.
+    /// Parses every form of the PRAGMA, and ignores other statements.
     #[test]
     fn set_so() {
         let read = |sql| Setting::read(sql).unwrap();

@@ -1,7 +1,7 @@
-//! The prepared statements of a session: those that the client prepared, and those of texts that it has sent before.
+//! A session's prepared statements and its statement cache.
 //!
-//! To prepare a statement costs the engine far more than to run a small one, so what came as a text is cached as well, by its
-//! text, up to a bound. The engine itself recompiles a cached statement when the schema has changed.
+//! Preparing a statement costs far more than running a small one, so statements that arrive as SQL are also kept, in a
+//! bounded cache keyed by their SQL. The engine recompiles a cached statement when the schema changes.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -14,36 +14,36 @@ use super::staleness::Setting;
 use super::text::{Text, has_tail};
 use super::values::ColumnInfo;
 
-/// Texts that are remembered, the latest ones.
+/// The capacity of the cache.
 const MAX_CACHED_TEXTS: usize = 32;
-/// A longer text is not.
+/// Longer SQL is not cached.
 const MAX_TEXT_BYTES: usize = 4 << 10;
 
-/// What the last run of a statement has cost.
+/// The cost of a statement's last run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Cost {
-    /// It was never run.
+    /// The statement has not been run.
     Unknown,
-    /// So little that a network thread may run it.
+    /// Cheap enough to run on a network thread.
     Light,
-    /// More.
+    /// Needs a blocking thread.
     Heavy,
 }
 
-/// A statement, and what is known about it.
+/// A compiled statement and its metadata.
 #[derive(Debug)]
 pub(crate) struct CachedStatement {
     pub(crate) statement: Statement,
-    /// Its text, and nothing after it.
+    /// The SQL of this statement, without any following statements.
     pub(crate) sql: Arc<str>,
     pub(super) shape: Option<ColumnInfo>,
     pub(super) cost: Cost,
-    /// Its last run had rows of many bytes.
+    /// The last run returned large rows.
     pub(crate) had_large_rows: bool,
 }
 
 impl CachedStatement {
-    /// The statement that `sql` begins with.
+    /// Wraps the statement that was compiled from the beginning of `sql`.
     pub(super) fn new(statement: Statement, sql: &str) -> Box<Self> {
         Box::new(Self {
             sql: Arc::from(sql.get(..statement.tail()).unwrap_or(sql)),
@@ -54,14 +54,14 @@ impl CachedStatement {
         })
     }
 
-    /// Prepares the statement again: the engine remembers the values of its last run until then.
+    /// Prepares the statement again, to free the values that the engine retains from its last run.
     pub(super) fn renew(&mut self, session: &Session) {
         if let Ok(Some(statement)) = session.prepare(&self.sql) {
             self.statement = statement;
         }
     }
 
-    /// The columns of its result, as they are since its last run began.
+    /// The result columns, as of the start of the last run.
     pub(crate) fn shape(&mut self) -> &ColumnInfo {
         let columns = self.statement.columns();
         let known = self.shape.take().filter(|shape| shape.is_of(&columns));
@@ -70,18 +70,18 @@ impl CachedStatement {
     }
 }
 
-/// What the client has prepared under a number.
+/// The entry for one prepared statement ID.
 #[derive(Debug)]
 enum Slot {
     Free,
-    /// It is being run.
+    /// The statement is running.
     Taken,
     Prepared(Box<CachedStatement>),
-    /// A statement about the connection, which the engine does not know.
+    /// A PRAGMA that the node handles without the engine.
     Setting(Setting),
-    /// Its session has ended; the next one prepares it again.
+    /// The session has ended. The next one prepares the statement again.
     Released(Arc<str>),
-    /// It could not be prepared any more when the database was reopened.
+    /// The statement failed to compile after the database was reopened.
     Broken(Arc<str>, Error),
 }
 
@@ -89,17 +89,17 @@ enum Slot {
 #[derive(Debug, Default)]
 pub(crate) struct Statements {
     prepared: Vec<Slot>,
-    /// The one that was used last is the last.
+    /// In least recently used order.
     texts: VecDeque<(Arc<str>, Box<CachedStatement>)>,
 }
 
 impl Statements {
-    /// Keeps a statement that the client has prepared, and returns its number.
+    /// Stores a prepared statement and returns its ID.
     pub(super) fn keep(&mut self, statement: Statement, sql: &str) -> Result<u32, Failure> {
         self.occupy(Slot::Prepared(CachedStatement::new(statement, sql)))
     }
 
-    /// Keeps a statement that the client has prepared, and that is about the connection.
+    /// Stores a prepared [`Setting`] and returns its ID.
     pub(super) fn keep_setting(&mut self, setting: Setting) -> Result<u32, Failure> {
         self.occupy(Slot::Setting(setting))
     }
@@ -121,7 +121,7 @@ impl Statements {
         self.prepared.get_mut(usize::try_from(number).ok()?)
     }
 
-    /// Forgets a statement that the client has prepared.
+    /// Removes a prepared statement.
     pub(crate) fn finalize(&mut self, number: u32) -> Result<(), Failure> {
         match self
             .slot(number)
@@ -132,7 +132,7 @@ impl Statements {
         }
     }
 
-    /// The statement about the connection that a text is, if it was prepared as one.
+    /// The setting that `text` refers to, if it was prepared as one.
     pub(super) fn setting(&self, text: &Text) -> Option<Setting> {
         let Text::Prepared(number) = text else {
             return None;
@@ -143,7 +143,7 @@ impl Statements {
         }
     }
 
-    /// Keeps only the texts of what the client has prepared. A compiled statement would keep its engine and files open.
+    /// Keeps only the SQL of the prepared statements. A compiled statement would keep its engine and files open.
     pub(super) fn released(self) -> Self {
         let slots = self.prepared.into_iter().map(|slot| match slot {
             Slot::Prepared(cached) => Slot::Released(cached.sql),
@@ -155,7 +155,7 @@ impl Statements {
         }
     }
 
-    /// What the client has prepared, for another session of the same database, under the same numbers.
+    /// Prepares the statements again for a new session, under the same IDs.
     pub(super) fn for_new_session(
         self,
         prepare: impl Fn(&str) -> Result<Option<Statement>, Error>,
@@ -180,7 +180,7 @@ impl Statements {
         self.texts.iter().rposition(|(text, _)| **text == *sql)
     }
 
-    /// A statement that is known, without taking it out.
+    /// Looks up a statement without taking it out.
     pub(crate) fn get(&self, text: &Text) -> Option<&CachedStatement> {
         match text {
             Text::Prepared(number) => match self.prepared.get(usize::try_from(*number).ok()?)? {
@@ -194,7 +194,7 @@ impl Statements {
         }
     }
 
-    /// Takes a statement out to run it. Nothing comes of a text that is not known.
+    /// Takes a statement out to run it. Returns `None` for SQL that is not cached.
     pub(super) fn take(&mut self, text: &Text) -> Result<Option<Box<CachedStatement>>, Failure> {
         match text {
             Text::Prepared(number) => {
@@ -219,7 +219,7 @@ impl Statements {
         }
     }
 
-    /// Puts back what was taken out, or caches what was prepared from this text.
+    /// Returns a statement that was taken out, or caches one that was newly prepared from `text`.
     pub(super) fn put_back(&mut self, text: &Text, cached: Box<CachedStatement>) {
         match text {
             Text::Prepared(number) => {
@@ -244,6 +244,6 @@ impl Statements {
 }
 
 fn unknown() -> Failure {
-    // On this code go-dqlite takes another connection, and prepares again.
+    // This code makes go-dqlite use another connection and prepare again.
     Failure::new(ErrorCode::NOTFOUND, "no statement with that id")
 }

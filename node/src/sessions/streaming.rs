@@ -1,9 +1,9 @@
-//! Results on their way from the thread that makes them to the one that gives them to the client.
+//! Result streaming, from the thread that runs a statement to the task that serves the client.
 //!
-//! Clients want them in different [forms](RowFormat): as messages of dqlite's protocol, or as [values](super::result_set). Most rows travel in
-//! parts of a page. A row with a value of many megabytes has a message of its own, and is handed over in
-//! pieces while it still stands in the engine: one copy less of it is in memory. A message that was begun is completed even if the
-//! snapshot is given up that it comes from, because nothing else may stand in the middle of it.
+//! Each front end chooses a [`RowFormat`]: dqlite messages, or [plain values](super::result_set). Most rows travel in
+//! parts of about a page. A row with a value of many megabytes gets its own message, which is streamed in pieces
+//! directly from the engine to save a copy. A message that has been started is completed even if its snapshot is
+//! revoked, because nothing else can be sent in the middle of it.
 
 use std::sync::Arc;
 
@@ -20,20 +20,20 @@ use super::statements::CachedStatement;
 use crate::environment::Workers;
 use crate::scheduling::permits::Working;
 
-/// Parts that may wait for the client while the next is made, and pieces of a large message.
+/// Maximum number of parts, or pieces of a large message, that are queued for the client.
 const QUEUE_CAPACITY: usize = 4;
 
-/// Takes a piece of a message.
+/// Receives one piece of a large message.
 pub(crate) type PieceWriter<'a> = Box<dyn FnMut(Bytes) -> Result<(), Error> + 'a>;
 
-/// The form in which a client wants results.
+/// The format in which a front end receives results.
 pub(crate) trait RowFormat: Sized + 'static {
-    /// What is made of some rows.
+    /// A batch of rows.
     type Part: Send + 'static;
     /// Whether a write that is run for this format may join a [group commit](super::group_commit).
     const GROUP_COMMIT: bool;
 
-    /// Runs a statement to its end, and gives what it makes of the rows to `sink`; the last part is returned.
+    /// Runs a statement to completion and passes its parts to `sink`, except for the last, which is returned.
     fn make(
         session: &mut ClientSession,
         cached: &mut CachedStatement,
@@ -46,23 +46,23 @@ pub(crate) trait RowFormat: Sized + 'static {
     /// The whole result of a write that returns no rows.
     fn of_write(done: ExecSummary) -> Result<Self::Part, Failure>;
 
-    /// How much memory a part takes.
+    /// The memory used by a part.
     fn bytes(part: &Self::Part) -> usize;
 
-    /// Whether a part shows data, and not only what its statement has done.
+    /// Whether a part reveals data, rather than only acknowledging its statement.
     fn shows(part: &Self::Part) -> bool;
 
-    /// A part that comes in pieces, if there is such a thing.
+    /// Wraps a part that is streamed in pieces, if the format supports that.
     fn in_pieces(_: mpsc::Receiver<Bytes>) -> Option<Self::Part> {
         None
     }
 }
 
-/// Where the rows of a statement go, on the thread that makes them.
+/// Receives the parts of a result on the thread that runs the statement.
 pub(crate) trait Sink<F: RowFormat> {
     fn take(&mut self, part: F::Part) -> Result<(), Error>;
 
-    /// Takes one part in pieces, if it can do that.
+    /// Starts a part that is streamed in pieces, if the sink supports that.
     fn begin_pieces(&mut self) -> Result<Option<PieceWriter<'_>>, Error> {
         Ok(None)
     }
@@ -74,22 +74,22 @@ impl<F: RowFormat, T: FnMut(F::Part) -> Result<(), Error>> Sink<F> for T {
     }
 }
 
-/// A client that takes results in this form.
+/// Receives the parts of a result asynchronously, on behalf of a client.
 pub(crate) trait Client<F: RowFormat> {
     async fn take(&mut self, part: F::Part) -> Result<(), Failure>;
 }
 
-/// Where parts wait for the client.
+/// Creates the channel in which parts wait for the client.
 pub(super) fn queue<P>(workers: Workers) -> (mpsc::Sender<P>, mpsc::Receiver<P>) {
     mpsc::channel(workers.queue_capacity(QUEUE_CAPACITY))
 }
 
-/// Hands rows over to the task that gives them to the client, and waits where that takes time.
+/// A sink that sends parts to the client's task, and blocks while the channel is full.
 pub(crate) struct Stream<F: RowFormat, R> {
     pub(super) parts: mpsc::Sender<F::Part>,
     pub(super) workers: Workers,
     pub(super) working: Arc<Working>,
-    /// To be told, with the first part, what must be true before it may leave the node.
+    /// Receives the [`CommitWait`] of the result, together with its first part.
     pub(super) observed: Option<oneshot::Sender<CommitWait>>,
     pub(super) release: R,
 }
@@ -99,15 +99,15 @@ impl<F: RowFormat, R: Fn() -> CommitWait> Stream<F, R> {
         if queue.capacity() > 0 {
             self.workers.send(queue, item)
         } else {
-            // The client takes its time.
+            // Release the worker permit while waiting for a slow client.
             self.working.aside(|| self.workers.send(queue, item))
         }
     }
 
     fn begin(&mut self) {
-        // The snapshot is fixed since the first step: what it can hold is known now.
+        // The first step has fixed the snapshot, so its dependencies are known now.
         if let Some(observed) = self.observed.take() {
-            // A receiver that is gone takes no part either.
+            // If the receiver is gone, sending the part fails too.
             let _ = observed.send((self.release)());
         }
     }

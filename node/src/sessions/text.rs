@@ -1,4 +1,4 @@
-//! Where a statement of a text ends, and whether anything follows.
+//! Statement references, and lexical checks for further statements in an SQL string.
 
 use std::sync::Arc;
 
@@ -8,14 +8,14 @@ use ferrolite_sql_text::lexer::Scanner;
 /// Which statement to run.
 #[derive(Debug, Clone)]
 pub(crate) enum Text {
-    /// One that was prepared, by its number.
+    /// A prepared statement, by its ID.
     Prepared(u32),
-    /// The first of a text, from this offset.
+    /// The statement that starts at offset `at`.
     Sql { sql: Arc<str>, at: usize },
 }
 
 impl Text {
-    /// Where the statement begins.
+    /// The offset of the statement.
     pub(super) fn start(&self) -> usize {
         match self {
             Self::Prepared(_) => 0,
@@ -23,7 +23,7 @@ impl Text {
         }
     }
 
-    /// Where the text goes on after the statement.
+    /// The offset after the statement.
     pub(super) fn after(&self, statement: &Statement) -> usize {
         match self {
             Self::Prepared(_) => 0,
@@ -40,27 +40,27 @@ fn first_token(sql: &str) -> Option<&str> {
         .find(|token| !token.is_empty())
 }
 
-/// Whether a text holds anything but blanks, comments and semicolons.
+/// Whether `sql` contains anything but whitespace, comments and semicolons.
 pub(super) fn has_statement(sql: &str) -> bool {
     first_token(sql).is_some()
 }
 
-/// Whether a text begins with an EXPLAIN.
+/// Whether `sql` begins with EXPLAIN.
 pub(crate) fn explains(sql: &str) -> bool {
     let (sql, word) = (first_token(sql).unwrap_or_default(), "explain");
     let is_it = |first: &str| first.eq_ignore_ascii_case(word);
-    // None of the statements that exist begins with a longer word.
+    // A prefix match is enough, because no valid statement begins with a longer word.
     sql.get(..word.len()).is_some_and(is_it)
 }
 
-/// Whether anything follows the first statement of a text.
+/// Whether another statement follows the offset `tail`.
 pub(crate) fn has_tail(sql: &str, tail: usize) -> bool {
     has_statement(sql.get(tail..).unwrap_or_default())
 }
 
-/// Whether anything may follow the first statement of a text that was not parsed.
+/// Whether a second statement may follow the first, judged without parsing.
 pub(crate) fn may_have_tail(sql: &str) -> bool {
-    // A semicolon may as well stand in a literal or a trigger.
+    // The semicolon may also be inside a literal or a trigger.
     sql.split_once(';')
         .is_some_and(|(_, rest)| has_statement(rest))
 }
@@ -69,7 +69,7 @@ pub(crate) fn may_have_tail(sql: &str) -> bool {
 mod tests {
     use super::*;
 
-    /// What counts as "nothing more" after a statement, as for SQLite's own tail.
+    /// Whitespace, comments and semicolons do not count as a statement, as in SQLite's tail.
     #[test]
     fn statements_in_a_text() {
         for sql in [

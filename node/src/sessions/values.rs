@@ -1,11 +1,11 @@
-//! Values between the protocol and the engine.
+//! Conversions between wire values and engine values.
 
 use std::sync::Arc;
 
 use ferrolite_sql::{Columns, ValueRef};
 use ferrolite_wire::{RowsPreamble, Value};
 
-/// A result's columns, ready to be sent.
+/// The encoded columns of a result, cached with their statement.
 #[derive(Debug, Clone)]
 pub(crate) struct ColumnInfo {
     columns: Arc<Columns>,
@@ -25,7 +25,7 @@ impl ColumnInfo {
         }
     }
 
-    /// Whether these are still the columns.
+    /// Whether this was built from `columns`.
     pub(super) fn is_of(&self, columns: &Arc<Columns>) -> bool {
         Arc::ptr_eq(&self.columns, columns)
     }
@@ -51,7 +51,7 @@ impl DeclaredType {
         }
     }
 
-    /// A value of such a column, as the client gets it.
+    /// Converts a value of such a column to its wire type.
     pub(crate) fn wire(self, value: ValueRef<'_>) -> ferrolite_wire::ValueRef<'_> {
         use ferrolite_wire::ValueRef as Wire;
         match (self, value) {
@@ -67,7 +67,7 @@ impl DeclaredType {
     }
 }
 
-/// A parameter, as the engine takes it.
+/// Converts a parameter for the engine.
 pub(super) fn value_ref(value: &Value) -> ValueRef<'_> {
     match value {
         Value::Null => ValueRef::Null,
@@ -83,7 +83,7 @@ pub(super) fn value_ref(value: &Value) -> ValueRef<'_> {
 mod tests {
     use super::*;
 
-    /// Times and truth values by declared type; NULL and values of other classes are what they are.
+    /// Timestamps and booleans follow the declared type. NULL and other storage classes are unchanged.
     #[test]
     fn declared_types() {
         use ferrolite_wire::ValueRef as Wire;

@@ -1,4 +1,4 @@
-//! Where a statement waits without a thread, between two attempts to run it.
+//! Asynchronous waits between two attempts to run a statement.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use crate::databases::live::LiveDatabase;
 use crate::metrics::Client;
 use crate::scheduling::permits::WorkerPermits;
 
-/// Pause before a statement is tried again that a checkpoint was in the way of.
+/// Delay before a statement is retried after a transient conflict, such as a checkpoint.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(2);
 
-/// A statement on its way through as many attempts as it takes.
+/// The state of a statement across its attempts in one session.
 pub(super) struct Execution {
     pub(super) params: Arc<Params>,
     pub(super) mode: ExecutionMode,
@@ -132,7 +132,7 @@ async fn wait_to(
 ) -> Result<WriteLock, Failure> {
     let (granted, lock) = oneshot::channel();
     let _waiter = database.join(lock_request == LockRequest::Upgrades, move |lock| {
-        // If the wait is over, the write lock comes back in the error and is passed on.
+        // If the waiter is gone, the lock is dropped with the error and goes to the next waiter.
         let _ = granted.send(lock);
     });
     tokio::select! {

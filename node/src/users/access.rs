@@ -1,6 +1,6 @@
-//! What a connection may do, for as long as it lasts.
+//! Authorization for a long-lived connection.
 //!
-//! A request about a database that is open needs no more than a look whether anything has changed since the last one.
+//! A request on an open database only has to check whether any rights have changed since the previous request.
 
 mod subject;
 
@@ -16,20 +16,20 @@ use super::authenticate::Refused;
 use super::{Caller, LoadedUsers, Users};
 use crate::sessions::failure::Failure;
 
-/// What somebody has to be allowed who sends a request.
+/// The permission that a request requires.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Need<'r> {
-    /// Nothing: it tells where the cluster is, or who the client is, or ends what that one has begun.
+    /// None. The request discovers the cluster, logs in, or ends the client's own work.
     Nothing,
-    /// To see how the node is.
+    /// Viewing the node's status.
     Status,
-    /// To change the cluster.
+    /// Changing the cluster.
     Cluster,
-    /// Something with the database of this name.
+    /// This access level on the named database.
     Named(&'r str, Level),
-    /// To read the open database of this number. Who may do no more is refused what writes when it is run.
+    /// Read access to the open database with this ID. Writes are checked when they run.
     Opened(u64),
-    /// What the import needed that is under way.
+    /// The permission that the running import required.
     Import,
 }
 
@@ -51,7 +51,8 @@ impl<'r> Need<'r> {
             Request::ImportPages { .. } | Request::PrepareImport { .. } | Request::ImportCommit => {
                 Self::Import
             }
-            // Clients of dqlite ask the first three before anything else, and nodes that look for each other the fourth.
+            // dqlite clients send the first three before anything else, and nodes use the fourth to discover each
+            // other.
             Request::Leader
             | Request::Client { .. }
             | Request::Cluster { .. }
@@ -72,16 +73,16 @@ impl<'r> Need<'r> {
 pub(crate) struct Access {
     subject: Subject,
     caller: Caller,
-    /// Changes when the node has applied a change of the users.
+    /// Changes when the node applies a change to the users.
     applied: watch::Receiver<u64>,
-    /// Changes when it has loaded them, a moment later.
+    /// Changes shortly afterwards, when the node has loaded them.
     loaded: watch::Receiver<Arc<LoadedUsers>>,
-    /// When the client's token expires, in seconds since 1970.
+    /// When the client's token expires, as Unix time in seconds.
     expiry: Option<u64>,
 }
 
 impl Access {
-    /// That of a connection which has not said who makes it.
+    /// The access of a connection that has not logged in.
     pub(crate) fn new(users: Arc<Users>, caller: Caller) -> Self {
         Self {
             applied: users.handle.store.users_changed.subscribe(),
@@ -96,7 +97,7 @@ impl Access {
         &self.subject
     }
 
-    /// Takes the client for who it claims to be, if it is. Otherwise it is a stranger.
+    /// Authenticates the client. After a failure it is anonymous.
     pub(crate) async fn log_in(&mut self, credentials: &Credentials) -> Result<(), Failure> {
         self.subject.person = Principal::Stranger;
         let identified = self.subject.users.identify(&self.caller, credentials).await;
@@ -111,17 +112,17 @@ impl Access {
         Ok(())
     }
 
-    /// What the client may do with a database.
+    /// The client's rights on a database.
     pub(crate) async fn rights(&self, database: &str) -> Rights {
         self.subject.rights(database).await
     }
 
-    /// By which name others may be told of the client.
+    /// The user name that the change feed reports.
     pub(crate) async fn name(&self) -> Option<Arc<str>> {
         self.subject.name().await
     }
 
-    /// Whether that may be something else than it was when this was last asked.
+    /// Whether the client's rights may have changed since the last call.
     pub(crate) fn may_have_changed(&mut self) -> bool {
         let has_changed = self.applied.has_changed().unwrap_or(false)
             || self.loaded.has_changed().unwrap_or(false)
@@ -134,7 +135,8 @@ impl Access {
         has_changed
     }
 
-    /// Whether the client changes its own password, or opens the database in which that is done. Who has a token of a user may not.
+    /// Whether the request changes the client's own password, or opens the database for that. Requires a login by
+    /// password, not by token.
     pub(crate) fn is_own_password(&self, request: &Request) -> bool {
         let Principal::User {
             name: own,
@@ -157,14 +159,14 @@ impl Access {
         }
     }
 
-    /// Has the users read again, which the client may have changed: it is told that it has when that holds.
+    /// Reloads the users, so that a change by this client is in effect before it is acknowledged.
     pub(crate) async fn renew(&self) {
         if let Err(failure) = self.subject.users.renew().await {
             log::debug!(reason = failure.message; "the cluster's users are read again later");
         }
     }
 
-    /// Who it is, if that is known.
+    /// Describes the authenticated client, if there is one.
     fn who(&self) -> Option<String> {
         Some(match &self.subject.person {
             Principal::Stranger => return None,
@@ -178,7 +180,7 @@ impl Access {
         })
     }
 
-    /// The same, and from where it has connected, for those who look after the node.
+    /// Describes the client and its address, for operators.
     pub(crate) fn description(&self) -> String {
         let who = self.who().unwrap_or_else(|| "a client".to_owned());
         match self.caller.address {
@@ -187,7 +189,7 @@ impl Access {
         }
     }
 
-    /// What the client is told that may not do something.
+    /// The error for a client that is not authorized to do `what`.
     pub(crate) fn refusal(&self, what: &str) -> Failure {
         let Some(who) = self.who() else {
             let has_users = {

@@ -1,4 +1,4 @@
-//! Whether somebody is who they claim to be.
+//! Authentication of passwords and tokens, with caching and throttling.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,17 +9,17 @@ use ferrolite_users::{Credentials, Directory, Principal, Throttled, password};
 use super::{Caller, LoadedUsers, Users, now};
 use crate::environment::machine::available_memory_bytes;
 
-/// Of a name that nobody has, the log shows so many characters.
+/// The name in a failed login is truncated to this length in the log.
 const MAX_LOGGED_NAME_CHARS: usize = 64;
 
-/// Why somebody is not who they claim to be. They are told no more than that.
+/// Why authentication failed. The client gets no further detail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Refused {
     /// The name, the password or the token is wrong.
     Wrong,
-    /// There were so many wrong ones that no more are looked at for a while.
+    /// Logins are throttled after too many failures.
     Throttled,
-    /// The node does not know the users yet.
+    /// The node has not loaded the users yet, or cannot check the password.
     Unavailable,
 }
 
@@ -36,7 +36,7 @@ impl fmt::Display for Refused {
 }
 
 impl Users {
-    /// Who the caller is. It takes long if that was claimed wrongly before.
+    /// Authenticates a caller. The check is delayed after earlier failures.
     pub(crate) async fn identify(
         &self,
         caller: &Caller,
@@ -50,7 +50,7 @@ impl Users {
             return Err(Refused::Unavailable);
         };
         if directory.is_empty() {
-            // Where there are no users, everybody may be who they like.
+            // A cluster without users ignores credentials.
             return Ok(caller.person());
         }
         if let Some(person) = self
@@ -95,7 +95,7 @@ impl Users {
         let mut has_waited = false;
         let permit = loop {
             let permit = self.hashing.admit(directory.password(name)).await;
-            // All connections of a program may come at once: only the first of them has to be looked at.
+            // An application may open all its connections at once. Only the first needs a hash computation.
             if let Some(person) = self
                 .credential_cache
                 .lock()
@@ -166,9 +166,9 @@ impl Users {
         Ok(())
     }
 
-    /// Unless the users have changed since.
+    /// Caches a successful authentication, unless the users have changed meanwhile.
     fn remember(&self, of: &Arc<LoadedUsers>, credentials: &Credentials, person: &Principal) {
-        // Who changes them replaces what is known first, and has this forgotten then.
+        // A reload replaces the users first and clears this cache afterwards.
         let mut credential_cache = self.credential_cache.lock();
         if Arc::ptr_eq(of, &self.known.borrow()) {
             credential_cache.note(credentials, person.clone(), Instant::now());

@@ -1,4 +1,4 @@
-//! The users, read from their database whenever that has changed.
+//! The in-memory copy of the users, reloaded whenever their database changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,15 +14,15 @@ use crate::sessions::failure::Failure;
 use crate::sessions::internal_queries::query;
 use crate::sessions::staleness::Staleness;
 
-/// How long it may take until the database can be read from.
+/// Timeout for the users database to become readable.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
-/// From one attempt to the next.
+/// Delay before a failed reload is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// How long a node that is started looks for its cluster before it says that it has no users.
+/// How long a starting node waits for its cluster before it warns that there are no users.
 const DISCOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Users {
-    /// Keeps up with changes of the users, for as long as the node runs.
+    /// Reloads the users on every change, for as long as the node runs.
     pub(crate) async fn keep(self: Arc<Self>) {
         tokio::join!(self.follow(), self.warn());
     }
@@ -37,7 +37,7 @@ impl Users {
                 known.directory.is_some() && known.changed >= last
             };
             if !is_known && let Err(failure) = self.renew().await {
-                // Once for each reason, not once for each attempt. A node that has to catch up cannot read anything yet.
+                // Each reason is logged once. `BUSY` is expected while a node catches up.
                 if last_logged != failure.message && failure.code != ErrorCode::BUSY {
                     log::warn!(reason = failure.message; "the cluster's users cannot be read; those that were known go on");
                     last_logged = failure.message;
@@ -51,7 +51,7 @@ impl Users {
         }
     }
 
-    /// Reads the users now.
+    /// Reloads the users now.
     pub(crate) async fn renew(&self) -> Result<(), Failure> {
         let _reading = self.reading.lock().await;
         let changed = *self.handle.store.users_changed.borrow();
@@ -65,7 +65,7 @@ impl Users {
         Ok(())
     }
 
-    /// Reads them on any node, with a leader or without, and sees what the log has up to the entry `from`.
+    /// Reads the users on any node, even without a leader. The result includes the log up to the entry `from`.
     async fn read(&self, from: Index) -> Result<Directory, Failure> {
         let options = OpenOptions {
             name: DATABASE,
@@ -81,7 +81,7 @@ impl Users {
             }
             opened => opened?,
         };
-        // Where others read from it as well, it is open already, and may not have the last entries yet.
+        // If other clients already have the database open, it may not include the latest entries yet.
         let attached = database.session()?.attached.as_ref();
         if let Some(mut progress) = attached.map(|attached| attached.progress()) {
             let arrived = progress.wait_for(|applied| *applied >= from);
@@ -90,7 +90,7 @@ impl Users {
                 return Err(Failure::new(ErrorCode::BUSY, "their database was closed"));
             }
         }
-        // Somebody may have opened it, and made nothing there.
+        // A client may have created the database without any tables.
         let tables = "SELECT 1 FROM sqlite_schema WHERE type = 'table' LIMIT 1";
         if query(&mut database, tables, Vec::new()).await?.is_empty() {
             return Ok(Directory::default());
@@ -98,14 +98,14 @@ impl Users {
         Ok(directory(query(&mut database, READ, Vec::new()).await?))
     }
 
-    /// Says once what is open to everybody, if others than this machine reach the node.
+    /// Logs one warning if the node is reachable from other machines without authentication or encryption.
     async fn warn(&self) {
         let Some(address) = &self.exposed else {
             return;
         };
         let mut status = self.handle.status.clone();
         let found = status.wait_for(|status| status.leader.is_some());
-        // A node that is to join does not know the users of its cluster yet.
+        // A joining node does not know its cluster's users yet.
         drop(tokio::time::timeout(DISCOVERY_TIMEOUT, found).await);
         let known = self.known().await;
         let has_users = known
@@ -129,10 +129,10 @@ impl Users {
     }
 }
 
-/// The users, as their rows say. A row that makes no sense gives nobody anything.
+/// Builds the directory from its rows. An invalid row grants nothing.
 fn directory(mut rows: Vec<Vec<Value>>) -> Directory {
     let mut directory = Directory::default();
-    // What somebody may do is noted with the user.
+    // Users come first, because permissions are attached to them.
     let is_user = |row: &[Value]| matches!(row, [Value::Text(table), ..] if table == "user");
     rows.sort_by_key(|row| !is_user(row));
     let mut unread = 0;
@@ -145,7 +145,7 @@ fn directory(mut rows: Vec<Vec<Value>>) -> Directory {
     directory
 }
 
-/// Takes account of a row, if it makes sense.
+/// Adds a row to the directory. Returns `None` if it is invalid.
 fn take(directory: &mut Directory, row: Vec<Value>) -> Option<()> {
     let [table, name, second, third] = <[Value; 4]>::try_from(row).ok()?;
     let text = |value| match value {
@@ -202,8 +202,7 @@ mod tests {
         Value::Text(text.to_owned())
     }
 
-    /// Protects: whatever stands in the tables is no way in; and where users or keys stand that nobody can read, the cluster is not
-    /// open to everybody.
+    /// Invalid rows grant no access, and unreadable users or keys do not turn authentication off.
     #[test]
     fn rows_that_make_no_sense() {
         assert!(directory(Vec::new()).is_empty());

@@ -1,4 +1,4 @@
-//! What a connection itself tells of who has made it.
+//! The identity that the transport establishes for a connection.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -6,21 +6,21 @@ use std::net::IpAddr;
 use ferrolite_tls::Details;
 use ferrolite_users::Principal;
 
-/// Who has connected.
+/// The peer of a connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Caller {
-    /// The certificate that was shown and checked, if one was.
+    /// The verified client certificate, if any.
     pub(crate) certificate: Option<Details>,
     /// The certificate's key usages and names are those of a node. It may still be a user's.
     pub(crate) may_be_node: bool,
-    /// It came by a socket in the file system, whose mode says who may.
+    /// The connection uses a Unix socket, whose file mode controls access.
     pub(crate) is_local: bool,
-    /// From where it came, if that tells callers apart.
+    /// The source address, if it distinguishes callers.
     pub(crate) address: Option<IpAddr>,
 }
 
 impl Caller {
-    /// Who that is, without a word from them.
+    /// The caller's identity before any login.
     pub(super) fn person(&self) -> Principal {
         match &self.certificate {
             _ if self.is_local => Principal::Local,

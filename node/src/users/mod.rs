@@ -1,14 +1,14 @@
-//! Who has connected, and what that one may do.
+//! Authentication and authorization.
 //!
-//! The cluster's users are rows of a [database](ferrolite_users::schema) that is replicated like any other. Each node has them in
-//! memory, and reads them again when that database has changed ([`cache`]); so a node that finds no leader knows them as well.
-//! What somebody claims is [checked](authenticate) once and remembered for some minutes.
+//! The cluster's users are rows in a [database](ferrolite_users::schema) that is replicated like any other. Each node
+//! keeps them in memory and reloads them when that database changes ([`cache`]), so they are available even without a
+//! leader. Credentials are [verified](authenticate) once and then cached for a few minutes.
 //!
-//! Where there are neither users nor certificates, everybody may do everything. Otherwise who is not known may ask who leads and who
-//! the members are, and nothing else. A program that comes by a socket in the file system may do everything: the file's mode says
-//! who that can be, and so an administrator gets in who has lost the password.
+//! Without users and certificates, every client has all rights. Otherwise an anonymous client may only query the leader
+//! and the members. A client on a Unix socket has all rights, because the file mode controls access. This also lets an
+//! administrator recover from a lost password.
 //!
-//! A connection that lasts has an [`Access`], which notices when rights change.
+//! A long-lived connection has an [`Access`], which detects changes of its rights.
 
 mod access;
 mod authenticate;
@@ -36,7 +36,7 @@ use crate::error::Error;
 use crate::peers::Connector;
 use crate::replica::handle::Handle;
 
-/// How long a request waits until the node has read users that have just changed.
+/// How long a request waits for the node to reload users that have just changed.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// See the [module](self).
@@ -47,29 +47,29 @@ pub(crate) struct Users {
     calls: Arc<Connector>,
     /// Accepted values of a signed token's `aud` claim.
     audiences: Vec<String>,
-    /// Who is no user has to show a certificate.
+    /// Clients that are not users must present a certificate.
     requires_certificates: bool,
-    /// An address at which others than this machine reach the node.
+    /// A listening address that is reachable from other machines.
     exposed: Option<String>,
     known: watch::Sender<Arc<LoadedUsers>>,
-    /// Held while the users are read, so that what was read last is what is known.
+    /// Serializes reloads, so that the latest one wins.
     reading: tokio::sync::Mutex<()>,
     credential_cache: Mutex<CredentialCache>,
     throttle: Mutex<LoginThrottle>,
     hashing: Hashing,
 }
 
-/// What a node has read of the users.
+/// The users as last loaded.
 #[derive(Debug, Default)]
 struct LoadedUsers {
-    /// Nothing before they were read for the first time.
+    /// `None` until the first load.
     directory: Option<Directory>,
-    /// The last entry of the log that had changed them then.
+    /// The last log entry that had changed the users at that time.
     changed: Index,
 }
 
 impl Users {
-    /// The users of the cluster that the node belongs to. It listens on `addresses`.
+    /// Creates the user state of a node that listens on `addresses`.
     pub(crate) fn new<'a>(
         handle: Handle,
         calls: Arc<Connector>,
@@ -80,7 +80,7 @@ impl Users {
             .map_err(|error| Error::io("asking for random numbers", std::io::Error::from(error)))?;
         let changed = *handle.store.users_changed.borrow();
         let known = LoadedUsers {
-            // A node that has none need not wait until it can read them.
+            // A node without a users database need not wait to read it.
             directory: (changed == 0).then(Directory::default),
             changed,
         };
@@ -98,9 +98,9 @@ impl Users {
         })
     }
 
-    /// What the caller may do with a database, and by which name others may be told of them. A claim that is wrong is as good as none,
-    /// but for the time that it takes. `forwarded_user` is the one that another node has found, for whom it
-    /// speaks: that is believed of nodes alone.
+    /// Returns the caller's rights on a database, and the user name that the change feed reports. Wrong credentials are
+    /// treated like none, apart from the delay. `forwarded_user` is the user that a forwarding node has authenticated,
+    /// and is trusted only if the caller is a node.
     pub(crate) async fn rights_and_name(
         &self,
         caller: &Caller,
@@ -144,7 +144,7 @@ impl Users {
         }
     }
 
-    /// The users, with every change that the node has applied, unless it cannot read them in time.
+    /// The users, including every change that the node has applied, unless they cannot be reloaded in time.
     async fn known(&self) -> Arc<LoadedUsers> {
         let changed = *self.handle.store.users_changed.borrow();
         let is_new =
@@ -161,18 +161,18 @@ impl Users {
         }
         let known = Arc::clone(&self.known.borrow());
         let had_users = known.directory.as_ref().is_some_and(|had| !had.is_empty());
-        // Where there were none there may be some now.
+        // A stale empty directory would grant all rights, although users may exist now.
         if had_users { known } else { Arc::default() }
     }
 }
 
-/// By which name others may be told of somebody.
+/// The user name that the change feed reports for `person`.
 fn name_in(known: &LoadedUsers, person: &Principal) -> Option<Arc<str>> {
     let directory = known.directory.as_ref()?;
     directory.name_of(person, now()).map(Arc::from)
 }
 
-/// The time, in seconds since 1970.
+/// The Unix time in seconds.
 fn now() -> u64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     since.map_or(0, |since| since.as_secs())

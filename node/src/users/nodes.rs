@@ -1,7 +1,8 @@
-//! Whether a server certificate identifies a node or a user.
+//! Decides whether a server certificate identifies a node or a user.
 //!
-//! A certificate with a user's name is that user's. The exception keeps a new user from disconnecting the cluster: a name stays a node's
-//! if the operator has listed it, if it is on this node's own certificate, or if a member presents it at its address.
+//! A certificate with a user's name belongs to that user. One exception keeps a new user from disconnecting the
+//! cluster: a name remains a node's if the operator has listed it, if it is on this node's own certificate, or if a
+//! member presents it at its address.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::{Caller, LoadedUsers, Users};
 
 /// How long a peer waits for a starting node to read its users. The node may need that peer before it can read them.
 const USERS_TIMEOUT: Duration = Duration::from_millis(500);
-/// How long the connection to a member may take that looks up its certificate. The peer waits for the answer to its greeting meanwhile.
+/// Timeout for the connection that looks up a member's certificate. The peer's handshake waits meanwhile.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Users {

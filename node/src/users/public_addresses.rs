@@ -1,8 +1,8 @@
-//! Whether others than this machine reach a node.
+//! Detects listening addresses that are reachable from other machines.
 
 use std::net::SocketAddr;
 
-/// An address in the list at which they do.
+/// Returns the first such address.
 pub(super) fn find<'a>(addresses: impl IntoIterator<Item = &'a str>) -> Option<String> {
     let mut addresses = addresses.into_iter();
     let found = addresses.find(|address| {
@@ -17,7 +17,7 @@ pub(super) fn find<'a>(addresses: impl IntoIterator<Item = &'a str>) -> Option<S
 mod tests {
     use super::*;
 
-    /// Nodes that only this machine reaches have nothing to warn of.
+    /// Loopback addresses and Unix sockets are not public.
     #[test]
     fn exposed() {
         let inside = [

@@ -1,4 +1,4 @@
-//! How the backup is doing, for Prometheus.
+//! Prometheus metrics of the backup.
 
 use ferrolite_backup::Time;
 use ferrolite_http::{Family, Kind};
@@ -7,7 +7,7 @@ use super::metrics::float;
 use crate::backup::progress::Progress;
 use crate::replica::handle::Handle;
 
-/// All of it. A node that does not lead is not behind, and has no trouble.
+/// All backup metrics. A follower reports no lag and no errors.
 pub(super) fn families(backup: &Progress, handle: &Handle) -> Vec<Family> {
     let doing = backup.doing();
     let gauge = |name, help, value| Family::single(name, help, Kind::Gauge, value);

@@ -1,4 +1,4 @@
-//! What changes in a database, over HTTP.
+//! The change feed over HTTP.
 
 use ferrolite_http::{ChangeSink, Failure, Subscription};
 use ferrolite_wire::changes::Changes;
@@ -9,7 +9,7 @@ use crate::messages::SUPPORTS_FEED_HISTORY;
 use crate::replica::handle::Handle;
 use crate::sessions::failure;
 
-/// Tells a client what it wants to know, for as long as it listens.
+/// Streams a change feed to `sink` until it is complete or the sink fails.
 pub(super) async fn stream(
     handle: &Handle,
     name: &str,

@@ -1,4 +1,4 @@
-//! What this node has counted, for Prometheus.
+//! Prometheus metrics from the node's counters and histograms.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,11 +10,11 @@ use super::overview::{History, damaged_pages};
 use crate::metrics::{HistogramSnapshot, Statements};
 use crate::replica::handle::Handle;
 
-/// The first bucket has all that took less than 2⁶ µs, the last one that has a bound all up to 2²³ µs, which is 8.4 s.
+/// Bucket bounds are powers of two, from 2⁶ µs to 2²³ µs (8.4 s).
 const FIRST: usize = 6;
 const LAST: usize = 23;
 
-/// Times as Prometheus has them.
+/// Converts a latency histogram to Prometheus samples.
 fn histogram(labels: &[(&'static str, String)], reading: &HistogramSnapshot) -> Vec<Sample> {
     let bound = |doublings: usize| Duration::from_micros(1 << doublings).as_secs_f64();
     let first: u64 = (1..=FIRST).map(|n| reading.doubling(n)).sum();
@@ -44,7 +44,7 @@ fn outcomes(kind: &'static str, statements: &Statements) -> [Sample; 3] {
     })
 }
 
-/// All of it.
+/// All counter and histogram metrics.
 pub(super) fn families(handle: &Handle, history: &History) -> Vec<Family> {
     let counters = &handle.store.counters;
     let kinds = [("read", &counters.reads), ("write", &counters.writes)];
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
     use crate::metrics::Histogram;
 
-    /// Every duration is in a bucket, the shortest in the first and the longest above all of them.
+    /// Every duration is counted, the shortest in the first bucket and the longest in `+Inf`.
     #[test]
     fn buckets() {
         let times = Histogram::default();

@@ -1,4 +1,4 @@
-//! Whole databases over HTTP.
+//! Database export and import over HTTP.
 
 use std::sync::Arc;
 

@@ -18,7 +18,7 @@ use crate::users::{Caller, LOGIN_BYTES, LOGIN_TIMEOUT, Subject, Users};
 
 const TOO_LARGE: &[u8] =
     b"HTTP/1.1 431 Request Header Fields Too Large\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-/// The most that is read at once while the gate is closed.
+/// Maximum size of one read while the gate is closed.
 const STEP_BYTES: usize = 4 << 10;
 
 /// The client of an HTTP connection.
@@ -41,7 +41,7 @@ struct State {
     is_open: bool,
     /// No request has reached the node yet.
     is_new: bool,
-    /// Bytes that may still be read for the present request.
+    /// Bytes that may still be read for the current request.
     left: usize,
     /// Line breaks in a row. The second one ends the head.
     line_breaks: u8,

@@ -1,4 +1,4 @@
-//! How busy a node is, and how it does, from what it counts for itself.
+//! Prometheus metrics of Raft, storage and the certificate.
 
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -9,12 +9,12 @@ use crate::context::Context;
 use crate::replica::handle::Handle;
 use crate::storage::store::Store;
 
-/// Bytes of the log.
+/// The size of the log in bytes.
 pub(super) fn log_bytes(store: &Store) -> u64 {
     store.log.bytes_from(store.log.first_index())
 }
 
-/// Names and bytes of the databases.
+/// The size of each database in bytes, by name.
 pub(super) fn databases(handle: &Handle) -> BTreeMap<String, u64> {
     handle.databases().unwrap_or_else(|error| {
         log::warn!(error:%; "the databases cannot be counted");
@@ -22,12 +22,12 @@ pub(super) fn databases(handle: &Handle) -> BTreeMap<String, u64> {
     })
 }
 
-/// Bytes of all databases.
+/// The total size of the databases in bytes.
 pub(super) fn databases_bytes(handle: &Handle) -> u64 {
     databases(handle).values().sum()
 }
 
-/// A value as Prometheus has all of them: exact up to 2⁵³.
+/// Converts a count to a Prometheus value, which is exact up to 2⁵³.
 #[expect(
     clippy::cast_precision_loss,
     reason = "a count that large is never reached"
@@ -49,7 +49,7 @@ pub(super) fn seconds(time: SystemTime) -> f64 {
     since.unwrap_or_default().as_secs_f64()
 }
 
-/// All that is counted.
+/// All metrics of this module.
 pub(super) fn families(context: &Context, started: SystemTime) -> Vec<Family> {
     let handle = &context.handle;
     let (status, store) = (handle.status(), &handle.store);

@@ -1,8 +1,9 @@
-//! HTTP: what a node answers to those who speak it.
+//! The HTTP front end.
 //!
-//! The crate `ferrolite-http` has the APIs. It asks this room, whose [`node_adapter::NodeAdapter`] shows it the node: [`session`] runs its SQL, with sessions
-//! that the [`pool`] keeps between requests, [`files`] moves whole databases, [`changes`] tells what changes in them, [`metrics`], [`counter_metrics`] and [`process`]
-//! tell how busy the node is, and [`overview`] what the status page shows of it.
+//! The crate `ferrolite-http` implements the APIs and reaches the node through [`node_adapter::NodeAdapter`].
+//! [`session`] runs SQL in sessions that the [`pool`] keeps between requests. [`files`] transfers whole databases and
+//! [`changes`] serves the change feed. [`metrics`], [`counter_metrics`] and [`process`] provide Prometheus metrics, and
+//! [`overview`] the report for the status page.
 
 mod backup;
 mod changes;
@@ -41,18 +42,18 @@ use crate::context::Context;
 use crate::peers::{Addresses, Connector, Identity};
 use crate::replica::handle::Handle;
 
-/// What the HTTP side is made of.
+/// The dependencies of the HTTP front end.
 #[derive(Debug)]
 pub(crate) struct Parts {
     pub(crate) context: Arc<Context>,
     pub(crate) identity: Arc<Identity>,
-    /// Where the other nodes are.
+    /// The addresses of the other nodes.
     pub(crate) addresses: Arc<Addresses>,
-    /// Connects to them.
+    /// Connects to the other nodes.
     pub(crate) calls: Arc<Connector>,
 }
 
-/// The HTTP side of a node.
+/// The HTTP server of a node.
 pub(crate) struct Web {
     server: Server<NodeAdapter>,
     handle: Handle,
@@ -70,7 +71,7 @@ impl Web {
     pub(crate) fn new(parts: Parts, browsers: Browsers) -> Self {
         let (handle, history) = (parts.context.handle.clone(), Arc::new(History::new()));
         let mut options = Options::default();
-        // As long as any other client may keep others from writing.
+        // An idle stream may block writers for as long as any other client.
         let idle = parts.context.idle_writer;
         if !idle.is_zero() {
             options.limits.stream = idle;
@@ -84,13 +85,13 @@ impl Web {
         }
     }
 
-    /// Remembers what the status page shows of the last minutes, for as long as the node runs.
+    /// Records the recent history for the status page, for as long as the node runs.
     pub(crate) fn remember(&self) -> impl Future<Output = ()> + Send + 'static {
         let (handle, history) = (self.handle.clone(), Arc::clone(&self.history));
         async move { history.keep(&handle).await }
     }
 
-    /// Serves a connection until it ends. What was `received` on it already comes first.
+    /// Serves a connection until it closes. `received` holds the bytes that were already read.
     pub(crate) async fn serve(
         &self,
         received: Bytes,
@@ -102,16 +103,16 @@ impl Web {
         self.server.serve(received, stream, caller).await;
     }
 
-    /// The answer to a request in clear text that begins with `head`, if it is a health [probe].
+    /// The response to a cleartext request that begins with `head`, if it is a health [probe].
     pub(crate) fn probe(&self, head: &[u8]) -> Option<&'static [u8]> {
         let checks = || readiness::checks(&self.handle);
         probe::answer(head, || checks().iter().all(|it| it.problem.is_none()))
     }
 
-    /// Lets every connection finish what it is at, unless nothing at all is written to any of them for as long as `idle_timeout`. Says whether
-    /// all have finished.
+    /// Shuts down gracefully. Stops waiting if no connection writes anything for `idle_timeout`. Returns whether all
+    /// connections have finished.
     pub(crate) async fn end(&self, idle_timeout: Duration) -> bool {
-        // Whoever follows a database would never come to an end.
+        // Change feeds would never finish otherwise.
         self.handle.journal.end();
         let mut ended = pin!(self.server.end());
         loop {

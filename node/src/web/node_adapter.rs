@@ -1,4 +1,4 @@
-//! The node, as its HTTP side sees it.
+//! The implementation of [`ferrolite_http::Node`].
 
 use std::collections::BTreeSet;
 use std::io;
@@ -59,7 +59,7 @@ impl NodeAdapter {
     }
 }
 
-/// Who leads, as far as `status` tells.
+/// The leader according to `status`.
 fn leader(status: &event::Status, own: u64) -> Leader {
     match &status.leader {
         _ if status.serves => Leader::Here,

@@ -1,7 +1,6 @@
-//! What this node tells of itself on the status page.
+//! This node's report for the status page.
 //!
-//! Most of it is read where it is kept when somebody asks. What has to be watched all the time is [`History`]: the load of the last
-//! minutes, and who has led.
+//! Most of it is read on demand. [`History`] continuously records the rest: the recent load and the leader changes.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -20,12 +19,12 @@ use crate::metrics::{Counters, HistogramSnapshot, warnings};
 use crate::replica::handle::Handle;
 use crate::sessions::group_commit::queue::waiting_writers;
 
-/// A transaction that has been open for this long is told of, and no more than so many.
+/// The age at which a transaction is reported, and the maximum number of reported transactions.
 const LONG_TRANSACTION: Duration = Duration::from_secs(5);
 const MAX_TRANSACTIONS: usize = 50;
 /// A transaction that blocks other writers is reported earlier, before they time out.
 const BLOCKING: Duration = Duration::from_secs(2);
-/// Changes of the leader are told of for this long.
+/// The period for which leader changes are reported.
 const ELECTION_WINDOW: Duration = Duration::from_secs(3600);
 
 /// See the [module](self).
@@ -35,12 +34,12 @@ pub(super) struct History(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     load: VecDeque<Load>,
-    /// What was counted when the last span ended.
+    /// The counters at the end of the last span.
     before: Counted,
-    /// What the log's syncs were like at the ends of the last spans.
+    /// The sync latency histogram at the end of each recent span.
     syncs: VecDeque<HistogramSnapshot>,
     leader: Option<(NodeId, Instant)>,
-    /// When another one began to lead.
+    /// The times of leader changes.
     changes: VecDeque<Instant>,
     changes_ever: u64,
 }
@@ -65,7 +64,7 @@ impl Counted {
     }
 }
 
-/// Syncs of the last minute are told of.
+/// Sync latency is reported for the last minute.
 const SYNC_SPANS: usize = 12;
 
 fn times(reading: &HistogramSnapshot) -> Option<Times> {
@@ -80,7 +79,7 @@ impl History {
         Self(Mutex::default())
     }
 
-    /// Keeps it until the replica is gone.
+    /// Records the history until the replica stops.
     pub(super) async fn keep(&self, handle: &Handle) {
         let mut spans = tokio::time::interval(Duration::from_secs(Load::SECONDS));
         spans.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -106,12 +105,12 @@ impl History {
         }
     }
 
-    /// How often another node began to lead.
+    /// The total number of leader changes.
     pub(super) fn leader_changes(&self) -> u64 {
         self.0.lock().changes_ever
     }
 
-    /// What the node tells of itself, beyond its `status`.
+    /// Builds the node's report on top of its `status`.
     pub(super) fn report(&self, context: &Context, status: Status) -> Report {
         let handle = &context.handle;
         let counters = &handle.store.counters;
@@ -160,7 +159,7 @@ impl History {
 
 impl State {
     fn note_leader(&mut self, leader: Option<NodeId>, now: Instant) {
-        // Who is elected again after an interruption has not taken over from anybody.
+        // The re-election of the same node is not a leader change.
         let Some(leader) = leader else { return };
         if self.leader.is_some_and(|(known, _)| known == leader) {
             return;
@@ -174,7 +173,7 @@ impl State {
         }
     }
 
-    /// For how many seconds the leader has led, and how often it changed lately.
+    /// The age of the current leadership in seconds, and the number of recent leader changes.
     fn leadership(&self, now: Instant) -> (u64, u64) {
         let since = self.leader.map_or(now, |(_, since)| since);
         let is_recent = |at: &&Instant| now.duration_since(**at) < ELECTION_WINDOW;
@@ -203,7 +202,7 @@ impl State {
     }
 }
 
-/// Pages that had changed on the disk, mended or not.
+/// The number of corrupt pages, repaired or not.
 pub(super) fn damaged_pages(handle: &Handle) -> u64 {
     let files = handle.store.files.all_open().into_iter();
     let corrupt: usize = files.map(|(_, file)| file.rotten().len()).sum();
@@ -251,7 +250,7 @@ fn transactions(handle: &Handle) -> Vec<Transaction> {
     long
 }
 
-/// Seconds until then; less than none if it has passed.
+/// Seconds until `until`. Negative if it has passed.
 fn left(until: SystemTime) -> i64 {
     let seconds = |span: Duration| i64::try_from(span.as_secs()).unwrap_or(i64::MAX);
     match until.duration_since(SystemTime::now()) {
@@ -271,7 +270,7 @@ fn with_advice(warning: warnings::Warning) -> Warning {
     }
 }
 
-/// What to do when the log says this; `docs/operations.md` explains it.
+/// Advice for warnings, by message prefix. `docs/operations.md` has the details.
 const ADVICE: &[(&str, &str)] = &[
     (
         "the log cannot be written any more",
@@ -336,7 +335,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Advice is for messages that exist: one that is worded anew has to be here as well.
+    /// Every prefix matches an existing message, so a reworded message has to be updated here too.
     #[test]
     fn advice_is_for_messages_that_exist() {
         let known = concat!(
@@ -348,7 +347,7 @@ mod tests {
         }
     }
 
-    /// A leader that is elected again is the same one; only another counts, and only for an hour.
+    /// Only a different leader counts as a change, and only for an hour.
     #[test]
     fn changes_of_the_leader() {
         let (mut state, began) = (State::default(), Instant::now());
@@ -369,7 +368,7 @@ mod tests {
         );
     }
 
-    /// Each span has what was counted in it, and nothing of before.
+    /// Each span contains only its own counts.
     #[test]
     fn spans() {
         let (mut state, counters) = (State::default(), Counters::default());

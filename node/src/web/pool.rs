@@ -1,8 +1,9 @@
-//! Sessions between two requests.
+//! The pool of idle HTTP sessions.
 //!
-//! To open a session costs more than a small statement, and one that has run a statement before need not compile it again. So a
-//! session that is as if it had just been opened waits here for the next client of its database, for a while. One that still has the
-//! engine's counters of earlier writes waits for the same user. A session is closed early if the node needs to close its database.
+//! Opening a session costs more than a small statement, and a reused session has its statements compiled already. A
+//! session without state is therefore kept for the next client of its database. One whose engine still has the change
+//! counters of earlier writes is reused only for the same user. A session is closed early if the node needs to close
+//! its database.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,16 +15,16 @@ use tokio::time::Instant;
 use crate::sessions::client_database::ClientDatabase;
 use crate::sessions::interrupts::Interrupts;
 
-/// As many wait at most.
+/// Maximum number of idle sessions.
 const MAX_IDLE: usize = 256;
-/// For so long.
+/// How long an idle session is kept.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A session, and how its statements are ended.
+/// A session and the flags that interrupt its statements.
 pub(super) struct PooledSession {
     pub(super) database: ClientDatabase,
     pub(super) interrupts: Arc<Interrupts>,
-    /// The permit of its present client, or of its last one.
+    /// The permit of its current or last client.
     pub(super) permit: Permit,
 }
 
@@ -33,14 +34,14 @@ pub(super) struct Pool(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
-    /// The one that came last is the last.
+    /// Oldest first.
     sessions: Vec<(Instant, PooledSession)>,
-    /// A task lets those go that wait for too long.
+    /// Whether the task that evicts idle sessions is running.
     is_watched: bool,
 }
 
 impl Pool {
-    /// A session with the database `name`, for the holder of `permit`.
+    /// Takes a session on the database `name` for the holder of `permit`.
     pub(super) fn take(&self, name: &str, permit: &Permit) -> Option<PooledSession> {
         let mut waiting = self.0.lock();
         let mut sessions = waiting.sessions.iter();
@@ -50,11 +51,11 @@ impl Pool {
         })?;
         let (_, kept) = waiting.sessions.remove(found);
         drop(waiting);
-        // It may have been closed, or deleted, meanwhile.
+        // The database may have been closed or deleted meanwhile.
         kept.database.is_usable().then_some(kept)
     }
 
-    /// Keeps a session, if there is room.
+    /// Keeps a session, unless the pool is full.
     pub(super) fn keep(self: &Arc<Self>, kept: PooledSession) {
         let mut waiting = self.0.lock();
         if waiting.sessions.len() >= MAX_IDLE {
@@ -95,7 +96,7 @@ impl Pool {
         let is_empty = waiting.sessions.is_empty();
         waiting.is_watched = !is_empty;
         drop(waiting);
-        // This may take a moment.
+        // Closing sessions can be slow, so it happens outside the lock.
         drop(old);
         is_empty
     }

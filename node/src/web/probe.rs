@@ -2,7 +2,7 @@
 //!
 //! Kubernetes and load balancers probe with plain HTTP unless they are configured otherwise. They get a status code and nothing else.
 
-/// The longest request line that is taken for a probe.
+/// Maximum length of the request line of a probe.
 pub(crate) const PROBE_BYTES: usize = 256;
 
 /// The answer to the request that `head` begins with, if that is a probe.

@@ -1,10 +1,10 @@
-//! What the system tells of this process, under the names that all dashboards know.
+//! Process metrics, under the standard Prometheus names.
 
 use ferrolite_http::{Family, Kind};
 
 use crate::sys::process;
 
-/// What can be told here: elsewhere than on Linux nothing.
+/// The available process metrics. There are none on systems other than Linux.
 pub(super) fn families() -> Vec<Family> {
     let http_failure = [
         (

@@ -1,4 +1,4 @@
-//! How much has been written to HTTP clients, all together: by that a node which stops sees whether an answer still gets on.
+//! Counts the bytes written to all HTTP clients, so that shutdown can detect whether responses still make progress.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -17,7 +17,7 @@ impl Written {
         self.0.load(Ordering::Relaxed)
     }
 
-    /// A stream whose bytes count.
+    /// Wraps a stream so that its written bytes are counted.
     pub(super) fn on<S>(&self, stream: S) -> Counted<S> {
         let written = self.clone();
         Counted { stream, written }

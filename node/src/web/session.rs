@@ -1,4 +1,4 @@
-//! SQL for the HTTP side.
+//! The implementation of [`ferrolite_http::Session`] on the session API.
 
 use std::sync::Arc;
 
@@ -20,18 +20,18 @@ use crate::sessions::staleness::Staleness;
 use crate::sessions::streaming::Client;
 use crate::sessions::text::{Text, explains, has_tail, may_have_tail};
 
-/// A session that is given back to the [`Pool`] when it is dropped, if it is of use to others.
+/// An HTTP session. On drop it returns to the [`Pool`] if it can be reused.
 pub(super) struct WebSession {
     /// None once it is dropped.
     kept: Option<PooledSession>,
     pool: Arc<Pool>,
-    /// A statement runs, or was left while it did.
+    /// A statement is running, or was cancelled while it ran.
     is_busy: bool,
-    /// Why nothing can be run any more.
+    /// The fatal error after which no statement may run.
     ended: Option<Failure>,
 }
 
-/// A failure, as the HTTP side is told.
+/// Converts a failure for the HTTP crate.
 pub(super) fn http_failure(failure: failure::Failure) -> Failure {
     Failure::new(failure.code, failure.message)
 }
@@ -108,7 +108,7 @@ impl WebSession {
         })
     }
 
-    /// The database, ready for a text that may go up to `extent` if the permit allows that.
+    /// Prepares the database for `sql`, with the lower of `extent` and the permit's access level.
     fn database_for(
         &mut self,
         sql: &str,
@@ -134,7 +134,8 @@ impl WebSession {
         Ok(&mut kept.database)
     }
 
-    /// Tells of a failure. After some of them what the client sends next was meant for a transaction that is gone.
+    /// Converts a failure, and remembers it if it is fatal: the client's next statements would be meant for a lost
+    /// transaction.
     fn note(&mut self, failure: failure::Failure) -> Failure {
         let ends = failure.close;
         let failure = http_failure(failure);
@@ -154,13 +155,13 @@ impl Drop for WebSession {
         if !self.is_busy && self.ended.is_none() && kept.database.reset_for_reuse() {
             self.pool.keep(kept);
         } else {
-            // A statement that runs is of no use any more.
+            // Interrupts a statement that is still running.
             kept.interrupts.client_gone();
         }
     }
 }
 
-/// The columns of a result.
+/// Converts a result header for the HTTP crate.
 fn head(head: &result_set::ResultHeader, explains: bool) -> ResultHeader {
     let columns = head.columns.names.iter().zip(&head.columns.declared);
     let columns = columns.zip(&head.columns.tables);
@@ -176,7 +177,7 @@ fn head(head: &result_set::ResultHeader, explains: bool) -> ResultHeader {
     }
 }
 
-/// Gives a result to the HTTP side.
+/// Forwards a result to the HTTP crate's row sink.
 struct Reader<'r, R> {
     rows: &'r mut R,
     explains: bool,
@@ -227,7 +228,7 @@ impl Session for WebSession {
             sql: Arc::clone(&sql),
             at,
         };
-        // It stays so if this is dropped.
+        // Remains set if this future is dropped.
         self.is_busy = true;
         let database = self.database_for(rest, extent)?;
         let ran = async {

@@ -1,4 +1,4 @@
-//! Where changes are posted, and how: rqlite's file, as it is.
+//! Webhook configuration, in the format of rqlite's CDC configuration file.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,46 +9,46 @@ use serde::Deserialize;
 
 use crate::error::Error;
 
-/// Where changes are posted, and how.
+/// The destination and delivery settings of the change data capture webhook.
 ///
 /// ```
-/// use ferrolite_node::Posts;
+/// use ferrolite_node::WebhookConfig;
 ///
-/// let posts = Posts::read("http://127.0.0.1:8080/changes")?;
+/// let webhook = WebhookConfig::read("http://127.0.0.1:8080/changes")?;
 /// # Ok::<(), ferrolite_node::Error>(())
 /// ```
 #[derive(Debug, Clone)]
 pub struct WebhookConfig {
     /// None for standard output.
     pub(super) endpoint: Option<String>,
-    /// What the receiver, and the cluster, tells this feed from others by.
+    /// Identifies this feed to the receiver and within the cluster.
     pub(super) service: String,
     pub(super) database: String,
     pub(super) only_row_ids: bool,
     pub(super) tables: Option<Regex>,
     pub(super) trusted: Option<PathBuf>,
-    /// The certificate to show, and its key.
+    /// The client certificate and its key.
     pub(super) own: Option<(PathBuf, PathBuf)>,
-    /// Transactions in a post.
+    /// Maximum number of transactions per request.
     pub(super) batch: usize,
-    /// How long the receiver may take to answer.
+    /// Timeout for the receiver's response.
     pub(super) timeout: Duration,
-    /// How often a post is sent again; for ever if that is not said.
+    /// Maximum number of retries of a request. Unlimited if `None`.
     pub(super) attempts: Option<u64>,
     pub(super) is_exponential: bool,
     pub(super) min_backoff: Duration,
     pub(super) max_backoff: Duration,
-    /// How often the position is written down for the next leader.
+    /// How often the position is stored for the next leader.
     pub(super) store_interval: Duration,
 }
 
-/// rqlite's file. What is not known is an error: it would be something that the user relies on.
+/// rqlite's configuration file. Unknown fields are errors, because the user may rely on them.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct File {
     endpoint: String,
     service_id: String,
-    /// Ferrolite's own: rqlite has one database.
+    /// A Ferrolite extension: rqlite has only one database.
     database: Option<String>,
     log_only: bool,
     row_ids_only: bool,
@@ -74,7 +74,7 @@ struct Tls {
     server_name: String,
 }
 
-/// The program takes nanoseconds, its documentation has `1s`.
+/// A duration. rqlite accepts nanoseconds, while its documentation shows strings such as `1s`.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Span {
@@ -82,7 +82,7 @@ enum Span {
     Text(String),
 }
 
-/// The program takes numbers, its documentation has words.
+/// A retry policy. rqlite accepts numbers, while its documentation shows names.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum Policy {
@@ -91,10 +91,10 @@ enum Policy {
 }
 
 impl WebhookConfig {
-    /// Reads what `--cdc-config` says: a URL, `stdout`, or the path of a JSON file as rqlite has it.
+    /// Parses the value of `--cdc-config`: a URL, `stdout`, or the path of a JSON file in rqlite's format.
     ///
     /// # Errors
-    /// [`Error::Options`] for a file that cannot be read, or that says what cannot be done.
+    /// Returns [`Error::Options`] if the file cannot be read, is invalid or has unsupported settings.
     pub fn read(spec: &str) -> Result<Self, Error> {
         let is_url = spec.starts_with("http://") || spec.starts_with("https://");
         if is_url || spec == "stdout" {
@@ -165,7 +165,7 @@ impl WebhookConfig {
         })
     }
 
-    /// Whether changes of this table are posted.
+    /// Whether changes to this table are delivered.
     pub(super) fn wants(&self, table: &str) -> bool {
         self.tables
             .as_ref()
@@ -185,7 +185,7 @@ mod tests {
         WebhookConfig::of(file).map_err(|error| error.to_string())
     }
 
-    /// Protects: a file that rqlite takes means the same here, with times as its program has them and as its documentation does.
+    /// An rqlite configuration has the same meaning here, with durations in both notations.
     #[test]
     fn the_file_of_rqlite() {
         for (second, policy) in [
@@ -232,7 +232,7 @@ mod tests {
         assert_eq!(printed.unwrap().endpoint, None);
     }
 
-    /// Protects: what is not done is said at the start, and not found out when something leaks or is missing.
+    /// Unsupported settings are rejected at startup instead of being ignored.
     #[test]
     fn what_is_refused() {
         let to = "https://127.0.0.1:1";

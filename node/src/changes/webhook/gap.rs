@@ -1,4 +1,4 @@
-//! Changes that the receiver will not get. It is notified of them in the `gaps` of a request.
+//! Gaps: changes that are not delivered. The receiver is notified of them in the `gaps` field of a request.
 
 use std::fmt;
 
@@ -13,7 +13,7 @@ pub(super) enum Reason {
     Unavailable,
     /// The stored position belongs to another cluster or history.
     OtherHistory,
-    /// The request was given up after `transmit_max_retries`.
+    /// The request was abandoned after `transmit_max_retries`.
     Abandoned,
     /// A transaction changed too much to be listed row by row.
     Replaced,

@@ -35,10 +35,10 @@ const PAUSE: Duration = Duration::from_secs(1);
 const IDLE_STORE_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a starting node waits for delivery to begin.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// A transaction with more than about so many changes is posted in several messages.
+/// A transaction with more than about this many changes is split into several messages.
 const MAX_CHANGES: usize = 500_000;
 
-/// Waits until all is posted that is committed from now on, if this node leads: `begun` says whether it has begun to post.
+/// On the leader, waits until `begun` is set. From then on, every commit is delivered.
 pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<bool>>) {
     let Some(mut begun) = begun.filter(|_| handle.status.borrow().leads) else {
         return;
@@ -81,7 +81,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Delivers until this node no longer leads, or something fails.
+/// Delivers until this node loses leadership or an error occurs.
 async fn deliver(
     handle: &Handle,
     members: &Members,
@@ -163,7 +163,7 @@ async fn pause_while_leading(handle: &Handle, pause: Duration) -> bool {
     tokio::time::timeout(pause, deposed).await.is_err() && !handle.journal.is_ending()
 }
 
-/// Delivery during one leadership.
+/// The delivery state during one term as leader.
 struct Deliverer<'p> {
     handle: &'p Handle,
     config: &'p WebhookConfig,
@@ -173,7 +173,7 @@ struct Deliverer<'p> {
     /// The position at which the next leader resumes.
     stored: FullPosition,
     stored_at: Instant,
-    /// Something was delivered since.
+    /// Changes were delivered since the position was stored.
     has_posted: bool,
     /// Gaps that the receiver has not been notified of.
     gaps: Vec<Gap>,
@@ -259,7 +259,7 @@ impl Deliverer<'_> {
             state.gaps += 1;
             state.last_gap = Some(gap.to_string());
         });
-        // Gaps gather only while the receiver accepts nothing, so they are adjacent.
+        // Gaps accumulate only while the receiver accepts nothing, so they are adjacent.
         match self
             .gaps
             .iter_mut()
@@ -270,7 +270,7 @@ impl Deliverer<'_> {
         }
     }
 
-    /// Adds changes to the messages, and posts those that are whole once there are enough.
+    /// Adds changes to the messages, and posts the complete messages once there are enough.
     async fn gather(&mut self, messages: &mut Vec<Message>, batch: &Batch) -> Result<(), Failure> {
         let some = Changes::decode(&batch.changes)?;
         // A node of an earlier release reports no history, but is a member of this cluster.
@@ -382,7 +382,7 @@ impl Deliverer<'_> {
             true => self.config.store_interval,
             false => self.config.store_interval.max(IDLE_STORE_INTERVAL),
         };
-        // The next leader has to find a gap again that the receiver does not know of.
+        // The position is not stored past an unreported gap, so that the next leader finds that gap again.
         if self.stored_at.elapsed() < pause || !self.gaps.is_empty() {
             return Ok(());
         }

@@ -1,4 +1,4 @@
-//! What is posted, as rqlite's receivers know it.
+//! Webhook request bodies in rqlite's format, and their transmission.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -16,14 +16,14 @@ use serde::{Serialize, Serializer};
 use super::WebhookConfig;
 use super::gap::{Gap, as_text};
 
-/// More than this, in bytes, no receiver answers.
+/// Maximum size of the receiver's response.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
 /// All changes of a transaction.
 #[derive(Debug)]
 pub(super) struct Message {
     pub(super) index: u64,
-    /// There are no more.
+    /// The message includes the last change of the transaction.
     pub(super) is_whole: bool,
     /// The transaction changed too much to be listed row by row.
     pub(super) is_replaced: bool,
@@ -100,7 +100,7 @@ struct Event<'a> {
     after: Option<BTreeMap<&'a str, Field<'a>>>,
 }
 
-/// A value as Go writes it.
+/// A value, serialized as Go does.
 struct Field<'a>(&'a Value);
 
 impl Serialize for Field<'_> {
@@ -118,7 +118,7 @@ impl Serialize for Field<'_> {
     }
 }
 
-/// The values of a row as it was or is, if they are wanted.
+/// The values of a row before or after a change, unless only rowids are configured.
 fn values<'a>(
     config: &WebhookConfig,
     change: &'a RowChange,
@@ -130,7 +130,7 @@ fn values<'a>(
     Some(fields.collect())
 }
 
-/// The body of a post; none if it would have neither changes nor gaps.
+/// Builds a request body. Returns `None` if it would have neither changes nor gaps.
 pub(super) fn envelope(
     config: &WebhookConfig,
     node: u64,
@@ -172,11 +172,11 @@ pub(super) fn envelope(
         gaps,
         payload,
     };
-    // Texts, numbers and names: there is nothing that JSON would not take.
+    // Strings, numbers and maps with string keys always serialize.
     serde_json::to_string(&envelope).ok()
 }
 
-/// Brings posts to where they belong.
+/// Sends requests to the configured destination.
 pub(super) struct Sender {
     /// None for standard output.
     to: Option<(Connections, Uri)>,
@@ -217,7 +217,7 @@ impl Sender {
         })
     }
 
-    /// Sends a body once. An error says why the receiver does not have it, as far as is known.
+    /// Sends a body once. An error describes why it was not acknowledged.
     pub(super) async fn send(&self, body: &str) -> Result<(), String> {
         let Some((connections, uri)) = &self.to else {
             let written = writeln!(std::io::stdout(), "{body}");
@@ -254,7 +254,7 @@ mod tests {
 
     use super::*;
 
-    /// Protects: bodies as rqlite's receivers read them, with all fields and with rowids only; what is filtered out is not sent.
+    /// Bodies match rqlite's format, with all fields and with rowids only. Filtered tables are not sent.
     #[test]
     fn as_rqlite_writes_it() {
         let column = |name: &str| ChangedColumn {

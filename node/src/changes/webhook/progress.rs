@@ -40,7 +40,7 @@ pub(super) async fn load(handle: &Handle, service: &str) -> Result<Option<FullPo
     Ok(match found[..] {
         [Some(Some(bare)), Some(Some(full))] if bare.position == full.position => Some(full),
         [Some(Some(bare)), _] => Some(bare),
-        // An unreadable position must not pass for a new receiver. This one leads to a reported gap.
+        // An unreadable position must not be mistaken for a new receiver. This value leads to a reported gap.
         [Some(None), _] => Some(ferrolite_wire::changes::Position::after(0).into()),
         _ => None,
     })

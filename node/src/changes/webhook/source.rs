@@ -18,7 +18,7 @@ use crate::sessions::failure::Failure;
 const MEMBER_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// A feed of some node.
+/// A change feed from this node or another member.
 pub(super) struct Source {
     pub(super) node: NodeId,
     reader: Reader,
@@ -107,8 +107,8 @@ impl Sources<'_> {
         std::iter::once(own).chain(others.map(|it| it.id)).collect()
     }
 
-    /// A feed that continues after a position, from any node but the `damaged` ones, which have just failed there. If there is none, the feed that skips least, and
-    /// the gap before it.
+    /// Finds a feed that continues after a position, on any node except the `damaged` ones, which have just failed
+    /// there. If there is none, returns the feed that skips the fewest changes, and the gap before it.
     pub(super) async fn find(
         &self,
         from: FullPosition,

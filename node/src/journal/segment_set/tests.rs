@@ -12,7 +12,7 @@ const LIMITS: Limits = Limits {
 };
 
 thread_local! {
-    /// What a test says that it is, in microseconds.
+    /// The simulated time, in microseconds.
     static NOW: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -20,7 +20,7 @@ fn clock() -> u64 {
     NOW.get()
 }
 
-/// Changes `numbers` of the transaction `index`.
+/// Appends the changes `numbers` of the transaction `index`.
 fn some(records: &mut Vec<u8>, index: Index, numbers: std::ops::RangeInclusive<u64>, kind: Kind) {
     let changes = Changes {
         index,
@@ -31,7 +31,7 @@ fn some(records: &mut Vec<u8>, index: Index, numbers: std::ops::RangeInclusive<u
     put(records, kind, index, "app", &changes.encode().unwrap());
 }
 
-/// A shelf with the transactions 11, in two records, and 12, of a database whose changes are kept since 10.
+/// A journal with transaction 11, in two records, and transaction 12, for a database that is captured after entry 10.
 fn segment_set(directory: &Arc<MemBackend>) -> SegmentSet {
     let segment_set = SegmentSet::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
     segment_set.clear(10).unwrap();
@@ -45,7 +45,7 @@ fn segment_set(directory: &Arc<MemBackend>) -> SegmentSet {
     segment_set
 }
 
-/// All that comes after a position, each with its own.
+/// The positions of all changes after `position`.
 fn after(segment_set: &SegmentSet, position: &str) -> Result<Vec<String>, ReadError> {
     let mut cursor = Cursor::new(position.parse().unwrap());
     let mut found = Vec::new();
@@ -63,7 +63,7 @@ fn after(segment_set: &SegmentSet, position: &str) -> Result<Vec<String>, ReadEr
     }
 }
 
-/// Protects: whoever goes on after a position gets all that comes after it, and no more; from before the beginning nobody does.
+/// Resuming after a position returns exactly the later changes. A position before the start is rejected.
 #[test]
 fn from_every_position() {
     let segment_set = segment_set(&Arc::default());
@@ -90,8 +90,7 @@ fn from_every_position() {
     ));
 }
 
-/// Protects: what an earlier release has written is read and not mixed with what it would not read; what a later one has written is
-/// gone for good.
+/// Segments of an earlier release are read but not appended to. Segments of a later release are deleted.
 #[test]
 fn of_other_releases() {
     let directory = Arc::<MemBackend>::default();
@@ -122,7 +121,7 @@ fn of_other_releases() {
     assert!(directory.list().unwrap().is_empty());
 }
 
-/// Protects: after a crash the journal ends with the last transaction that is whole, wherever the last write has stopped.
+/// After a crash the journal ends with the last complete transaction, wherever the last write was torn.
 #[test]
 fn a_write_that_was_interrupted() {
     let directory = Arc::<MemBackend>::default();
@@ -135,7 +134,7 @@ fn a_write_that_was_interrupted() {
         again.open().unwrap();
         let through = again.through();
         let expected = match after(&again, "10") {
-            // It is not even known that there was anything.
+            // Even the record that enables capture is lost.
             Err(_) => 10,
             Ok(found) => match found.len() {
                 5 => 12,
@@ -149,7 +148,7 @@ fn a_write_that_was_interrupted() {
     assert_eq!(file.len().unwrap(), Segment::begin());
 }
 
-/// Protects: the oldest go, whole files at a time, and the rest can be read from where it says.
+/// The size limit deletes the oldest segments, and the rest is readable from the reported first position.
 #[test]
 fn the_oldest_go() {
     let directory = Arc::<MemBackend>::default();
@@ -169,14 +168,14 @@ fn the_oldest_go() {
     let bytes = directory.list().unwrap().into_iter();
     let bytes = bytes.map(|name| directory.open(&name, false).unwrap().len().unwrap());
     assert!(bytes.sum::<u64>() <= LIMITS.bytes + MIN_SEGMENT_BYTES);
-    // Where the disk is short of room little is kept.
+    // With low disk space only the last segment is kept.
     some(&mut records, 101, 1..=1, Kind::Changes);
     segment_set.append(&mut records, 101, false, true).unwrap();
     assert_eq!(directory.list().unwrap().len(), 1);
     assert!(segment_set.first("app").unwrap() > first);
 }
 
-/// Protects: no change is kept for longer than it may be, but for the part of the time in which one file is written.
+/// No change is retained beyond the age limit plus the time span of one segment.
 #[test]
 fn the_old_go() {
     let segment_set = segment_set(&Arc::default());
@@ -197,7 +196,7 @@ fn the_old_go() {
     assert_eq!(kept.len() as u64, 200 - first);
 }
 
-/// Protects: whoever goes on before a transaction, or within it, gets all of it, however many records it takes.
+/// Resuming before or within a transaction returns all of its remaining changes, however many records it has.
 #[test]
 fn a_transaction_larger_than_a_file() {
     let directory = Arc::default();
@@ -219,7 +218,7 @@ fn a_transaction_larger_than_a_file() {
     }
 }
 
-/// A shelf with the transactions 11 to 20 in several files. The fingerprint of an entry is 100 more than its index.
+/// A journal with transactions 11 to 20 in several segments. The fingerprint of an entry is its index plus 100.
 fn with_fingerprints(directory: &Arc<MemBackend>, padding: usize) -> SegmentSet {
     let segment_set = SegmentSet::new(Arc::clone(directory) as Arc<dyn Backend>, LIMITS, clock);
     segment_set.clear(10).unwrap();
@@ -262,7 +261,7 @@ fn golden_file() {
     assert_eq!(found, (110..=120).collect::<Vec<_>>());
 }
 
-/// A file that is missing, truncated or has a damaged length is an error. Its changes are not skipped.
+/// A segment that is missing, truncated or has a corrupt length is an error. Its changes are not skipped.
 #[test]
 fn damage_is_not_skipped() {
     let damages: [fn(&MemBackend); 4] = [

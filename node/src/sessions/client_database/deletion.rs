@@ -13,7 +13,7 @@ impl ClientDatabase {
         matches!(&self.state, SessionState::Open(session) if session.database.is_deleted())
     }
 
-    /// Notes that the present transaction deletes the database.
+    /// Marks the current transaction as deleting the database.
     pub(super) fn delete_with_commit(&mut self) -> Result<(), Failure> {
         if self.level < Level::Admin {
             return Err(Failure::new(
@@ -35,9 +35,10 @@ impl ClientDatabase {
         Ok(())
     }
 
-    /// If this statement commits a transaction that deletes the database, does that, and says where the statement ends.
+    /// If this statement commits a transaction that deletes the database, performs the deletion and returns the offset
+    /// after the statement.
     pub(super) async fn commit_deletion(&mut self, text: &Text) -> Result<Option<usize>, Failure> {
-        // Another transaction may have begun since, or none.
+        // The transaction may have ended since it was marked.
         self.deletes &= self.in_transaction();
         if !self.deletes {
             return Ok(None);
@@ -55,7 +56,7 @@ impl ClientDatabase {
         if end.is_none() {
             return Ok(None);
         }
-        // The write lock is kept until then, so that nobody writes in between.
+        // The write lock is held until the deletion completes, so that no other write intervenes.
         let (name, user) = (self.name.clone(), self.user().cloned());
         let deleted = self.handle.delete_database(name, user).await;
         self.deletes = false;

@@ -1,7 +1,7 @@
-//! Idle sessions give up their database when the node has [too many open](crate::databases::idle).
+//! Eviction: idle sessions release their database when the node has [too many open](crate::databases::idle).
 //!
-//! The client does not notice: its next statement runs in a new session, with the same prepared statements, settings and counters.
-//! A session with a transaction, temporary objects or settings that affect results keeps its database.
+//! The client does not notice: its next statement runs in a new session, with the same prepared statements, settings
+//! and counters. A session with a transaction, temporary objects or settings that affect results keeps its database.
 
 use super::{ClientDatabase, SessionState};
 use crate::sessions::client_session::ClientSession;
@@ -17,18 +17,18 @@ impl ClientDatabase {
         (is_free && !self.is_placeholder).then_some(session)
     }
 
-    /// Whether the session could give up its database.
+    /// Whether the session could release its database.
     pub(crate) fn can_release(&self) -> bool {
         self.releasable().is_some()
     }
 
-    /// Whether the session can give up its database, and the node has requested that.
+    /// Whether the session can release its database, and the node has requested that.
     pub(crate) fn should_release(&self) -> bool {
         matches!(&self.state, SessionState::Open(session) if session.database.usage.is_release_requested())
             && self.can_release()
     }
 
-    /// Gives up the database if the session [should](Self::should_release). No statement may be in progress.
+    /// Releases the database if the session [should](Self::should_release). No statement may be in progress.
     pub(crate) fn release_if_requested(&mut self) {
         if !self.should_release() {
             return;

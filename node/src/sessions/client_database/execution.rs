@@ -1,4 +1,4 @@
-//! How a statement is run, as often as it takes, and its outcome released.
+//! Runs a statement in the client's own session, inline or on a worker, and waits until its outcome may be returned.
 
 use std::sync::Arc;
 
@@ -41,7 +41,8 @@ impl ClientDatabase {
             if let Some(ended) = work.after(ran).await? {
                 let offset = ended.offset;
                 let effect = match ended.result {
-                    // It shows nothing but itself, and is itself only what the end of its transaction makes of it.
+                    // The acknowledgement shows no data and is provisional until the transaction ends, so it need not
+                    // wait.
                     Ok(effect) if self.in_transaction() => effect,
                     _ => self.release(ended).await?,
                 };
@@ -77,7 +78,7 @@ impl ClientDatabase {
             };
             if let Some(ended) = work.after(ran).await? {
                 let parts = match ended.result {
-                    // As above.
+                    // As in `exec_once`, an acknowledgement inside a transaction need not wait.
                     Ok(parts) if self.in_transaction() && !parts.iter().any(F::shows) => parts,
                     result => self.release(Ended { result, ..ended }).await?,
                 };
@@ -89,7 +90,8 @@ impl ClientDatabase {
         }
     }
 
-    /// Runs a statement whose result may be of any size, and gives the client parts while it is made. Returns those that are left.
+    /// Runs a statement on a worker and streams its result, which may be of any size. Returns the parts that are still
+    /// unsent.
     async fn stream<F: RowFormat>(
         &mut self,
         text: Text,
@@ -124,12 +126,12 @@ impl ClientDatabase {
             )
         });
         let stream = async {
-            // Nothing comes here for a result that fits one part: the sender is dropped unused.
+            // For a result that fits in one part, the sender is dropped unused.
             if let Ok(release) = observes.await {
                 wait_for_commit(&handle, &database, release).await?;
             }
             snapshots::forward_parts::<F>(&mut ready, &held, client).await?;
-            // The receiver goes with this block, so that a query nobody listens to ends.
+            // The receiver is dropped with this block, which ends a query whose client has gone.
             drop(ready);
             Ok::<(), Failure>(())
         };
@@ -138,12 +140,12 @@ impl ClientDatabase {
         ran
     }
 
-    /// Waits until the outcome may leave the node, and returns it.
+    /// Waits until the outcome may be sent to the client, and returns it.
     async fn release<T>(&mut self, ended: Ended<T>) -> Result<T, Failure> {
         if let Err(error) = &ended.result
             && error.is_closed()
         {
-            // It depends on nothing: nothing was done, and nothing was seen.
+            // The statement neither read nor wrote, so there is nothing to wait for.
             return Err(Failure::not_leader());
         }
         let release = match ended.ending {

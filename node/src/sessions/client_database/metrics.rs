@@ -1,6 +1,6 @@
-//! What is counted of statements, and noted of transactions that may be open for long.
+//! Statement metrics, and tracking of transactions that may run for long.
 //!
-//! A statement that is known to be small and is a transaction of its own is only counted: to note it would cost more than it tells.
+//! An autocommit statement that is known to be light is only counted. Tracking it would cost more than it is worth.
 
 use std::sync::atomic::Ordering;
 
@@ -13,16 +13,16 @@ use crate::sessions::failure::Failure;
 use crate::sessions::statements::Cost;
 use crate::sessions::text::Text;
 
-/// A statement that has begun.
+/// The state that is recorded when a statement starts.
 pub(super) struct StatementStart {
     at: Instant,
-    /// Whether it writes, or ends a transaction that has; not known of one that is new.
+    /// Whether the statement writes or runs in a write transaction. `None` if it has not been compiled yet.
     writes: Option<bool>,
     is_noted: bool,
 }
 
 impl ClientDatabase {
-    /// Whether a statement writes, if it is known, and whether it is known to be small.
+    /// Whether a statement writes, if it is cached, and whether it is known to be light.
     fn knows(&self, text: &Text) -> (Option<bool>, bool) {
         let statements = match &self.state {
             SessionState::Open(session) => &session.statements,
@@ -41,7 +41,7 @@ impl ClientDatabase {
     pub(super) fn record_start(&mut self, text: &Text) -> Result<StatementStart, Failure> {
         let in_transaction = self.in_transaction();
         if self.interrupts.ends(in_transaction) {
-            // With the session goes all that was not committed.
+            // Closing the session rolls back the transaction.
             self.park();
             let message = "somebody who may has ended this transaction; it was rolled back";
             return Err(Failure::new(ErrorCode::INTERRUPT, message).closing());
@@ -94,7 +94,7 @@ impl ClientDatabase {
         };
         match failure.map(|failure| failure.code) {
             None => counted.times.record(begun.at.elapsed()),
-            // It is for another node, and counted there.
+            // The statement is retried on another node and counted there.
             Some(ErrorCode::IOERR_NOT_LEADER) => {}
             Some(ErrorCode::IOERR_LEADERSHIP_LOST) => {
                 counted.unknown.fetch_add(1, Ordering::Relaxed);

@@ -22,7 +22,7 @@ pub(crate) struct OpenOptions<'a> {
     pub(crate) level: Level,
     /// The staleness that reads may have. `None` is linearizable and requires the leader.
     pub(crate) staleness: Option<Staleness>,
-    /// How long a statement waits for the write lock or for the node, unless the client sets `PRAGMA busy_timeout`.
+    /// How long a statement waits for the node to serve, and by default for the write lock.
     pub(crate) busy_timeout: Duration,
     pub(crate) interrupts: Arc<Interrupts>,
 }
@@ -76,7 +76,7 @@ impl ClientDatabase {
         }
     }
 
-    /// The database with a session.
+    /// Attaches a session to the database.
     pub(crate) fn with(mut self, session: ClientSession) -> Self {
         self.state = SessionState::Open(Box::new(session));
         self.set_access(self.level);

@@ -1,4 +1,5 @@
-//! Before a statement runs: a session of the engine that this node has now.
+//! Session recovery: ensures that a statement has a session on the current engine, and decides whether it may be
+//! retried.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,10 @@ use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
 use crate::sessions::staleness::Staleness;
 
-/// Pause between two checks whether the node is ready for readers.
+/// Interval for polling whether the node is ready for readers.
 pub(crate) const REOPEN_PAUSE: Duration = Duration::from_millis(5);
 
-/// A statement on its way, through as many databases as it takes.
+/// The arrival time and deadline of a statement, which persist across its retries.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Attempt {
     pub(crate) arrived: Instant,
@@ -26,11 +27,11 @@ pub(crate) struct Attempt {
     in_transaction: bool,
 }
 
-/// What a database is opened as.
+/// An open database and, on a follower, the attachment that keeps it open.
 pub(crate) type Source = (Arc<LiveDatabase>, Option<Attached>);
 
 impl ClientDatabase {
-    /// A statement has come.
+    /// Starts the clock for a statement that has just arrived.
     pub(crate) fn attempt(&self) -> Attempt {
         let arrived = Instant::now();
         let bound = match self.staleness {
@@ -44,7 +45,7 @@ impl ClientDatabase {
         }
     }
 
-    /// Has a session to run the statement in, which sees what it has to see.
+    /// Ensures that there is a session that provides the requested consistency.
     pub(crate) async fn ensure_session(&mut self, attempt: &Attempt) -> Result<(), Failure> {
         if let SessionState::Open(session) = &self.state {
             self.handle.registry.touch(&session.database);
@@ -66,7 +67,8 @@ impl ClientDatabase {
         }
     }
 
-    /// After a statement has failed: whether only its database was closed under it, so that it may be run again.
+    /// Whether a failed statement may be retried: it is a stale read outside a transaction, and its database was closed
+    /// under it.
     pub(super) fn may_retry(&mut self, attempt: &Attempt) -> bool {
         let only_read = self.session().is_ok_and(|session| session.only_read);
         self.staleness.is_some()
@@ -76,12 +78,12 @@ impl ClientDatabase {
             && Instant::now() < attempt.deadline
     }
 
-    /// A linearizable statement needs a session on a node that leads. Where the node has led before, the session of that time is
-    /// of no more use, and the client goes on with another.
+    /// Ensures that there is a session on the leader, as a linearizable statement requires. A session from an earlier
+    /// term as leader is unusable and is replaced.
     async fn ensure_leader_session(&mut self, attempt: &Attempt) -> Result<(), Failure> {
         loop {
             let can_move = match &self.state {
-                // A new one of that name is not what its client had.
+                // A new database with the same name is not the one that the client opened.
                 SessionState::Open(session) if session.database.is_deleted() => {
                     return Err(Failure::deleted(&self.name));
                 }
@@ -108,13 +110,13 @@ impl ClientDatabase {
                 return Err(Failure::not_leader());
             }
             if !can_move {
-                // With the session went its transaction, or temporary tables and settings. What its client sends now was meant for
-                // these, so it has to begin again, and to know it.
+                // The transaction, temporary tables or settings were lost with the session. The client's next
+                // statements depend on them, so the connection is closed to make it start over.
                 return Err(Failure::not_leader().closing());
             }
             if serves {
                 match self.open_live(self.level >= Level::Write).await {
-                    // It is just being closed, or replaced.
+                    // The database is being closed or replaced.
                     Err(failure) if failure.code == ErrorCode::IOERR_NOT_LEADER => {}
                     opened => {
                         self.reconnect((opened?, None)).await?;
@@ -133,13 +135,13 @@ impl ClientDatabase {
     pub(crate) fn is_usable(&self) -> bool {
         match &self.state {
             SessionState::Open(session) => !session.database.sql.is_closed(),
-            // A session that is away for good says so itself.
+            // A lost session reports its own error when it is used.
             SessionState::Away => true,
             SessionState::Parked(_) => false,
         }
     }
 
-    /// The database on a node that leads, made if it may be.
+    /// Opens the database on the leader, and creates it if `make` is true.
     pub(crate) async fn open_live(&self, make: bool) -> Result<Arc<LiveDatabase>, Failure> {
         let (handle, name) = (self.handle.clone(), self.name.clone());
         let open = move || {
@@ -152,7 +154,7 @@ impl ClientDatabase {
         opened.map_err(|_| Failure::engine_failed())?
     }
 
-    /// Goes on with a session of the database, and what was prepared before.
+    /// Starts a new session on the database, and prepares the client's statements again.
     pub(crate) async fn reconnect(&mut self, (database, attached): Source) -> Result<(), Failure> {
         self.park();
         let SessionState::Parked(parked) = std::mem::replace(&mut self.state, SessionState::Away)
@@ -192,7 +194,7 @@ impl ClientDatabase {
             }
             Err((failure, parked)) => {
                 self.state = SessionState::Parked(parked);
-                // Closed in this very moment: the next attempt opens it again.
+                // The database was closed concurrently. The next attempt reopens it.
                 let is_closed = failure.code == ErrorCode::IOERR_NOT_LEADER;
                 if is_closed { Ok(()) } else { Err(failure) }
             }

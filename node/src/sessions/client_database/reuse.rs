@@ -1,11 +1,11 @@
-//! Decides whether a session can serve another client.
+//! Session reuse: decides whether a session can serve another client.
 //!
-//! This is an allow-list: a session is reusable only while it has compiled nothing but queries, row changes and transaction control.
-//! Any PRAGMA or schema statement rules it out, whatever its effect.
+//! This is an allow-list: a session is reusable only while it has compiled nothing but queries, row changes and
+//! transaction control. Any PRAGMA or schema statement rules it out, whatever its effect.
 //!
-//! The engine cannot reset `last_insert_rowid()` and `total_changes()`. The first is overwritten before a statement asks for it; for
-//! the second the session is replaced. That is not possible inside a transaction, so a session that [has
-//! counters](ClientDatabase::has_counters) must only be reused for the same user.
+//! The engine cannot reset `last_insert_rowid()` and `total_changes()`. The first is overwritten before a statement
+//! reads it; for the second the session is replaced. That is not possible inside a transaction, so a session that
+//! [has counters](ClientDatabase::has_counters) must only be reused for the same user.
 
 use ferrolite_sql_text::lexer::{TokenKind, tokens};
 
@@ -30,7 +30,7 @@ const STATELESS: [&str; 13] = [
 ];
 
 impl ClientDatabase {
-    /// Must be called before a text is compiled in a session that may be reused: some PRAGMAs take effect on compilation.
+    /// Must be called before SQL is compiled in a session that may be reused: some PRAGMAs take effect on compilation.
     pub(crate) fn note_statement(&mut self, sql: &str) {
         let is_stateless = begins_with(sql, &STATELESS);
         self.is_stateless &= is_stateless;
@@ -68,7 +68,7 @@ impl ClientDatabase {
     }
 }
 
-/// Whether the first statement of a text begins with one of these keywords.
+/// Whether the first statement in `sql` begins with one of these keywords.
 pub(super) fn begins_with(sql: &str, keywords: &[&str]) -> bool {
     let first = tokens(sql).find(|token| token.kind != TokenKind::Semicolon);
     let first = first.and_then(|token| {
@@ -80,7 +80,7 @@ pub(super) fn begins_with(sql: &str, keywords: &[&str]) -> bool {
     first.is_some_and(|first| keywords.iter().any(|it| it.eq_ignore_ascii_case(first)))
 }
 
-/// A long text is not searched, because that would be repeated for each of its statements.
+/// A long script is not searched, because that would be repeated for each of its statements.
 fn may_ask_total_changes(sql: &str) -> bool {
     const SEARCHED_BYTES: usize = 16 << 10;
     const NAME: &[u8] = b"total_changes";

@@ -12,7 +12,7 @@ use crate::sessions::staleness::Setting;
 use crate::sessions::text::{Text, has_statement, may_have_tail};
 
 impl ClientDatabase {
-    /// Runs every statement of a text. Each takes as many of the parameters as it has, and leaves the others to the next.
+    /// Runs every statement of a script. Each consumes as many parameters as it has and leaves the rest to the next.
     pub(crate) async fn exec_text(
         &mut self,
         sql: &str,
@@ -40,7 +40,7 @@ impl ClientDatabase {
         })
     }
 
-    /// Runs the statements of a text in order. `done` is the offset up to which they have succeeded.
+    /// Runs the statements of a script in order. `done` is the offset up to which they have succeeded.
     async fn exec_each(
         &mut self,
         sql: &str,
@@ -71,7 +71,7 @@ impl ClientDatabase {
         }
         Ok(effect)
     }
-    /// How many parameters the statement has that a text begins with.
+    /// The number of parameters of the first statement in `text`.
     async fn parameter_count(&mut self, text: &str) -> Result<usize, Failure> {
         if Setting::read(text)?.is_some() {
             return Ok(0);

@@ -1,13 +1,15 @@
-//! What a statement has to have before it runs: the write lock if it writes, room on the disk, a quorum that keeps up, and a
-//! place to work in if it may take long.
+//! Admission control: the preconditions for running a statement.
 //!
-//! A statement that writes keeps the write lock until its transaction ends. Two kinds of transactions need more than a place in
-//! the queue, because they have read, or will:
+//! A write needs the write lock, disk space, and a quorum that keeps up. A statement that may take long needs a worker
+//! permit.
 //!
-//! - One that has read already can only write if nobody has written since. If somebody has, it is told so without waiting;
-//!   if not, it goes ahead of those that have read nothing.
-//! - One that begins to read, and by [experience](crate::databases::live::WritePredictor) will write, is given the lock first. It can do
-//!   without: if the lock does not come in time, it reads all the same.
+//! A write keeps the lock until its transaction ends. Two kinds of transactions get special treatment, because they
+//! also read:
+//!
+//! - A transaction that has already read can write only if no other has committed since. If one has, it fails without
+//!   waiting. Otherwise it is queued ahead of transactions that have not read.
+//! - A transaction that begins with a query and is [predicted](crate::databases::live::WritePredictor) to write gets
+//!   the lock first. This is optional: if the lock is not available in time, it reads anyway.
 
 use std::sync::atomic::Ordering;
 
@@ -21,27 +23,27 @@ use crate::databases::live::Opening;
 use crate::scheduling::permits::{Permit, Purpose};
 use crate::storage::disk_space::Short;
 
-/// With at least this many free pages a database takes writes on a disk that is nearly full.
+/// A database with at least this many free pages accepts writes on a nearly full disk.
 const MIN_FREE_PAGES: u32 = 256;
 
-/// Why a statement was not run, or has to be run once more.
+/// Why a statement was not run, or has to be run again.
 #[derive(Debug)]
 pub(crate) enum Blocked {
-    /// It has to wait for the write lock first.
+    /// The statement has to wait for the write lock.
     NeedsWriteLock(LockRequest),
-    /// It takes long, and has to wait for a [place](crate::scheduling::permits) first.
+    /// The statement may take long and has to wait for a [permit](crate::scheduling::permits).
     NeedsPermit(Purpose),
-    /// Something was in the way for a moment.
+    /// A transient conflict.
     Retry,
-    /// A quorum is slow: this many bytes wait for it, and no write begins before it has caught up.
+    /// This many bytes are waiting for the quorum. No write starts until it has caught up.
     QuorumLag(u64),
-    /// The disk is nearly full, and may not be in a moment.
+    /// The disk is nearly full, but space may be freed soon.
     LowDiskSpace(Short),
-    /// It takes too long to run inline. Nothing of it was done, and a write lock that it was given is kept.
+    /// The statement is too expensive to run inline. It had no effect, and keeps any write lock that it was granted.
     ExceedsInlineBudget,
-    /// Others have written since its transaction has read: there is nothing to wait for.
+    /// Another transaction has committed since this one took its snapshot, so waiting cannot help.
     SnapshotPassed,
-    /// It cannot be run.
+    /// The statement cannot be run.
     Refused(Failure),
 }
 
@@ -54,16 +56,16 @@ impl From<Failure> for Blocked {
 /// Why a statement waits for the write lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LockRequest {
-    /// It writes.
+    /// The statement writes.
     Writes,
-    /// It writes, in a transaction that has read already.
+    /// The statement writes in a transaction that has already read.
     Upgrades,
-    /// It reads, and later ones of its transaction will probably write. It can do without.
+    /// The statement reads, but its transaction will probably write. The lock is optional.
     Predicted,
 }
 
 impl ClientSession {
-    /// Sees to it that a statement has what it needs to run now. Returns the place that it is to work in, if it needs one.
+    /// Acquires what a statement needs to run now. Returns its worker permit, if it needs one.
     pub(super) fn admit(
         &mut self,
         cached: &mut CachedStatement,
@@ -100,7 +102,7 @@ impl ClientSession {
         permit.map(Some).ok_or(Blocked::NeedsPermit(purpose))
     }
 
-    /// Why the statement is to have the write lock, if it is and does not have it.
+    /// Why the statement needs the write lock, or `None` if it does not need it or already holds it.
     fn lock_request(&mut self, cached: &CachedStatement) -> Result<Option<LockRequest>, Blocked> {
         let statement = &cached.statement;
         if self.refuses_writes && statement.needs_write_lock() {
@@ -113,7 +115,7 @@ impl ClientSession {
             *wrote = true;
         }
         if self.transaction.only_frees && self.sql.has_write_lock() && uses_space(cached) {
-            // The reserve was opened for what makes room.
+            // The transaction may use the disk reserve only to free space.
             return Err(Failure::from(self.handle.store.space.shortage()).into());
         }
         if !self.sql.lacks_write_lock(statement) {
@@ -141,7 +143,7 @@ impl ClientSession {
         }))
     }
 
-    /// Whether a write may begin, as far as the disk is concerned.
+    /// Checks that there is disk space for a write.
     fn check_disk_space(&self, cached: &CachedStatement) -> Result<(), Blocked> {
         let frees_space = || {
             cached.statement.frees_room()
@@ -158,7 +160,8 @@ impl ClientSession {
         })
     }
 
-    /// Takes the write lock that was granted, or that is free. One that is granted and not needed any more passes on.
+    /// Takes the granted write lock, or the lock if it is free. A granted lock that is no longer needed goes to the
+    /// next waiter.
     fn get_write_lock(
         &mut self,
         lock_request: LockRequest,
@@ -179,12 +182,12 @@ impl ClientSession {
         }
     }
 
-    /// Whether the database has room within its file: its rows were deleted.
+    /// Whether the database file has enough free pages from deleted rows.
     fn has_free_pages(&self) -> bool {
         self.database.sql.free_pages() >= MIN_FREE_PAGES
     }
 
-    /// Whether an explicit transaction takes its snapshot with this query, or may.
+    /// Whether an explicit transaction may take its snapshot with this query.
     fn begins_to_read(&self, cached: &CachedStatement) -> bool {
         self.sql.in_transaction()
             && !self.sql.has_write_lock()
@@ -195,7 +198,8 @@ impl ClientSession {
             && !cached.statement.is_transaction_control()
     }
 
-    /// Whether a transaction that begins with this query is expected to write later, so that it had better have the lock now.
+    /// Whether a transaction that begins with this query is expected to write later, and should therefore take the lock
+    /// now.
     fn will_write(&mut self, cached: &CachedStatement) -> bool {
         let opening = Opening::of(&cached.sql);
         self.opening = Some((opening, false));
@@ -203,8 +207,8 @@ impl ClientSession {
         known.unwrap_or(self.wrote_after_reading)
     }
 
-    /// Takes account of what a statement has made of the transaction. The database had `before` transactions when the statement
-    /// began, if there was no snapshot yet.
+    /// Updates the transaction state after a statement. `before` is the number of transactions in the database when the
+    /// statement began, if there was no snapshot yet.
     pub(super) fn note_transaction(&mut self, before: Option<u64>, succeeded: bool) {
         if !self.sql.in_transaction() {
             if let Some((opening, wrote)) = self.opening.take() {
@@ -212,17 +216,17 @@ impl ClientSession {
                 self.wrote_after_reading = wrote;
             }
         } else if !succeeded {
-            // The engine may have begun another, or the transaction be lost.
+            // The engine may have started another transaction, or lost this one.
             self.transaction.seen = None;
             self.transaction.was_offered_lock = true;
         } else if before.is_some() && self.sql.has_snapshot() {
-            // What was committed while it read may be in its snapshot or not.
+            // A commit during the statement may or may not be in its snapshot.
             self.transaction.seen = before.filter(|before| *before == self.database.observable());
         }
     }
 }
 
-/// Whether there may be less room on the disk after the statement.
+/// Whether the statement may consume disk space.
 fn uses_space(cached: &CachedStatement) -> bool {
     let statement = &cached.statement;
     statement.needs_write_lock() && !statement.frees_room() && !statement.is_transaction_control()

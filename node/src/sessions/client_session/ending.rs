@@ -1,21 +1,21 @@
-//! What remains to be done once a statement has ended: its transaction goes to the replica, and its answer waits.
+//! Statement completion: submits a finished transaction to the replica, and computes what the response must wait for.
 
 use std::sync::Arc;
 
 use super::{ClientSession, ExecutionMode};
 use crate::sessions::commit_wait::CommitWait;
 
-/// How a statement has ended.
+/// The state of the transaction after a statement.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Ending {
-    /// Its transaction, if that is over, is submitted.
+    /// The transaction has been submitted, if it has ended.
     Settled(CommitWait),
-    /// Its transaction is over, but too large to be submitted at this pace.
+    /// The transaction has ended, but is too large to be submitted inline.
     Unsettled,
 }
 
 impl ClientSession {
-    /// Submits a transaction that has committed. Blocks if that is a large one.
+    /// Submits a transaction that the engine has committed. Blocks if it is large.
     fn settle(&mut self) -> bool {
         let mut submitted = false;
         let (handle, database, user) = (&self.handle, &self.database, &self.user);
@@ -32,7 +32,7 @@ impl ClientSession {
             self.handle.driver.drive();
         }
         let confirm = if control {
-            // The end of a write transaction that wrote nothing: it was a read.
+            // A write transaction that ends without writing counts as a read.
             self.transaction.is_write && !self.sql.in_transaction()
         } else {
             !self.transaction.is_confirmed
@@ -43,19 +43,19 @@ impl ClientSession {
         }
     }
 
-    /// A statement's outcome has left the node, as [`CommitWait`] wanted it.
+    /// Records that the conditions of a [`CommitWait`] have been met.
     pub(crate) fn released(&mut self, release: CommitWait) {
         self.transaction.is_confirmed |=
             release.confirm && self.sql.has_write_lock() && self.sql.in_transaction();
     }
 
-    /// Whether what a statement shows, which runs now, needs a confirmation that this node leads.
+    /// Whether the result of the running statement needs a leadership confirmation.
     pub(crate) fn needs_confirmation(&self) -> bool {
         !self.transaction.is_confirmed
     }
 
-    /// Says, once a statement has its snapshot, what must be true before what it shows may leave the node; `confirm` is whether
-    /// nothing else proves that the node leads.
+    /// Returns a function that computes the [`CommitWait`] of a statement once it has its snapshot. `confirm` is true
+    /// if nothing else proves that this node is the leader.
     pub(crate) fn observed(&self, confirm: bool) -> impl Fn() -> CommitWait + use<> {
         let is_committed = self.attached.is_some();
         let confirm = confirm && self.linearizable && !is_committed;
@@ -76,7 +76,8 @@ impl ClientSession {
         self.release_after(true)
     }
 
-    /// Ends a statement, and with it its transaction if that is over; `control` is whether it only controls one.
+    /// Completes a statement, and its transaction if that has ended. `control` is true for transaction control
+    /// statements.
     pub(super) fn ending(&mut self, mode: ExecutionMode, control: bool) -> Ending {
         let is_large = || self.database.sql.view().staged_frames() > self.thresholds.inline_frames;
         let ended = self.sql.has_write_lock() && !self.sql.in_transaction();

@@ -1,4 +1,4 @@
-//! How a statement is stepped, and how much of its result waits in memory.
+//! Steps a statement and buffers its result, within memory limits.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,11 +9,11 @@ use super::super::statements::CachedStatement;
 use super::super::streaming::RowFormat;
 use super::{ClientSession, Effect};
 
-/// Limit of the rows of a RETURNING clause, which wait for the commit in memory.
+/// Maximum size of the rows of a RETURNING clause, which are buffered until the commit.
 const MAX_HELD_BYTES: usize = 64 << 20;
 
 impl ClientSession {
-    /// Runs a statement to its end.
+    /// Runs a statement to completion and discards its rows.
     pub(crate) fn effect(&mut self, cached: &mut CachedStatement) -> Result<Effect, Error> {
         let before = self.sql.last_insert_rowid();
         while self.sql.step(&mut cached.statement)? == Step::Row {}
@@ -21,7 +21,7 @@ impl ClientSession {
         Ok(self.counters.after(&self.sql, statement, before))
     }
 
-    /// All of a small result.
+    /// Buffers a small result. Fails with [`Error::AllowanceExceeded`] if it is too large.
     pub(crate) fn inline_rows<F: RowFormat>(
         &mut self,
         cached: &mut CachedStatement,
@@ -41,7 +41,7 @@ impl ClientSession {
         Ok(parts)
     }
 
-    /// Rows of a statement that also writes are kept until it is committed.
+    /// Buffers the rows of a statement that also writes, until it is committed.
     pub(crate) fn held_rows<F: RowFormat>(
         &mut self,
         cached: &mut CachedStatement,
@@ -49,8 +49,8 @@ impl ClientSession {
         let mut held = Vec::new();
         let mut held_bytes = 0;
         let overflows = Arc::clone(&self.result_overflowed);
-        // An error from here would only reset the statement, and the engine commits a write that has begun to return rows. An
-        // interrupt undoes it.
+        // Returning an error would only reset the statement, and the engine commits a write that has begun to return
+        // rows. An interrupt undoes it.
         let last = F::make(self, cached, &mut |part: F::Part| {
             held_bytes += F::bytes(&part);
             held.push(part);

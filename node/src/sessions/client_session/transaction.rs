@@ -1,21 +1,21 @@
-//! What a session knows of its present transaction.
+//! The state of a session's current transaction.
 
-/// A new one begins with every transaction. A statement outside of any is a transaction of its own.
+/// Reset for every transaction. An autocommit statement is a transaction of its own.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
-    /// Instructions that it has taken so far.
+    /// The number of instructions executed so far.
     pub(super) instructions: u64,
-    /// It has its snapshot.
+    /// The transaction has taken its snapshot.
     pub(crate) has_snapshot: bool,
-    /// It has the write lock, or had it until it ended.
+    /// The transaction holds the write lock, or held it until it ended.
     pub(super) is_write: bool,
-    /// It was offered the write lock before it needed one.
+    /// The transaction has already waited for the write lock before it needed it.
     pub(super) was_offered_lock: bool,
-    /// How many transactions of the database are in its snapshot, if that is known.
+    /// The number of committed transactions in the snapshot, if known.
     pub(super) seen: Option<u64>,
-    /// Since it has the write lock, and with it the newest snapshot, this node was known to lead. Nobody else can have written
-    /// before that, so it need not be known again for what the transaction reads.
+    /// Leadership was confirmed after the transaction acquired the write lock, and with it the newest snapshot. No
+    /// other node can have written before that, so later reads in the transaction need no confirmation.
     pub(super) is_confirmed: bool,
-    /// It was begun on a disk that is nearly full: it may only make room.
+    /// The transaction began on a nearly full disk and may only free space.
     pub(super) only_frees: bool,
 }

@@ -24,7 +24,7 @@ impl PageSource for Nothing {
     }
 }
 
-/// A database of a node that does not exist.
+/// A database without a node.
 pub(in crate::sessions) fn database(directory: &std::path::Path) -> LiveDatabase {
     let path = directory.join("main.sqlite");
     let file = Arc::new(PageFile::open(&path).unwrap());
@@ -37,8 +37,8 @@ fn commit(database: &LiveDatabase, number: u64) {
     database.commits.advance(number);
 }
 
-/// Protects: linearizability. A leader that slept while others went on finds what they said before they did, and with it
-/// commits what it had proposed; a read that waited for that is not answered before this node is known to lead still.
+/// Linearizability: a paused leader can commit its proposals from old acknowledgements after it was deposed. A read
+/// that waited for that commit still needs a leadership confirmation.
 #[test]
 fn a_commit_that_was_waited_for_does_not_confirm_a_read() {
     let directory = tempfile::tempdir().unwrap();
@@ -59,8 +59,7 @@ fn a_commit_that_was_waited_for_does_not_confirm_a_read() {
     assert_eq!(failure.code, ErrorCode::IOERR_NOT_LEADER);
 }
 
-/// Protects: the memory of a node that leads again and again. The session that writes share is kept by its database, and
-/// must not keep the database in turn.
+/// A database owns its group commit session, which must not refer back to it. A cycle would leak memory in every term.
 #[test]
 fn a_shared_session_does_not_keep_its_database() {
     let directory = tempfile::tempdir().unwrap();
@@ -73,8 +72,8 @@ fn a_shared_session_does_not_keep_its_database() {
     drop(session);
 }
 
-/// A write is its own proof: what it submitted was acknowledged after it was sent. And a node that leads again has
-/// another engine by then.
+/// A write needs no confirmation, because its entry was acknowledged after it was submitted. A read fails if its engine
+/// was closed, even if the node is the leader again.
 #[test]
 fn what_is_confirmed_and_by_what() {
     let directory = tempfile::tempdir().unwrap();
@@ -103,8 +102,8 @@ fn what_is_confirmed_and_by_what() {
     assert_eq!(outcome(of(true), Ok(())), refused);
 }
 
-/// Protects: whom a lost leadership leaves in doubt. Only a statement that has changed something may have taken effect or not; a
-/// query, a BEGIN and whatever has failed have not, whatever becomes of what they saw.
+/// After lost leadership, only a statement that changed data has an unknown outcome. Queries, BEGIN and failed
+/// statements certainly had no effect.
 #[test]
 fn only_changes_have_an_unknown_outcome() {
     let directory = tempfile::tempdir().unwrap();

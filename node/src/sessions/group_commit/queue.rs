@@ -1,30 +1,31 @@
-//! Writes that share transactions.
+//! The group commit queue.
 //!
-//! An INSERT that is a transaction of its own costs far more than the row: the engine begins and commits, every session's
-//! page cache is out of date after every other's commit, and each commit is an entry of the log, sent to every node and
-//! written there. So writes outside of explicit transactions are handed to one session that all share, which runs those that
-//! have gathered one after the other *in one transaction*. They share its pages, its entry and its commit.
+//! An autocommit INSERT costs far more than its row. The engine begins and commits a transaction, each commit
+//! invalidates the page caches of all other sessions, and each commit is a log entry that every node receives and
+//! writes. Writes outside explicit transactions are therefore queued for one shared session, which runs the waiting
+//! ones in order *in one transaction*. They share its pages, its entry and its commit.
 //!
-//! Nobody can tell. Each still succeeds or fails on its own, because an error undoes only the statement that it ended. They
-//! appear to others together, which a writer that is answered afterwards cannot distinguish from one after the other. What
-//! depends on the session that sent it stays there ([`Statement::is_shareable`](ferrolite_sql::Statement::is_shareable)), and
-//! what a session is asked about its earlier writes, it answers as if they had been its own ([`counters`](crate::sessions::change_counters)).
+//! This is invisible to clients. Each write still succeeds or fails on its own, because an error undoes only its
+//! statement. The writes become visible together, which a writer that is answered afterwards cannot distinguish from
+//! serial execution. Statements that depend on their session are excluded
+//! ([`Statement::is_shareable`](ferrolite_sql::Statement::is_shareable)), and each session reports its
+//! [change counters](crate::sessions::change_counters) as if it had run its writes itself.
 //!
-//! # When
+//! # Batching
 //!
-//! Whatever waits is run at once while little is on its way to a quorum. With [`MAX_IN_FLIGHT`] transactions on their way, more
-//! gather: those could not be synced before the next sync anyway.
+//! Waiting writes run at once while few transactions are in flight to the quorum. With [`MAX_IN_FLIGHT`] transactions
+//! in flight, new writes accumulate, because they could not be synced before the next sync anyway.
 //!
-//! Those who follow a database are told who has changed it. There a transaction has the writes of one user, and those of several
-//! that have gathered go one after the other, without waiting in between.
+//! The change feed reports the user of each transaction. In a captured database a transaction therefore has the writes
+//! of one user only, and the transactions of several waiting users follow each other without a pause.
 //!
-//! # What does not fit
+//! # Exceptions
 //!
-//! | a write | is |
+//! | Write | Handling |
 //! |---|---|
-//! | whose text is new here | run in a transaction by itself, within an allowance |
-//! | that exceeds its allowance, alone or in a group, or was heavy when it was last run | given back: its own session runs it |
-//! | that fails and ends the transaction, or whose transaction cannot be committed | answered with that error if it was alone; all others of that transaction are given back |
+//! | Its SQL is new to the shared session | Runs in a transaction by itself, within an allowance |
+//! | It exceeds its allowance, alone or in a group, or was heavy in its last run | Returned to its own session |
+//! | Its failure ends the transaction, or the commit fails | Gets that error if it ran alone. Otherwise the writes of the transaction are returned to their own sessions |
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -44,12 +45,13 @@ use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
 use crate::sessions::waiting::{RETRY_PAUSE, wait_for_write_lock};
 
-/// Transactions that may be on their way to a quorum before writes gather.
+/// With this many transactions in flight to the quorum, further writes accumulate.
 const MAX_IN_FLIGHT: usize = 2;
-/// The shared session waits for the write lock as long as anybody waits for it; each of those has a limit of its own.
+/// Effectively unlimited: the shared session waits for the write lock while any write is queued, and each write has its
+/// own timeout.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(3600);
 
-/// A write whose session waits for its outcome.
+/// A queued write whose session waits for the outcome.
 #[derive(Debug)]
 pub(crate) struct Write {
     number: u64,
@@ -57,18 +59,18 @@ pub(crate) struct Write {
     answer: oneshot::Sender<WriteOutcome>,
 }
 
-/// What a session wants to have written.
+/// A statement and its parameters.
 #[derive(Debug, Default)]
 pub(crate) struct WriteRequest {
     pub(in crate::sessions) sql: Arc<str>,
     pub(in crate::sessions) params: Vec<Value>,
-    /// Who its client is.
+    /// The client's user name.
     pub(in crate::sessions) user: Option<Arc<str>>,
 }
 
 #[cfg(test)]
 impl Write {
-    /// One that nobody waits for.
+    /// A write whose outcome is discarded.
     pub(in crate::sessions) fn unanswered(sql: &str) -> Self {
         Self {
             number: 0,
@@ -81,32 +83,32 @@ impl Write {
     }
 }
 
-/// The outcome of a write, as its session is told.
+/// The outcome of a queued write.
 #[derive(Debug)]
 pub(crate) enum WriteOutcome {
-    /// It was run, and a quorum has what its outcome depends on.
+    /// The write ran, and a quorum has everything that its outcome depends on.
     Done(Result<Changed, Error>),
-    /// It was not run, or nothing of it was kept: its own session is to run it, with these parameters.
+    /// The write did not run or was undone. Its own session has to run it with these parameters.
     Returned(Vec<Value>),
-    /// Nothing can be said about it, or nothing can be written.
+    /// The write could not be run, or its outcome is unknown.
     Failed(Failure),
 }
 
-/// What a write that succeeded did.
+/// The change counters of a successful write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Changed {
     pub(in crate::sessions) rows: i64,
-    /// The last row that it inserted, if it did.
+    /// The last inserted rowid, if the write inserted a row.
     pub(in crate::sessions) rowid: Option<i64>,
-    /// All rows that it changed, those by triggers among them.
+    /// The number of changed rows, including those changed by triggers.
     pub(in crate::sessions) total: i64,
 }
 
-/// The writes of a database that wait to be run together; see the [module](self).
+/// The group commit state of a database. See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct GroupCommit {
     queue: Mutex<Queue>,
-    /// Counted up when a statement may have changed the schema.
+    /// Incremented when a statement may have changed the schema.
     schemas: AtomicU64,
 }
 
@@ -114,13 +116,13 @@ pub(crate) struct GroupCommit {
 struct Queue {
     waiting: VecDeque<Write>,
     next_number: u64,
-    /// A task runs them.
+    /// Whether a [`Runner`] is active.
     running: bool,
-    /// Here while no task has it.
+    /// The shared session, while no runner is active.
     session: Option<Box<GroupCommitSession>>,
 }
 
-/// A place in the queue, given up when it is dropped.
+/// A handle to a queued write. Dropping it removes the write from the queue.
 pub(crate) struct QueuedWrite {
     shared: Arc<GroupCommit>,
     number: u64,
@@ -128,17 +130,17 @@ pub(crate) struct QueuedWrite {
 }
 
 impl GroupCommit {
-    /// Those of a database.
+    /// The group commit state of `database`.
     pub(crate) fn of(database: &LiveDatabase) -> Result<Arc<Self>, Failure> {
         database.extension().ok_or_else(Failure::engine_failed)
     }
 
-    /// A statement that may have changed the schema has ended, or is about to.
+    /// Records that a statement may have changed the schema.
     pub(in crate::sessions) fn schema_changed(&self) {
         self.schemas.fetch_add(1, Ordering::AcqRel);
     }
 
-    /// Which schema it is, for comparison with what this was before.
+    /// A counter that changes whenever the schema may have changed.
     pub(in crate::sessions) fn schema(&self) -> u64 {
         self.schemas.load(Ordering::Acquire)
     }
@@ -150,11 +152,11 @@ pub(crate) fn waiting_writers(database: &LiveDatabase) -> usize {
         let queue = shared.queue.lock();
         (queue.waiting.len(), usize::from(queue.running))
     });
-    // The task that runs the gathered writes waits for the lock on their behalf.
+    // The runner waits for the lock on behalf of the queued writes.
     database.sql.write_queue().waiting().saturating_sub(runners) + gathered
 }
 
-/// Has a write run in a transaction that it may share, and waits for its outcome: at most for `busy_timeout` until it is begun.
+/// Queues a write and waits for its outcome. `busy_timeout` limits the wait until it starts.
 pub(in crate::sessions) async fn run(
     handle: &Handle,
     database: &Arc<LiveDatabase>,
@@ -173,11 +175,11 @@ pub(in crate::sessions) async fn run(
             if place.leave() {
                 return WriteOutcome::Failed(Failure::from(Error::Busy));
             }
-            // It is being run.
+            // The write has already started.
             (&mut place.answer).await
         }
     };
-    // The task that runs them panicked inside the engine, or the node stops.
+    // The runner panicked inside the engine, or the node is shutting down.
     answered.unwrap_or_else(|_| WriteOutcome::Failed(Failure::engine_failed()))
 }
 
@@ -217,8 +219,8 @@ fn join(
 }
 
 impl Queue {
-    /// Takes those out that are run next: the oldest, or `by_user` the oldest and all others of the same user. Which of two that wait comes
-    /// first, neither can tell.
+    /// Removes the next batch: the oldest writes or, with `by_user`, the oldest and the others of the same user.
+    /// Concurrent writes cannot observe the reordering.
     fn take(&mut self, by_user: bool, limit: usize) -> Vec<Write> {
         if !by_user {
             let count = self.waiting.len().min(limit);
@@ -241,7 +243,7 @@ impl Queue {
     }
 }
 
-/// Whose writes they are, if they are all of one.
+/// The user of the writes, if all have the same one.
 fn user_of(writes: &[Write]) -> Option<Arc<str>> {
     let user = &writes.first()?.request.user;
     let are_all = writes.iter().all(|write| write.request.user == *user);
@@ -249,7 +251,7 @@ fn user_of(writes: &[Write]) -> Option<Arc<str>> {
 }
 
 impl QueuedWrite {
-    /// Takes the write back. Says whether it was not begun.
+    /// Removes the write from the queue. Returns false if it has already started.
     fn leave(&self) -> bool {
         let mut queue = self.shared.queue.lock();
         let waiting = &mut queue.waiting;
@@ -260,22 +262,22 @@ impl QueuedWrite {
 
 impl Drop for QueuedWrite {
     fn drop(&mut self) {
-        // The client has vanished; where its write was begun, that makes no difference any more.
+        // The client has disconnected. A write that has already started is not affected.
         self.leave();
     }
 }
 
-/// The task that runs them.
+/// The task that runs the queued writes.
 struct Runner {
     handle: Handle,
     database: Arc<LiveDatabase>,
     shared: Arc<GroupCommit>,
     session: Option<Box<GroupCommitSession>>,
-    /// What is on its way to a quorum: up to which write it had gathered, and the number of its last transaction.
+    /// The batches in flight to the quorum: the value of `gathered` for each, and the number of its last transaction.
     in_flight: VecDeque<(u64, u64)>,
-    /// Writes with lower numbers have gathered, and need not wait any more.
+    /// Writes with lower numbers belong to the current batch and do not wait for capacity again.
     gathered: u64,
-    /// Nothing waits any more; the next write begins another task.
+    /// The queue is empty. The next write spawns a new runner.
     done: bool,
 }
 
@@ -284,7 +286,7 @@ impl Drop for Runner {
         if self.done {
             return;
         }
-        // The engine has panicked, or the runtime ends: nobody would run what waits.
+        // The engine has panicked or the runtime is shutting down, so the queued writes would never run.
         if std::thread::panicking() {
             self.handle
                 .engine_failed(&self.database, "a group commit panicked");
@@ -302,7 +304,7 @@ impl Runner {
                 let queue = self.shared.queue.lock();
                 queue.waiting.front().map(|write| write.number)
             };
-            // Those of several users that have gathered are on their way together, though not in one transaction.
+            // The writes of several users in one batch are submitted together, in separate transactions.
             let is_next = oldest.is_some_and(|oldest| oldest < self.gathered);
             if !is_next {
                 self.wait_for_capacity().await;
@@ -324,12 +326,12 @@ impl Runner {
         }
     }
 
-    /// Waits while enough is on its way to a quorum.
+    /// Waits while too much is in flight to the quorum.
     async fn wait_for_capacity(&mut self) {
         while let Some((_, oldest)) = self.in_flight.front() {
             let wait = self.database.commits.wait(*oldest);
             if self.in_flight.len() >= MAX_IN_FLIGHT {
-                // Where it is lost, its writers learn it; what comes next is told by the closed database.
+                // If the transaction is lost, its writers are notified, and later writes fail on the closed database.
                 let _ = wait.await;
             } else if !self.database.commits.is_reached(*oldest) {
                 return;
@@ -342,7 +344,7 @@ impl Runner {
         }
     }
 
-    /// Runs what waits, and puts it on its way.
+    /// Runs the next queued writes and submits their transaction.
     async fn round(&mut self) -> Result<(), Failure> {
         let lock = loop {
             let lock = wait_for_write_lock(&self.database, LOCK_TIMEOUT).await?;
@@ -354,7 +356,7 @@ impl Runner {
             tokio::time::sleep(RETRY_PAUSE).await;
         };
         let thresholds = self.handle.store.thresholds;
-        // Before anything is taken out of the queue: what fails here is told to all that wait.
+        // Done before writes are dequeued, so that a failure here reaches all waiting writes.
         let mut session = match self.session.take() {
             Some(session) => session,
             None => Box::new(GroupCommitSession::new(&self.database, thresholds)?),
@@ -375,7 +377,7 @@ impl Runner {
             }
         }
         if session.is_large() {
-            // Its pages are put on their way one after the other, waiting for a quorum in between.
+            // A large transaction is submitted in parts and blocks on the quorum between them.
             let (handle, database) = (self.handle.clone(), Arc::clone(&self.database));
             let settle = self.handle.workers.run(move || {
                 let submitted = session.settle(&handle, &database, user.as_ref());
@@ -412,19 +414,19 @@ impl Runner {
                 let answer = match (verdict, &released) {
                     (Verdict::Returned, _) => WriteOutcome::Returned(write.request.params),
                     (Verdict::Done(result), Ok(())) => WriteOutcome::Done(result),
-                    // It has changed nothing, whatever becomes of those that it shared a transaction with.
+                    // A failed write had no effect, whatever happens to the rest of its transaction.
                     (Verdict::Done(Err(_)), Err(failure)) => {
                         WriteOutcome::Failed(failure.unchanged())
                     }
                     (Verdict::Done(Ok(_)), Err(failure)) => WriteOutcome::Failed(failure.clone()),
                 };
-                // Its sender may have left.
+                // The client may have disconnected.
                 let _ = write.answer.send(answer);
             }
         });
     }
 
-    /// Nothing can be run now: says so to all that wait.
+    /// Fails all queued writes.
     fn refuse(&self, failure: &Failure) {
         let waiting = std::mem::take(&mut self.shared.queue.lock().waiting);
         for write in waiting {
@@ -444,7 +446,7 @@ mod tests {
         let writes = users.chars().zip(0..).map(|(user, number)| {
             let mut write = Write::unanswered("");
             write.number = number;
-            // Nobody is logged in.
+            // An anonymous client.
             write.request.user = (user != '-').then(|| user.to_string().into());
             write
         });
@@ -454,8 +456,8 @@ mod tests {
         }
     }
 
-    /// Protects: no transaction that is told as one user's has a write of another. Each user's writes keep their order, and the oldest is
-    /// always among the next.
+    /// A transaction that is attributed to one user has no write of another. Each user's writes keep their order, and
+    /// the oldest write is always in the next batch.
     #[test]
     fn by_user() {
         let mut waiting = queue("ab-aab-b");
@@ -478,7 +480,7 @@ mod tests {
             WRITES_AT_ONCE
         );
 
-        // Where nobody is to be told, all go together, and are nobody's.
+        // Without change capture, all writes share a transaction, which has a user only if all have the same one.
         for (users, whose) in [("ab", None), ("-a", None), ("aa", Some("a"))] {
             let writes = queue(users).take(false, WRITES_AT_ONCE);
             assert_eq!((writes.len(), user_of(&writes).as_deref()), (2, whose));

@@ -1,4 +1,4 @@
-//! The session that runs writes for all others; when it does, and who waits for what, is told in [`shared`](super::queue).
+//! The shared engine session that runs group commits. The [`queue`](super::queue) schedules it.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,52 +12,52 @@ use crate::sessions::failure::Failure;
 use crate::sessions::values::value_ref;
 use crate::thresholds::Thresholds;
 
-/// How often a statement is given back after it was heavy, before it is tried again.
+/// After a heavy run, a statement is returned this many times before it is tried again.
 const HEAVY_BACKOFF: u32 = 64;
-/// Statements that are cached.
+/// The capacity of the statement cache.
 const MAX_CACHED_STATEMENTS: usize = 128;
 
-/// What is to be told about a write.
+/// The result of running one write.
 #[derive(Debug)]
 pub(crate) enum Verdict {
-    /// It was run.
+    /// The write ran.
     Done(Result<Changed, Error>),
-    /// Nothing of it was kept.
+    /// The write had no effect, and its own session has to run it.
     Returned,
 }
 
-/// A statement that is run for others.
+/// A cached statement of the shared session.
 #[derive(Debug)]
 struct SharedStatement {
     sql: Arc<str>,
     statement: Statement,
-    /// It was run before.
+    /// The statement has been run before.
     is_known: bool,
-    /// How often it is still given back, because it was heavy when it was last run.
+    /// How many more times the statement is returned, because its last run was heavy.
     backoff: u32,
-    /// What it did can be told from what the session says afterwards.
+    /// The statement's effect can be read from the session's counters afterwards.
     is_plain: bool,
 }
 
-/// What of the schema decides which writes may be shared.
+/// The properties of the schema that determine whether writes may be grouped.
 #[derive(Debug, Default)]
 struct Schema {
-    /// Which one it was when it was read.
+    /// The schema version that was inspected.
     version: Option<u64>,
-    /// Triggers or views ask what their session did before, or may end its transaction.
+    /// A trigger or view reads the session's change counters, or may end the transaction.
     is_personal: bool,
 }
 
 /// See the [module](self).
 ///
-/// It does not know its database, which keeps it between two writes: else neither would ever be dropped, and a node would keep
-/// the engine of every leadership that it has had.
+/// The database owns this session between writes, so the session must not refer to the database. With a cycle, the node
+/// would leak the engine of every term in which it was the leader.
 #[derive(Debug)]
 pub(crate) struct GroupCommitSession {
     session: Session,
     begin: Statement,
     commit: Statement,
-    /// The one that was used last is the last.
+    /// In least recently used order.
     statements: VecDeque<SharedStatement>,
     schema: Schema,
     thresholds: Thresholds,
@@ -83,7 +83,8 @@ impl GroupCommitSession {
         })
     }
 
-    /// Runs writes, in order, on a schema of this [version](super::queue::GroupCommit::schema). What they come to is on its way once it is [settled](Self::settle).
+    /// Runs writes in order, on a schema of this [version](super::queue::GroupCommit::schema). Their changes are
+    /// submitted by [`settle`](Self::settle).
     pub(in crate::sessions) fn run(
         &mut self,
         schema: u64,
@@ -108,13 +109,13 @@ impl GroupCommitSession {
         verdicts
     }
 
-    /// Whether the transaction is too large to be settled on a thread that others need.
+    /// Whether the transaction is too large to be submitted on a network thread.
     pub(in crate::sessions) fn is_large(&self) -> bool {
         self.session.database().view().staged_frames() > self.thresholds.inline_frames
     }
 
-    /// Puts what was run on its way, and passes the write lock on. Says whether that was anything. The caller drives the replica.
-    /// `user` is whose writes they are, if they are all of one.
+    /// Submits the transaction and releases the write lock. Returns whether there was anything to submit. The caller
+    /// drives the replica. `user` is the user of the writes, if all have the same one.
     pub(in crate::sessions) fn settle(
         &mut self,
         handle: &Handle,
@@ -129,7 +130,7 @@ impl GroupCommitSession {
         submitted
     }
 
-    /// Looks at the schema again if it may have changed, which shows in its `version`.
+    /// Inspects the schema again if its `version` has changed.
     fn read_schema(&mut self, version: u64) -> Result<(), Error> {
         if self.schema.version == Some(version) {
             return Ok(());
@@ -159,14 +160,14 @@ impl GroupCommitSession {
         self.statements.iter().rposition(|kept| *kept.sql == *sql)
     }
 
-    /// Whether a write is known to take little.
+    /// Whether a write is known to be cheap.
     fn is_light(&self, write: &Write) -> bool {
         let known = self.position_of(&write.request.sql);
         let known = known.and_then(|place| self.statements.get(place));
         known.is_some_and(|kept| kept.is_known && kept.backoff == 0 && kept.is_plain)
     }
 
-    /// Takes the statement out of those that are kept, or prepares it.
+    /// Takes the statement out of the cache, or prepares it.
     fn take(&mut self, sql: &Arc<str>) -> Result<SharedStatement, Error> {
         if let Some(kept) = self
             .position_of(sql)
@@ -214,7 +215,7 @@ impl GroupCommitSession {
         }
         let took = kept.statement.instructions().saturating_sub(before);
         let took = took.max(self.session.last_instructions());
-        // Not by the time that it took: a thread that is kept from its core for a moment says nothing about a statement.
+        // Elapsed time is not used, because it also reflects preemption of the thread.
         kept.backoff = if took > self.thresholds.light_instructions
             || result == Err(Error::AllowanceExceeded)
         {
@@ -251,7 +252,7 @@ impl GroupCommitSession {
         }
         let changed = self.change(&mut kept, write);
         let verdict = match changed {
-            // Either the allowance is used up, or something was in the way: its session waits and tries again.
+            // The allowance is exhausted or there was a transient conflict. The write's own session waits and retries.
             Err(Error::AllowanceExceeded | Error::Busy) => {
                 kept.backoff = HEAVY_BACKOFF;
                 Verdict::Returned

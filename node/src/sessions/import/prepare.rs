@@ -1,4 +1,4 @@
-//! What is done with an import once all its pages are there, while its client asks how far it is.
+//! Validation and conversion of a fully uploaded import, in the background and with progress reports.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,29 +13,29 @@ use super::{Import, MAX_PARTS_IN_FLIGHT, refused};
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
-/// How long a client waits at most to hear how far it is.
+/// Maximum time that a client waits for a progress report.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
-/// How much of a converted database is read at a time.
+/// The size of one read from a converted database.
 const READ_BYTES: usize = 1 << 20;
 
-/// An import that is being looked at, and made into what a cluster can have. It is given up with this.
+/// A running validation and conversion. Dropping it cancels the import.
 pub(crate) struct ImportPreparation {
     task: JoinHandle<Result<Import, Failure>>,
     progress: Arc<Progress>,
 }
 
-/// How far it is. A conversion reads all pages of the old file, and then all of the new one go into the log.
+/// The progress. A conversion reads all pages of the old file and then writes all pages of the new one to the log.
 #[derive(Debug)]
 struct Progress {
     watch: convert::Progress,
-    /// Pages of the old file.
+    /// The number of pages in the old file.
     pages: u64,
-    /// How much of the new file is in the log, in pages of the old one.
+    /// How much of the new file is in the log, scaled to pages of the old file.
     logged: AtomicU64,
 }
 
 impl ImportPreparation {
-    /// Begins, if all pages are there.
+    /// Starts the preparation. Fails unless all pages have arrived.
     pub(crate) fn begin(import: Import, conversion: ConversionOptions) -> Result<Self, Failure> {
         import.expect_all()?;
         let progress = Arc::new(Progress {
@@ -48,7 +48,7 @@ impl ImportPreparation {
         Ok(Self { task, progress })
     }
 
-    /// Waits a moment for the end. Otherwise says how much is done, and of how much.
+    /// Waits briefly for the prepared import. Otherwise returns the completed and the total work.
     pub(crate) async fn look(&mut self) -> Result<Result<Import, (u64, u64)>, Failure> {
         match tokio::time::timeout(PROGRESS_INTERVAL, &mut self.task).await {
             Ok(ended) => Ok(Ok(ended.map_err(|_| failed())??)),
@@ -59,7 +59,7 @@ impl ImportPreparation {
                     logged,
                 } = &*self.progress;
                 let done = watch.pages().min(*pages) + logged.load(Ordering::Relaxed);
-                // The last step is the client's.
+                // Progress stays below the total until the import is ready.
                 Ok(Err((done.min(pages * 2 - 1), pages * 2)))
             }
         }
@@ -85,7 +85,7 @@ impl Drop for ImportPreparation {
 }
 
 impl Import {
-    /// Looks at the file, and if it has to be another, makes that and puts it into the log in place of this one.
+    /// Validates the file. If it needs conversion, converts it and writes the result to the log instead.
     async fn prepare(
         mut self,
         conversion: ConversionOptions,
@@ -136,7 +136,7 @@ impl Import {
             StagingFile::create(&self.handle)?,
         );
         let progress = Arc::clone(progress);
-        // The new file belongs to the work, so that it is gone when nobody waits for that any more.
+        // The closure owns the new file, so that the file is deleted if the import is cancelled.
         let convert = move || {
             let found = convert::convert(&old, new.path(), &target, &conversion, &progress.watch);
             found.map(|found| (new, found))
@@ -147,7 +147,7 @@ impl Import {
         }
     }
 
-    /// Puts a database that is in a file into the log.
+    /// Writes a database file to the log.
     async fn log(&mut self, file: &StagingFile, progress: &Progress) -> Result<(), Failure> {
         let page_size = self.cluster_page_size as usize;
         let pages = file.len()? / page_size as u64;

@@ -17,7 +17,7 @@ use crate::sessions::client_database::UNUSED_LOG_BYTES;
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
-/// What a replacement of the users must have if the present users have it, and the query that finds it.
+/// What a replacement users database must contain if the current one does, and the query that finds it.
 const REQUIRED_ROWS: [(&str, &str); 2] = [
     (
         "user or key",
@@ -32,7 +32,7 @@ const REQUIRED_ROWS: [(&str, &str); 2] = [
 const SWITCH_TABLES: [(&str, &str); 2] =
     [("followed", "database"), ("posted", "service, position")];
 
-/// The cluster's own database that a name stands for. Some file systems ignore case.
+/// The cluster's own database that a name refers to. Some file systems ignore case.
 fn reserved(name: &str) -> Option<&'static str> {
     let mut names = [USERS, SWITCH].into_iter();
     names.find(|reserved| reserved.eq_ignore_ascii_case(name))

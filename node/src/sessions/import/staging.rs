@@ -1,4 +1,4 @@
-//! The pages of an import as a file, until it is known what they are.
+//! The staging file that holds the pages of an import until they are validated.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -16,29 +16,29 @@ use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 use crate::sys::fs::{FileExt, private_file};
 
-/// A file that is gone with this.
+/// A temporary file that is deleted on drop.
 pub(super) struct StagingFile {
     file: Arc<File>,
     path: PathBuf,
 }
 
-/// What can be done with a file.
+/// The result of validating a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// It can be a cluster's as it is.
+    /// The cluster can use the file as it is.
     Compatible,
-    /// One can be made of it, unless that finds something.
+    /// The file has to be converted, which may still fail.
     NeedsConversion,
 }
 
-/// What is known of the file besides what it says.
+/// Information for validation that the staged file itself does not provide.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FileTraits {
-    /// Bytes of a page of the cluster.
+    /// The cluster's page size in bytes.
     pub(super) page_size: u32,
-    /// The schema format that it had.
+    /// The file's original schema format.
     pub(super) schema_format: u32,
-    /// Whether its pages are other ones than the cluster's.
+    /// Whether the file's page format differs from the cluster's.
     pub(super) is_foreign: bool,
 }
 
@@ -71,7 +71,7 @@ impl StagingFile {
             })
     }
 
-    /// Reads `len` bytes from `at` on.
+    /// Reads `len` bytes at offset `at`.
     pub(super) async fn read(&self, at: u64, len: usize) -> Result<Vec<u8>, Failure> {
         let file = Arc::clone(&self.file);
         let read = move || {
@@ -82,7 +82,7 @@ impl StagingFile {
         read.map_err(|error| Error::io("reading a database that was converted", error).into())
     }
 
-    /// Bytes of the file.
+    /// The file size in bytes.
     pub(super) fn len(&self) -> Result<u64, Error> {
         let metadata = self.file.metadata();
         let metadata = metadata
@@ -90,7 +90,7 @@ impl StagingFile {
         Ok(metadata.len())
     }
 
-    /// Refuses what is damaged, and says what can be done with the rest.
+    /// Rejects a corrupt file, and otherwise reports whether it needs conversion.
     pub(super) async fn examine(
         &self,
         kind: FileTraits,
@@ -108,7 +108,7 @@ fn examine(
 ) -> Result<Verdict, Failure> {
     let (report, texts) = match validate::examine_texts(path) {
         Ok(examined) => examined,
-        // Not with the path: the file is another one to its owner.
+        // The staging path is omitted, because it means nothing to the client.
         Err(ferrolite_pager::Error::NotADatabase { reason, .. }) => return Err(refused(&reason)),
         Err(error) => return Err(Error::from(error).into()),
     };
@@ -124,7 +124,7 @@ fn examine(
     if kind.is_foreign || *conversion != ConversionOptions::default() || convert::is_needed(path)? {
         return Ok(Verdict::NeedsConversion);
     }
-    // What the engine cannot do with the file as it is may be possible with one that is made of it.
+    // Conversion may remove what the engine does not support.
     match import_check::examine(path, kind.page_size, kind.schema_format)? {
         Some(_) => Ok(Verdict::NeedsConversion),
         None => Ok(Verdict::Compatible),

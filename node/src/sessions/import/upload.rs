@@ -1,6 +1,6 @@
-//! Files that come as a row of bytes, whose length nobody has told.
+//! Import of a file that arrives as a byte stream of unknown length.
 //!
-//! They are gathered aside before the import begins, so that nobody waits for the write lock as long as their owner takes to send them.
+//! The file is staged before the import starts, so that a slow upload does not hold the write lock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use crate::replica::handle::Handle;
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
-/// So many bytes are written and read at a time.
+/// The size of one write or read.
 const PART_BYTES: usize = 1 << 20;
-/// Of the header.
+/// The size of the SQLite file header.
 const HEADER_BYTES: usize = 100;
 
-/// See the [module](self). What came is gone with this.
+/// A staged upload. Its file is deleted on drop.
 pub(crate) struct FileUpload {
     handle: Handle,
     staging: StagingFile,
@@ -37,7 +37,7 @@ impl FileUpload {
         })
     }
 
-    /// Takes the next bytes.
+    /// Appends the next bytes.
     pub(crate) async fn push(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.waiting.extend_from_slice(bytes);
         if self.waiting.len() < PART_BYTES {
@@ -55,7 +55,7 @@ impl FileUpload {
         Ok(())
     }
 
-    /// Replaces the database `name` by what came, on the leader. `user` is who does that.
+    /// Replaces the database `name` with the uploaded file, on behalf of `user`. Requires the leader.
     pub(crate) async fn import(
         mut self,
         name: &str,
@@ -86,7 +86,7 @@ impl FileUpload {
     }
 }
 
-/// What a header says of its file, which has `len` bytes.
+/// Reads the page size and page count from the header of a file of `len` bytes.
 fn announced(header: &[u8], len: u64) -> Option<FileInfo> {
     let page_size = header.get(16..).and_then(<[u8]>::first_chunk::<2>)?;
     let page_size = match u16::from_be_bytes(*page_size) {
@@ -98,7 +98,7 @@ fn announced(header: &[u8], len: u64) -> Option<FileInfo> {
         Some(u32::from_be_bytes(*field))
     };
     let in_file = len.checked_div(page_size)?;
-    // Old programs write no number of pages, or leave one that was true before.
+    // Old versions of SQLite write no page count, or leave a stale one.
     let is_true = field(24) == field(92);
     let told = field(28).filter(|pages| *pages > 0 && is_true);
     let pages = told.map_or(in_file, u64::from);
@@ -114,7 +114,8 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// The number of pages is the header's where that is true, else the file's; a file that is cut off is none.
+    /// The page count comes from the header if that is valid, and otherwise from the file size. A truncated file is
+    /// rejected.
     #[test]
     fn pages_of_a_file() {
         let mut header = [0; HEADER_BYTES];

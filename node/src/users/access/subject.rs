@@ -13,7 +13,8 @@ use crate::users::{Caller, LoadedUsers, Users, name_in, now};
 
 /// How long a connection may remain unauthenticated on a cluster that requires authentication.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// The largest LOGIN request or HTTP request head before authentication. It leaves room for the largest JWT, which has 16 KiB.
+/// The largest LOGIN request or HTTP request head before authentication. It accommodates the largest JWT, which has 16
+/// KiB.
 pub(crate) const LOGIN_BYTES: usize = 32 << 10;
 /// How long work on the users database continues after revocation. The revocation may be that work's own commit, which must still
 /// be acknowledged.
@@ -86,7 +87,7 @@ impl Subject {
         self.loaded_rights("").status
     }
 
-    /// When the client's token expires, in seconds since 1970, if that lies ahead.
+    /// When the client's token expires, as Unix time in seconds, if that is in the future.
     pub(super) fn expiry(&self) -> Option<u64> {
         let expiry = self.loaded().directory.as_ref()?.expiry(&self.person)?;
         (expiry > now()).then_some(expiry)
@@ -137,7 +138,7 @@ impl Subject {
     }
 }
 
-/// Sleeps until about this second since 1970, or for ever.
+/// Sleeps until about this Unix time, or forever if there is none.
 async fn reached(second: Option<u64>) {
     let Some(second) = second else {
         return std::future::pending().await;

@@ -2,8 +2,7 @@
 use super::*;
 use crate::sessions::commit_wait::tests::database;
 
-/// Protects: `last_insert_rowid()` and the counts of changes of those whose writes share a transaction. What others do in it is
-/// none of their business.
+/// Each write in a group gets its own last rowid and change counts.
 #[test]
 fn each_is_told_of_its_own_write() {
     let directory = tempfile::tempdir().unwrap();
@@ -29,7 +28,8 @@ fn each_is_told_of_its_own_write() {
     assert_eq!(told, [(2, Some(4), 2), (4, None, 4), (2, Some(6), 2)]);
 }
 
-/// A write that was light before may set off a large cascade in the middle of a group. It is given back, and the others commit.
+/// A write that was light before may trigger a large cascade in the middle of a group. It is returned, and the others
+/// commit.
 #[test]
 fn a_heavy_write_leaves_its_group() {
     let directory = tempfile::tempdir().unwrap();
