@@ -142,6 +142,7 @@ CREATE TABLE host (id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL, name TEXT NOT 
 ALTER TABLE host ADD COLUMN rack TEXT;
 SELECT sql LIKE '%id INTEGER PRIMARY KEY AUTOINCREMENT NOT NULL%' FROM sqlite_master WHERE name = 'host';
 -- @ slow in subquery
+-- not recorded: its 60,000 rows take longer in a debug build than all other cases together
 -- Speed: IN (SELECT …) on an indexed column, out of 60,000 (SQLite asks the index; nothing must be collected first)
 CREATE TABLE book(id INTEGER PRIMARY KEY, shelf INTEGER);
 CREATE TABLE loan(id INTEGER PRIMARY KEY, book_id INTEGER);
@@ -152,6 +153,7 @@ SELECT * FROM book WHERE id = 7 AND id IN (SELECT book_id FROM loan);
 SELECT count(*) FROM book WHERE id = -1 AND shelf IN (SELECT book_id FROM loan);
 SELECT * FROM book WHERE (id, shelf) IN (SELECT book_id, 5 FROM loan WHERE id = 105);
 -- @ slow view by key
+-- not recorded: its 60,000 rows take longer in a debug build than all other cases together
 -- Speed: one row of a view by its key, out of 60,000 (SQLite: microseconds; the view must not be built first)
 CREATE TABLE unit(id INTEGER PRIMARY KEY, name TEXT UNIQUE);
 CREATE TABLE state(unit_id INTEGER PRIMARY KEY, word TEXT);

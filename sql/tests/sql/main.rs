@@ -15,6 +15,7 @@ mod import;
 mod limits;
 mod pragmas;
 mod queries;
+mod recorded_cases;
 mod rows;
 mod schema;
 mod storage;
