@@ -284,7 +284,7 @@ mod tests {
 
     /// Applications match on SQLite's messages. For example, LXD retries on `database is locked`.
     #[test]
-    fn the_words_are_those_of_sqlite() {
+    fn messages_match_sqlite() {
         let said = |error: LimboError| {
             let error = Error::from(error);
             (error.code(), error.to_string())

@@ -237,7 +237,7 @@ mod tests {
 
     /// Transactions that have read have priority, but do not starve the others.
     #[test]
-    fn some_go_ahead_but_not_always() {
+    fn priority_does_not_starve_others() {
         let queue = WriteQueue::new();
         let lock = queue.try_take().unwrap();
         let (_a, first) = join(&queue);
@@ -274,7 +274,7 @@ mod tests {
 
     /// A lock that is granted to a waiter that is gone passes to the next one.
     #[test]
-    fn a_lock_granted_to_nobody_passes_on() {
+    fn a_lock_granted_to_a_departed_waiter_passes_on() {
         let queue = WriteQueue::new();
         let lock = queue.try_take().unwrap();
         let (_ticket, gone) = join(&queue);

@@ -176,7 +176,7 @@ fn commits() {
 
 /// Django writes bulk updates in this way.
 #[test]
-fn branches_of_a_case_stand_beside_each_other() {
+fn case_branches_do_not_nest() {
     let branches = " WHEN id = 1 AND 2 THEN (3 + 4)".repeat(5000);
     let sql = format!("UPDATE t SET a = CASE{branches} ELSE a END WHERE id IN (1, 2)");
     assert!(inspect(&sql).is_ok());
@@ -211,7 +211,7 @@ fn no_statement_is_read_twice() {
 
 /// A parameter cannot hide the text that follows it.
 #[test]
-fn parameters_with_brackets() {
+fn parameters_with_parentheses() {
     for parameter in ["$a(')", ":a::b(;)", "@a(\")", "$::a([)"] {
         let deep = "(".repeat(MAX_DEPTH + 1);
         assert!(

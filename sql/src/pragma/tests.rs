@@ -52,7 +52,7 @@ fn plan(sql: &str) -> Result<Planned, crate::Error> {
 
 /// Most applications set PRAGMAs to their fixed values at startup.
 #[test]
-fn what_is_so_already() {
+fn fixed_values() {
     for (sql, text) in [
         ("PRAGMA journal_mode=WAL", "SELECT 'wal' AS journal_mode"),
         (

@@ -190,7 +190,8 @@ impl Table {
 fn shown(value: content::Value<'_>, is_real: bool) -> ValueRef<'_> {
     match value {
         content::Value::Null => ValueRef::Null,
-        #[allow(clippy::cast_precision_loss)] // Only exactly representable values are stored as integers.
+        // Only exactly representable values are stored as integers.
+        #[allow(clippy::cast_precision_loss)]
         content::Value::Integer(integer) if is_real => ValueRef::Real(integer as f64),
         content::Value::Integer(integer) => ValueRef::Integer(integer),
         content::Value::Real(real) => ValueRef::Real(real),

@@ -52,7 +52,7 @@ fn names_as_they_were_written() {
 
 /// A prepared PRAGMA returns current values each time it runs.
 #[test]
-fn a_pragma_is_asked_anew() {
+fn a_pragma_is_evaluated_for_each_run() {
     let (_directory, _database, mut session) = open();
     run(&mut session, "CREATE TABLE t(a)").unwrap();
     let prepare = |sql| session.prepare(sql).unwrap().unwrap();

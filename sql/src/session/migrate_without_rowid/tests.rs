@@ -106,7 +106,7 @@ fn tables_that_were_kept_by_their_key_become_ordinary_ones() {
 
 /// A database whose tables cannot be rebuilt remains readable.
 #[test]
-fn what_cannot_be_made_anew_stays() {
+fn a_failed_rebuild_changes_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a");
     old(

@@ -158,7 +158,7 @@ fn a_failed_change_of_the_schema_leaves_its_transaction_open() {
 
 /// Other writers do not wait for the client of a lost transaction, nor does that client wait for them.
 #[test]
-fn a_lost_transaction_gives_up_the_turn() {
+fn a_lost_transaction_releases_the_write_lock() {
     let (_directory, database, mut session) = open();
     run(&mut session, "CREATE TABLE t(a)").unwrap();
     run(&mut session, "BEGIN").unwrap();

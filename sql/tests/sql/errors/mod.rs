@@ -6,7 +6,7 @@ use crate::support::{open, run};
 
 /// Many applications match on codes or on whole messages.
 #[test]
-fn as_sqlite_says_it() {
+fn errors_match_sqlite() {
     let cases = include_str!("cases.sql");
     let mut differ = Vec::new();
     let (mut _directory, mut _database, mut session) = open();

@@ -4,7 +4,7 @@ use crate::support::{open, play, run};
 
 /// Rows of a self-referencing table can be deleted in any order, and a table may be reached from a parent by two paths.
 #[test]
-fn a_statement_may_hurt_what_it_mends() {
+fn a_statement_may_violate_a_key_temporarily() {
     for (begin, end) in [("SELECT 1 => 1", "SELECT 1 => 1"), ("BEGIN", "COMMIT")] {
         play(&format!(
             "CREATE TABLE tree(id INTEGER PRIMARY KEY, up INTEGER REFERENCES tree(id))
@@ -42,7 +42,7 @@ fn a_statement_may_hurt_what_it_mends() {
 
 /// Rows may replace or update earlier rows of the same statement.
 #[test]
-fn later_rows_mend_what_earlier_ones_hurt() {
+fn later_rows_resolve_earlier_violations() {
     play(
         "CREATE TABLE parent(id INTEGER PRIMARY KEY)
         CREATE TABLE child(id INTEGER PRIMARY KEY, p REFERENCES parent(id))
@@ -59,7 +59,7 @@ fn later_rows_mend_what_earlier_ones_hurt() {
 
 /// Orphans from before foreign keys were enforced do not block other statements.
 #[test]
-fn old_orphans_are_in_nobodys_way() {
+fn old_orphans_block_nothing() {
     play(
         "CREATE TABLE tree(id INTEGER PRIMARY KEY, up REFERENCES tree(id))
         PRAGMA foreign_keys = OFF
@@ -73,7 +73,7 @@ fn old_orphans_are_in_nobodys_way() {
 
 /// REPLACE and DROP TABLE succeed despite an invalid foreign key where SQLite does not check that key.
 #[test]
-fn keys_that_lead_nowhere_and_are_not_asked_for() {
+fn invalid_keys_that_are_never_checked() {
     play(
         "CREATE TABLE top(id INTEGER PRIMARY KEY, a)
         CREATE TABLE middle(b, t REFERENCES top ON DELETE CASCADE)
@@ -108,7 +108,7 @@ fn a_table_with_deferred_children_is_dropped() {
 
 /// COMMIT fails if a parent was deleted and only some of its children were deleted afterwards.
 #[test]
-fn what_is_left_at_the_end_keeps_a_transaction_from_its_commit() {
+fn remaining_orphans_prevent_the_commit() {
     for index in ["CREATE INDEX by_parent ON child(p)", "SELECT 1 => 1"] {
         for (declared, begin) in [
             ("DEFERRABLE INITIALLY DEFERRED", "SELECT 1 => 1"),
@@ -368,7 +368,7 @@ fn a_key_that_is_no_number_undoes_the_rows_before_it() {
 
 /// Regression test: OR FAIL left orphans when a later row failed.
 #[test]
-fn or_fail_keeps_no_row_that_has_hurt_a_key() {
+fn or_fail_keeps_no_row_that_violates_a_key() {
     let hurt = "!FOREIGN KEY constraint failed";
     for (begin, end) in [("SELECT 1 => 1", "SELECT 1 => 1"), ("BEGIN", "COMMIT")] {
         play(&format!(

@@ -144,7 +144,7 @@ fn keys_stay_as_they_are_written() {
 
 /// Composite keys and self-referencing tables.
 #[test]
-fn keys_of_several_columns_and_trees() {
+fn composite_and_self_referencing_keys() {
     play(
         "CREATE TABLE p(a INT, b TEXT, c, PRIMARY KEY (a, b))
         CREATE TABLE c(x TEXT, y, z, FOREIGN KEY (x, y) REFERENCES p(a, b) ON DELETE CASCADE)

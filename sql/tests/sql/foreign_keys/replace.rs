@@ -56,7 +56,7 @@ fn two_parents_for_one() {
 
 /// Rows without a parent are detected in a statement that also replaces rows.
 #[test]
-fn what_was_hurt_by_others() {
+fn violations_by_other_rows() {
     play(&format!(
         "CREATE TABLE top(id INTEGER PRIMARY KEY)
         INSERT INTO top VALUES (1)
@@ -132,7 +132,7 @@ fn triggers_that_replace() {
 
 /// Conflicts on expression indexes and partial indexes are found.
 #[test]
-fn rows_in_the_way_by_other_keys() {
+fn conflicts_on_expression_and_partial_indexes() {
     play(&format!(
         "{}
         CREATE UNIQUE INDEX n ON parent(lower(name)) WHERE id > 2
@@ -159,7 +159,7 @@ fn rows_in_the_way_by_other_keys() {
 
 /// Composite keys and self-referencing tables.
 #[test]
-fn keys_of_several_columns_and_trees() {
+fn composite_and_self_referencing_keys() {
     play(
         "CREATE TABLE p(a, b, c UNIQUE, PRIMARY KEY (a, b))
         CREATE TABLE c(x, y, FOREIGN KEY (x, y) REFERENCES p)
@@ -198,7 +198,7 @@ fn updated_rows_that_replace() {
 
 /// REPLACE with all foreign keys deferred, and with foreign keys off.
 #[test]
-fn keys_that_have_time_or_none() {
+fn deferred_and_disabled_keys() {
     play(&format!(
         "{}
         BEGIN

@@ -104,7 +104,7 @@ fn the_limit_is_exact() {
 
 /// The limit also applies to expressions outside the statement's own text, and a stopped statement changes no rows.
 #[test]
-fn the_limit_holds_wherever_an_expression_stands() {
+fn the_limit_applies_in_any_position() {
     for large in [
         "(hex(zeroblob(X)) || hex(zeroblob(X)))",
         "replace(hex(zeroblob(X)), '0', '00')",

@@ -67,7 +67,7 @@ fn look(format: u32, schema: &[(&str, &str, &str, &str)]) -> Option<Unsupported>
 
 /// Each feature that SQLite has and the engine lacks is reported with the object's name and a remedy.
 #[test]
-fn what_the_engine_cannot_do_is_named() {
+fn unsupported_objects_are_reported() {
     let t = ("table", "t", "t", "CREATE TABLE t(a TEXT, b INT)");
     let cases = [
         (
@@ -156,7 +156,7 @@ fn old_indexes_that_descend_are_refused() {
 
 /// Supported schemas are accepted, including a trigger that SQLite itself could not run.
 #[test]
-fn ordinary_schemas_are_taken() {
+fn ordinary_schemas_are_accepted() {
     let schema = [
         (
             "table",
@@ -220,7 +220,7 @@ fn single(database: &Arc<Database>, sql: &str) -> (i64, Vec<TakenTransaction>) {
 
 /// A database with a stale pointer map opens, drops the map before any other write, and passes validation.
 #[test]
-fn a_pointer_map_is_given_up() {
+fn a_pointer_map_is_removed() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.sqlite");
     let mut bytes = include_bytes!("../../../../pager/tests/fixtures/auto-vacuum.sqlite").to_vec();
@@ -260,7 +260,7 @@ fn a_pointer_map_is_given_up() {
 
 /// A database that the engine cannot read has no sessions, but can still be copied and overwritten.
 #[test]
-fn what_cannot_be_used_can_be_saved() {
+fn an_unusable_database_can_be_copied() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("a.sqlite");
     let schema = [

@@ -184,7 +184,7 @@ fn virtual_tables_become_ordinary_ones() {
 
 /// Invalid text is replaced only on request. Two values may then become equal.
 #[test]
-fn what_is_no_text_is_replaced_when_that_is_wanted() {
+fn invalid_text_is_replaced_on_request() {
     let lossy = ConversionOptions {
         lossy: true,
         without: Vec::new(),
@@ -221,7 +221,7 @@ fn half_characters_are_found_in_tables_and_indexes() {
 
 /// A cancelled conversion stops.
 #[test]
-fn a_conversion_can_be_given_up() {
+fn a_conversion_can_be_cancelled() {
     let directory = tempfile::tempdir().unwrap();
     let [from, to] = ["from", "to"].map(|name| directory.path().join(name));
     std::fs::write(&from, UTF_16).unwrap();

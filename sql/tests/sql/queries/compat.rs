@@ -4,7 +4,7 @@ use crate::support::{open, play};
 
 /// Double-quoted strings work in statements and triggers. Many applications use them at startup.
 #[test]
-fn texts_in_double_quotes() {
+fn double_quoted_strings() {
     play(
         r#"CREATE TABLE t(a, b)
         CREATE TABLE seen(what)
@@ -49,7 +49,7 @@ fn declared_types_come_through() {
 
 /// A temporary table shadows a permanent table of the same name, also in a subquery.
 #[test]
-fn temporary_tables_stand_in_front() {
+fn temporary_tables_shadow_permanent_ones() {
     play(
         "CREATE TABLE t(a, b)
         INSERT INTO t VALUES (1, 2)
@@ -62,7 +62,7 @@ fn temporary_tables_stand_in_front() {
 
 /// Regression test: the engine panicked on an upsert whose target constraint has ON CONFLICT REPLACE.
 #[test]
-fn do_stands_before_what_a_constraint_says() {
+fn upsert_overrides_a_conflict_clause() {
     play(
         "CREATE TABLE t(id INTEGER PRIMARY KEY, up UNIQUE ON CONFLICT REPLACE, a UNIQUE, n NOT NULL DEFAULT 0)
         CREATE TABLE u(id INTEGER PRIMARY KEY ON CONFLICT REPLACE, a UNIQUE)

@@ -90,7 +90,7 @@ fn long_conditions() {
 /// Juju, LXD and Incus create such schemas on their first start. The schema must also work after the database is
 /// reopened.
 #[test]
-fn texts_in_double_quotes_in_the_schema() {
+fn double_quoted_strings_in_the_schema() {
     play(
         r#"CREATE TABLE job(id INTEGER PRIMARY KEY, lane TEXT, state INTEGER)
         CREATE UNIQUE INDEX one_per_lane ON job(lane) WHERE lane != "" AND state IN (1, 2)
@@ -113,7 +113,7 @@ fn texts_in_double_quotes_in_the_schema() {
 
 /// Statements that SQLite refuses are refused.
 #[test]
-fn what_makes_no_sense_is_refused() {
+fn invalid_statements_are_refused() {
     play(
         "CREATE TABLE t(a, b)
         CREATE INDEX i ON t(a)
@@ -130,7 +130,7 @@ fn what_makes_no_sense_is_refused() {
 
 /// Upserts with subqueries, as used for counters and sums.
 #[test]
-fn an_upsert_asks_queries() {
+fn upserts_with_subqueries() {
     play(
         "CREATE TABLE c(k TEXT PRIMARY KEY, v INT DEFAULT 0)
         CREATE TABLE u(k, w)
@@ -154,7 +154,7 @@ fn an_upsert_asks_queries() {
 
 /// Triggers have the same meaning as in SQLite, also after later schema changes.
 #[test]
-fn triggers_mean_what_they_say() {
+fn triggers_follow_schema_changes() {
     play(
         r#"CREATE TABLE t(a, b)
         CREATE TABLE log(x, y, z)

@@ -4,7 +4,7 @@ use crate::support::play;
 
 /// HAVING can select groups with subqueries on other tables.
 #[test]
-fn having_asks_queries() {
+fn having_with_subqueries() {
     play(
         "CREATE TABLE orders(id INTEGER PRIMARY KEY, customer, amount)
         CREATE TABLE vip(id, since)
@@ -69,7 +69,7 @@ fn a_case_compares_its_value_as_it_is() {
 
 /// A constant column of a subquery is not mistaken for a column number in the outer GROUP BY or ORDER BY.
 #[test]
-fn a_constant_is_no_place_of_a_column() {
+fn a_constant_is_not_a_column_number() {
     play(
         "CREATE TABLE t(a)
         INSERT INTO t VALUES (1), (2)

@@ -59,7 +59,7 @@ fn columns_come_from_the_row_of_the_extreme() {
 
 /// The same holds in combination with subqueries, groups and joins.
 #[test]
-fn wherever_they_stand() {
+fn bare_columns_in_subqueries_and_joins() {
     play(
         r#"CREATE TABLE t(id INTEGER PRIMARY KEY, g, x, v TEXT COLLATE NOCASE)
         INSERT INTO t VALUES (1,'a',3,'a1'),(2,'a',5,'a2'),(3,'a',5,'a3'),(4,'a',NULL,'a4'),(5,'b',NULL,'b5'),(6,'b',NULL,'b6'),(7,'c',NULL,'c7'),(8,'c',1,'c8'),(9,'c',1,'c9')
@@ -118,7 +118,7 @@ fn columns_keep_their_names() {
 
 /// An aggregate in an IN subquery does not make the outer query an aggregate query.
 #[test]
-fn an_extreme_behind_in_is_not_of_the_query_around() {
+fn an_aggregate_in_an_in_subquery_is_not_the_outer_querys() {
     play(
         "CREATE TABLE t(id INTEGER PRIMARY KEY, g)
         CREATE TABLE u(t, x)

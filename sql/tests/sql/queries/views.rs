@@ -4,7 +4,7 @@ use crate::support::play;
 
 /// Applications can write to views through INSTEAD OF triggers.
 #[test]
-fn triggers_stand_instead_of_changes() {
+fn instead_of_triggers() {
     play(
         r#"CREATE TABLE t(a INTEGER PRIMARY KEY, b)
         CREATE TABLE seen(what)

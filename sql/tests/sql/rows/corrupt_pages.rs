@@ -14,7 +14,7 @@ const ROUNDS: u64 = 1000;
 /// Reading any two states either completes or returns an error. The states are mutations of the corpus of the fuzz
 /// target `pager_changes`, which does not cover the SQL layer.
 #[test]
-fn damaged_pages_are_an_error_at_most() {
+fn corrupt_pages_are_an_error_at_most() {
     let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/pager_changes");
     let mut seeds: Vec<_> = std::fs::read_dir(seeds)
         .unwrap()

@@ -106,7 +106,7 @@ fn keys_change_places() {
 
 /// Moving rows is not a change, whether between pages or for the whole database.
 #[test]
-fn what_only_moves_is_not_told() {
+fn moved_rows_are_not_reported() {
     let mut replicated = Replicated::new(512);
     replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a, long)");
     replicated.run("CREATE TABLE u(a, b)");
@@ -176,7 +176,7 @@ fn definitions_are_statements_for_a_copy() {
 
 /// The procedure that SQLite documents for changes that ALTER TABLE cannot make.
 #[test]
-fn a_table_that_is_made_anew() {
+fn a_recreated_table() {
     let mut replicated = Replicated::new(4096);
     replicated.run("CREATE TABLE t(id INTEGER PRIMARY KEY, a)");
     replicated.run("CREATE INDEX i ON t(a)");
@@ -281,7 +281,7 @@ fn a_generated_column_may_make_no_sense() {
 /// A feed continues across an upgrade. Releases up to 0.1 stored WITHOUT ROWID tables by their key, and such tables are
 /// rebuilt.
 #[test]
-fn tables_of_old_releases_are_made_anew() {
+fn tables_of_old_releases_are_recreated() {
     let mut record = Vec::new();
     encode(&[Value::Text(b"a"), Value::Integer(1)], &mut record);
     let state = |kind, text: &str| {

@@ -121,7 +121,7 @@ impl Generator {
 
 /// For any statements in any order, the events transform each state into the next.
 #[test]
-fn whatever_is_drawn_a_copy_can_follow() {
+fn random_transactions_can_be_replayed() {
     for seed in 0..3 {
         let mut generator = Generator {
             rng: Rng::with_seed(seed),

@@ -27,7 +27,7 @@ fn texts_and_names_are_as_written() {
 
 /// ALTER TABLE preserves constraint names and all other text that it need not change.
 #[test]
-fn altered_tables_keep_their_words() {
+fn altered_tables_keep_their_text() {
     play(
         r#"CREATE TABLE `Depot` (`id` INTEGER PRIMARY KEY, town VARCHAR(40) NULL, `data` TEXT CHECK (json_valid("data")), CONSTRAINT Once UNIQUE (town, `data`))
         CREATE TABLE c(d REFERENCES depot(id), CHECK (d<9))
@@ -50,7 +50,7 @@ fn altered_tables_keep_their_words() {
 
 /// Dropping and renaming columns that refer to a parent, and renames that only change case.
 #[test]
-fn columns_are_dropped_and_renamed_whatever_they_say() {
+fn key_columns_are_dropped_and_renamed() {
     play(
         r#"PRAGMA foreign_keys = ON
         CREATE TABLE p(id INTEGER PRIMARY KEY)
@@ -81,7 +81,7 @@ fn columns_are_dropped_and_renamed_whatever_they_say() {
 
 /// Migrations such as Django's and LXD's replace a table under `legacy_alter_table`.
 #[test]
-fn the_old_name_stays_where_it_is_wished() {
+fn legacy_alter_table_keeps_the_old_name() {
     play(
         r#"CREATE TABLE t(a, CHECK (a > 0))
         CREATE TABLE log(a)
@@ -213,7 +213,7 @@ fn what_is_stored_is_read_again() {
 /// Rolling upgrades: an older node that drops an object whose name is not in lower case would leave its schema row
 /// behind.
 #[test]
-fn names_are_small_as_long_as_others_know_no_capitals() {
+fn names_are_lowercase_during_an_upgrade() {
     let (directory, database, mut session) = open();
     database.set_lowercase_names(true);
     for sql in [
@@ -285,7 +285,7 @@ fn a_released_database_can_be_used_in_full() {
 
 /// A session that was idle while another one changed the schema does not use stale views.
 #[test]
-fn views_are_those_of_today() {
+fn views_are_never_stale() {
     let (_directory, database, mut one) = open();
     let mut other = database.connect().unwrap();
     for (now, sql) in [

@@ -263,7 +263,7 @@ fn snapshots_and_prepared_statements() {
 
 /// A transaction with an unreadable page has no effect and can be applied again later.
 #[test]
-fn a_transaction_by_halves_is_none() {
+fn a_partly_applied_transaction_has_no_effect() {
     let mut pair = Pair::new();
     pair.go("CREATE TABLE t(a); INSERT INTO t VALUES (1)");
     let [logged] =

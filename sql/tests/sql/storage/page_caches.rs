@@ -136,7 +136,7 @@ fn many_sessions_have_one_bound() {
 
 /// With few clients, each gets the default cache size, or more on request while the limit allows it.
 #[test]
-fn few_sessions_have_what_they_want() {
+fn few_sessions_get_their_requested_size() {
     let node = Node::new(64 << 20, 1 << 30);
     let mut session = node.database.connect().unwrap();
     node.run(&mut session, "SELECT b FROM t WHERE id < 400");
@@ -151,7 +151,7 @@ fn few_sessions_have_what_they_want() {
 
 /// A session in a transaction keeps its cache, even when idle.
 #[test]
-fn no_rest_in_a_transaction() {
+fn no_cache_release_in_a_transaction() {
     let node = Node::new(1 << 20, 1 << 30);
     let mut session = node.database.connect().unwrap();
     node.run(&mut session, "BEGIN IMMEDIATE");
@@ -191,7 +191,7 @@ fn vacuum_is_refused_before_it_begins() {
 
 /// A full cache admits the pages that a session then reads repeatedly.
 #[test]
-fn a_full_cache_takes_in_what_is_asked_for_often() {
+fn a_full_cache_admits_hot_pages() {
     let node = Node::new(64 << 20, 1 << 30);
     let mut session = node.database.connect().unwrap();
     node.run(&mut session, SCAN);

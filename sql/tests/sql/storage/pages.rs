@@ -287,7 +287,7 @@ fn a_transaction_is_as_large_as_the_pages_that_it_changes() {
 /// Savepoints and failed statements work in transactions that have spilled pages. Two engines run the same statements,
 /// one with a cache for all pages and one with the smallest possible cache.
 #[test]
-fn going_back_is_the_same_with_a_small_cache() {
+fn rollback_is_the_same_with_a_small_cache() {
     let mut pairs = [("20000", Pair::new()), ("200", Pair::new())].map(|(pages, mut pair)| {
         let mut session = pair.database.connect().unwrap();
         pair.go(&mut session, &format!("PRAGMA cache_size = {pages}"));
