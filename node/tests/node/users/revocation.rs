@@ -62,6 +62,16 @@ pub async fn add_token(leader: &Node, token: &str, until: Value) {
     assert_eq!(root.runs(add, vec![hash, until]).await, None);
 }
 
+/// Waits until the follower has all changes of the users so far, which it has once it accepts the new `token`.
+async fn propagate(nodes: &[Node], token: &str) {
+    administer(&nodes[0], "DELETE FROM token").await;
+    add_token(&nodes[0], token, Value::Null).await;
+    eventually("the follower knows the token", async || {
+        (ask(&nodes[1], token, "GET /status", "").await.0 == 200).then_some(())
+    })
+    .await;
+}
+
 /// Waits for the write lock, and returns the number of rows.
 async fn rows_once_unlocked(leader: &Node) -> Option<i64> {
     let mut root = Wire::open(leader, "root", "app").await;
@@ -242,11 +252,13 @@ async fn idle_transactions_roll_back() {
     administer(leader, PROMOTE_ANN).await;
     assert_eq!(ann.runs("COMMIT", vec![]).await, Some(ErrorCode::AUTH));
 
+    propagate(&nodes, "after the promotion").await;
     for node in nodes.iter().rev() {
         let (_, begun) = hrana(node, "ann", "app", NO_BATON, &begin).await;
         assert_eq!(begun["results"][1]["type"], "ok", "{begun}");
         administer(leader, DEMOTE_ANN).await;
         assert_eq!(rows_once_unlocked(leader).await, Some(0));
+        propagate(&nodes, &format!("after demotion {}", node.id())).await;
         let (status, refused) = hrana(node, "ann", "app", &begun["baton"], &["COMMIT"]).await;
         assert_eq!((status, &refused["code"]), (400, &json!("STREAM_EXPIRED")));
         administer(leader, PROMOTE_ANN).await;
