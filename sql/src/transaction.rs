@@ -21,10 +21,11 @@
 //! As in SQLite, an error ends the transaction only if the client has requested that with `OR ROLLBACK` or
 //! `RAISE(ROLLBACK)`.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use limbo_core::vdbe::insn::Insn;
-use limbo_core::{Connection, PreparedProgram};
+use limbo_core::{Connection, LimboError, PreparedProgram, Statement};
 use turso_parser::ast::ResolveType;
 
 use crate::error::{Error, code};
@@ -237,4 +238,16 @@ pub(crate) fn loops(program: &PreparedProgram) -> bool {
 
 fn contains(program: &PreparedProgram, wanted: impl Fn(&Insn) -> bool) -> bool {
     program.insns.iter().any(|(insn, _)| wanted(insn))
+}
+
+/// A query that runs while a statement does, as a part of that.
+pub(crate) fn part(connection: &Arc<Connection>, query: &str) -> Result<Statement, LimboError> {
+    let statement = connection.prepare_internal(query)?;
+    let journal = &statement
+        .get_program()
+        .prepared()
+        .needs_stmt_subtransactions;
+    // It only reads, and has nothing of its own to undo.
+    journal.store(false, Ordering::Relaxed);
+    Ok(statement)
 }

@@ -1,6 +1,11 @@
 //! Traversal, name resolution and properties of abstract syntax trees (ASTs).
 
+pub(crate) mod chains;
+pub(crate) mod from_clause;
+pub(crate) mod patterns;
 pub(crate) mod properties;
 pub(crate) mod scope;
+pub(crate) mod tables;
+pub(crate) mod triggers;
 pub(crate) mod visit;
 pub(crate) mod work_limit;

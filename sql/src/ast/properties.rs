@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use limbo_core::schema::Schema;
-use limbo_core::{Dialect as _, Func, NamespaceId};
+use limbo_core::{Func, NamespaceId};
 use turso_parser::ast::{
     As, Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, JoinOperator, JoinType,
     JoinedSelectTable, Literal, Name, OneSelect, Operator, ResultColumn, Select, SelectBody,
@@ -12,8 +12,8 @@ use turso_parser::ast::{
 
 use super::scope::Scope;
 use super::visit::{self, Descend, Result, Visitor};
-use crate::compat::expand_views;
-use crate::parser::balance_and_or;
+use super::{chains, from_clause};
+use crate::functions;
 
 pub(crate) const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -78,7 +78,7 @@ impl ExprProperties {
     }
 
     fn call(&mut self, name: &Name, arguments: usize, tail: &FunctionTail, of: &HashSet<String>) {
-        let function = crate::dialect::Dialect.resolve_function(name.as_str(), arguments);
+        let function = functions::resolve(name.as_str(), arguments);
         let is_outside = self.depth > 0 && of.iter().all(|table| !self.own.contains(table));
         match function {
             _ if tail.over_clause.is_some() => self.windows |= self.depth == 0,
@@ -110,8 +110,7 @@ impl Visitor for ExprProperties {
                 ..
             } => {
                 let mut of = HashSet::new();
-                let function =
-                    || crate::dialect::Dialect.resolve_function(name.as_str(), args.len());
+                let function = || functions::resolve(name.as_str(), args.len());
                 // Only an aggregate needs them, and each nested look doubles the work.
                 if self.depth > 0 && matches!(function(), Ok(Some(Func::Agg(_)))) {
                     let args = args.iter_mut().map(|arg| &mut **arg);
@@ -135,8 +134,8 @@ impl Visitor for ExprProperties {
         self.defines |= select.with.is_some();
         self.depth += 1;
         self.size += 1;
-        for from in expand_views::froms(select) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
                 if let Some(name) = called(table) {
                     self.own.insert(name.as_str().to_owned());
                 }
@@ -254,9 +253,9 @@ pub(crate) fn not_indexed(condition: Expr) -> Expr {
 pub(crate) fn both(one: Option<Box<Expr>>, other: Option<Box<Expr>>) -> Option<Box<Expr>> {
     match (one, other) {
         (Some(one), Some(other)) => {
-            let mut terms = balance_and_or::terms(*one, Operator::And);
-            terms.extend(balance_and_or::terms(*other, Operator::And));
-            balance_and_or::chain(terms, Operator::And).map(Box::new)
+            let mut terms = chains::terms(*one, Operator::And);
+            terms.extend(chains::terms(*other, Operator::And));
+            chains::chain(terms, Operator::And).map(Box::new)
         }
         (one, other) => one.or(other),
     }

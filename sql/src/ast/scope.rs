@@ -11,18 +11,17 @@ mod source;
 use std::cell::RefCell;
 use std::collections::HashSet;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use limbo_core::schema::{Schema, Table, View};
-
-use crate::checks::expansion::MAX_COLUMNS;
-use crate::functions;
-use crate::schema::temporary;
-use source::Columns;
 use turso_parser::ast::{
     As, Expr, FromClause, IndexedColumn, JoinConstraint, JoinOperator, JoinType, JoinedSelectTable,
     Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable, With,
 };
+
+use super::patterns;
+use crate::context::temporary;
+use source::Columns;
 
 pub(crate) use source::{Found, Origin, Output, Source};
 
@@ -31,6 +30,12 @@ const MAX_VIEW_DEPTH: usize = 400;
 
 /// Names of the rowid that no column need have.
 pub(crate) const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
+
+/// SQLite's limit for the columns of a result.
+pub(crate) const MAX_COLUMNS: usize = 2_000;
+
+/// The schema where there is none.
+pub(crate) static NOTHING: LazyLock<Schema> = LazyLock::new(Schema::new);
 
 /// Whether a name means the rowid where no column has it.
 pub(crate) fn is_rowid(name: &str) -> bool {
@@ -320,7 +325,7 @@ impl<'a> Scope<'a> {
     }
 
     fn output(&self, expr: &Expr, alias: Option<&As>) -> Output {
-        let beside = functions::beside(expr);
+        let beside = patterns::beside(expr);
         let column = self.column(beside.unwrap_or(expr));
         let is_beside = beside.is_some() || column.as_ref().is_some_and(Found::is_beside);
         let name = match (alias, &column) {
@@ -465,6 +470,34 @@ impl<'a> Scope<'a> {
             Some(expr) => Some((self, expr)),
             None => self.outer?.aliased(name),
         }
+    }
+
+    /// The columns that `*`, or `*` of one table, stands for.
+    pub(crate) fn starred(&self, table: Option<&Name>) -> Vec<ResultColumn> {
+        let is_asked =
+            |name: &str| table.is_none_or(|table| table.as_str().eq_ignore_ascii_case(name));
+        let sources = self.sources.iter().filter(|source| is_asked(&source.name));
+        if sources.clone().next().is_none() || sources.clone().any(Source::is_unknown) {
+            let star = table
+                .cloned()
+                .map_or(ResultColumn::Star, ResultColumn::TableStar);
+            return vec![star];
+        }
+        let columns = sources.flat_map(|source| {
+            let outputs = source.outputs(table.is_none()).into_iter();
+            outputs.map(|output| (Name::exact(source.name.clone()), Name::exact(output.name)))
+        });
+        columns
+            .map(|(table, column)| {
+                // A query in FROM need not have a name.
+                let column = if table.as_str().is_empty() {
+                    Expr::Id(column)
+                } else {
+                    Expr::Qualified(table, column)
+                };
+                ResultColumn::Expr(Box::new(column), None)
+            })
+            .collect()
     }
 }
 

@@ -18,9 +18,7 @@ use limbo_core::LimboError;
 use turso_parser::ast::{CreateTableBody, QualifiedName, SortedColumn, Stmt};
 
 use crate::ast::visit::Result;
-use crate::dialect::definition;
-use crate::foreign_keys::quoted_names;
-use crate::parser::schema_text;
+use crate::parser::{definition, schema_text};
 
 /// SQLite's limit on the columns of a table or an index.
 const MAX_COLUMNS: usize = 2000;
@@ -85,11 +83,7 @@ fn check_definition(stmt: &Stmt, sql: &str, is_temporary: bool) -> Result {
                 constraints,
                 is_strict: options.contains_strict(),
             };
-            table.check()?;
-            if is_temporary {
-                quoted_names::check_temporary(stmt)?;
-            }
-            Ok(())
+            table.check()
         }
         Stmt::CreateIndex {
             tbl_name,

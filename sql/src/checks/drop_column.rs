@@ -15,8 +15,7 @@ use turso_parser::ast::{AlterTable, AlterTableBody, Expr, Name, Stmt};
 
 use crate::ast::scope::{Origin, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::dialect::SessionContext;
-use crate::schema::temporary;
+use crate::context::{SessionContext, temporary};
 
 pub(crate) fn check(stmt: &Stmt, client: &Arc<SessionContext>) -> Result {
     let Stmt::AlterTable(AlterTable {
@@ -54,7 +53,7 @@ pub(crate) fn check(stmt: &Stmt, client: &Arc<SessionContext>) -> Result {
         let view = name.name.as_str();
         let words = format!("SELECT 1 FROM {name}");
         let look = || client.connection.prepare(&words);
-        match client.with_context(words.as_ptr().addr(), look).0 {
+        match client.enter(words.as_ptr().addr(), look) {
             Ok(_) => {}
             Err(LimboError::Interrupt) => return Err(LimboError::Interrupt),
             Err(error) => return refuse(&format!("error in view {view}: {error}")),

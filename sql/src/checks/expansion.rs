@@ -26,7 +26,8 @@ use turso_parser::ast::{
 
 use crate::ast::visit::Result;
 use crate::ast::work_limit;
-use crate::schema::temporary::{self, Schemas};
+use crate::context::temporary::{self, Schemas};
+use crate::parser;
 
 /// By how many terms a statement may grow beyond [`COPIES`] times its text.
 const MAX_GROWTH: u64 = 500_000;
@@ -45,8 +46,6 @@ const IN_FROM: u64 = 8;
 const MAX_QUERIES: u32 = 400;
 /// The same for expressions and queries together.
 const MAX_LEVELS: u32 = 4_000;
-/// SQLite's limit for the columns of a result.
-pub(crate) const MAX_COLUMNS: usize = 2_000;
 
 /// The size of a part of a statement after expansion.
 #[derive(Debug, Default, Clone, Copy)]
@@ -185,7 +184,7 @@ pub(crate) fn check_stored_views<'a>(
     for (name, sql) in objects {
         // One column in place of a table's is enough to show growth.
         let sql = sql.unwrap_or("CREATE VIEW t AS SELECT 1");
-        if let Some(view) = temporary::unresolved_view(name, sql) {
+        if let Some(view) = parser::unresolved_view(name, sql) {
             // The engine reports a duplicate name when it loads the file.
             drop(schema.add_view(NamespaceId::ROOT, view));
         }

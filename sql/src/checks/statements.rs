@@ -6,19 +6,20 @@
 //! ALTER TABLE t ADD COLUMN a DEFAULT 1 REFERENCES p   -- Cannot add a REFERENCES column with non-NULL default value
 //! ```
 
+use std::sync::Arc;
+
 use limbo_core::schema::{Column, Schema};
 use limbo_core::{Connection, Dialect, Func, LimboError, NamespaceId, SqliteDialect};
-use std::sync::Arc;
 use turso_parser::ast::{
-    AlterTable, AlterTableBody, ColumnConstraint, Expr, GroupBy, Literal, OneSelect, ResultColumn,
-    Select, Stmt,
+    AlterTable, AlterTableBody, ColumnConstraint, Expr, GroupBy, Literal, Name, OneSelect,
+    ResultColumn, Select, Stmt, TriggerCmd, Update,
 };
 
 use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::ddl;
 use crate::functions::Collation;
+use crate::schema::temporary_tables;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -192,7 +193,7 @@ pub(crate) fn altered(alter: &AlterTable, connection: &Arc<Connection>) -> Resul
         }
         _ => return Ok(()),
     };
-    match ddl::temporary_table(connection, name.namespace.as_ref(), &name.name)? {
+    match temporary_tables::temporary_table(connection, name.namespace.as_ref(), &name.name)? {
         Some(_) => Ok(()),
         None => Err(LimboError::ParseError(refusal)),
     }
@@ -229,4 +230,31 @@ pub(crate) fn added_reference(stmt: &Stmt, connection: &Arc<Connection>) -> Resu
     Err(LimboError::ParseError(
         "Cannot add a REFERENCES column with non-NULL default value".to_owned(),
     ))
+}
+
+/// Refuses a write to the temporary schema table. The engine protects the schema table only under its permanent names.
+pub(crate) fn check_schema_table(stmt: &Stmt) -> Result {
+    let check = |table: &Name| {
+        let mut names = ["sqlite_temp_master", "sqlite_temp_schema"].into_iter();
+        match names.any(|name| name.eq_ignore_ascii_case(table.as_str())) {
+            true => Err(LimboError::ParseError(
+                "table sqlite_temp_master may not be modified".to_owned(),
+            )),
+            false => Ok(()),
+        }
+    };
+    match stmt {
+        Stmt::Insert { tbl_name, .. }
+        | Stmt::Update(Update { tbl_name, .. })
+        | Stmt::Delete { tbl_name, .. } => check(&tbl_name.name),
+        Stmt::CreateTrigger { commands, .. } => {
+            commands.iter().try_for_each(|command| match command {
+                TriggerCmd::Insert { tbl_name, .. }
+                | TriggerCmd::Update { tbl_name, .. }
+                | TriggerCmd::Delete { tbl_name, .. } => check(tbl_name),
+                TriggerCmd::Select(_) => Ok(()),
+            })
+        }
+        _ => Ok(()),
+    }
 }

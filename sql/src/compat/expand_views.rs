@@ -9,10 +9,11 @@
 //! WITH defines is not in its sight, and a permanent view reads no temporary table.
 //! A view that a statement changes stays a name; one that leads back to itself is refused.
 
-use limbo_core::schema::{Schema, View};
-use limbo_core::{Connection, Dialect, LimboError, NamespaceId, SqliteDialect};
 use std::collections::HashSet;
 use std::sync::Arc;
+
+use limbo_core::schema::{Schema, View};
+use limbo_core::{Connection, Dialect, LimboError, NamespaceId, SqliteDialect};
 use turso_parser::ast::{
     As, Cmd, Expr, FromClause, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable,
     Stmt, Update,
@@ -20,11 +21,12 @@ use turso_parser::ast::{
 
 use super::expand_in_table::{self, InTable};
 use super::subquery_column_names;
+use crate::ast::from_clause::{froms, tables};
 use crate::ast::properties;
 use crate::ast::scope::{self, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
-use crate::schema::temporary;
+use crate::context::temporary;
 
 #[derive(Default)]
 struct Views {
@@ -59,7 +61,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
 }
 
 /// Refuses a view that is too large to compile. Other names pass.
-pub(crate) fn check_size(
+pub(crate) fn check_view_size(
     connection: &Arc<Connection>,
     qualifier: Option<&str>,
     view: &str,
@@ -69,14 +71,14 @@ pub(crate) fn check_size(
         ..QualifiedName::single(Name::exact(view.to_owned()))
     };
     let main = connection.current_schema();
-    match crate::dialect::running() {
+    match crate::context::running() {
         Some(client) => expansion::check_view(client.temporary.over(main)?.visible(), &name),
         None => expansion::check_view(&main, &name),
     }
 }
 
 /// What the columns of a view are called in its rows.
-pub(crate) fn columns(schema: &Schema, view: &str) -> Option<Vec<String>> {
+pub(crate) fn columns_of_view(schema: &Schema, view: &str) -> Option<Vec<String>> {
     let name = QualifiedName::single(Name::exact(view.to_owned()));
     expansion::check_view(schema, &name).ok()?;
     let nothing = Scope::of(schema);
@@ -87,25 +89,6 @@ pub(crate) fn columns(schema: &Schema, view: &str) -> Option<Vec<String>> {
     };
     let outputs = nothing.outputs(&select);
     Some(outputs.iter().map(|output| output.name.clone()).collect())
-}
-
-/// What a FROM takes its rows from, also inside of brackets.
-pub(crate) fn tables(from: &mut FromClause, act: &mut impl FnMut(&mut SelectTable)) {
-    let joined = from.joins.iter_mut().map(|join| &mut join.table);
-    for table in std::iter::once(&mut from.select).chain(joined) {
-        match &mut **table {
-            SelectTable::Sub(inner, _) => tables(inner, act),
-            table => act(table),
-        }
-    }
-}
-
-/// The FROMs of a query, without those of the queries inside.
-pub(crate) fn froms(select: &mut Select) -> impl Iterator<Item = &mut FromClause> {
-    properties::members(select).filter_map(|part| match part {
-        OneSelect::Select { from, .. } => from.as_mut(),
-        OneSelect::Values(_) => None,
-    })
 }
 
 impl Visitor for Views {
@@ -355,34 +338,4 @@ fn uses_own_names(select: &Select) -> bool {
     };
     let has_clause = where_clause.is_some() || group_by.is_some() || !select.order_by.is_empty();
     is_sorted_compound || has_clause && scope::has_aliases(&select.body.select)
-}
-
-impl Scope<'_> {
-    /// The columns that `*`, or `*` of one table, stands for.
-    pub(crate) fn starred(&self, table: Option<&Name>) -> Vec<ResultColumn> {
-        let is_asked =
-            |name: &str| table.is_none_or(|table| table.as_str().eq_ignore_ascii_case(name));
-        let sources = self.sources.iter().filter(|source| is_asked(&source.name));
-        if sources.clone().next().is_none() || sources.clone().any(scope::Source::is_unknown) {
-            let star = table
-                .cloned()
-                .map_or(ResultColumn::Star, ResultColumn::TableStar);
-            return vec![star];
-        }
-        let columns = sources.flat_map(|source| {
-            let outputs = source.outputs(table.is_none()).into_iter();
-            outputs.map(|output| (Name::exact(source.name.clone()), Name::exact(output.name)))
-        });
-        columns
-            .map(|(table, column)| {
-                // A query in FROM need not have a name.
-                let column = if table.as_str().is_empty() {
-                    Expr::Id(column)
-                } else {
-                    Expr::Qualified(table, column)
-                };
-                ResultColumn::Expr(Box::new(column), None)
-            })
-            .collect()
-    }
 }

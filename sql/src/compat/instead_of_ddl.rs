@@ -5,30 +5,24 @@
 //! the text that SQLite would keep, and has the engine read the schema again. For DROP VIEW it drops the triggers first. What the
 //! triggers do is told in [`instead_of`](super::instead_of_triggers).
 
-use std::num::NonZero;
-use std::sync::Arc;
-
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, LimboError, NamespaceId, Value};
+use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{QualifiedName, Stmt, TransactionType, TriggerTime};
 
 use crate::ast::visit::Result;
-use crate::ddl;
-use crate::dialect::SessionContext;
 use crate::parser::schema_text;
-use crate::transaction::Nested;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// A change of a view's triggers.
 #[derive(Debug, Clone)]
 pub(crate) struct ViewTriggers {
-    is_temporary: bool,
-    change: Change,
+    pub(crate) is_temporary: bool,
+    pub(crate) change: Change,
 }
 
 #[derive(Debug, Clone)]
-enum Change {
+pub(crate) enum Change {
     Create {
         name: String,
         /// What it is to stand for, as the statement calls it.
@@ -114,7 +108,12 @@ pub(crate) fn nothing() -> Stmt {
 }
 
 /// The view that a trigger is to stand for, as the schema calls it; none if there is nothing to be made.
-fn find(schema: &Schema, name: &str, view: &str, if_not_exists: bool) -> Result<Option<String>> {
+pub(crate) fn find(
+    schema: &Schema,
+    name: &str,
+    view: &str,
+    if_not_exists: bool,
+) -> Result<Option<String>> {
     let refuse = |message: String| Err(LimboError::ParseError(message));
     let mut triggers = schema.triggers(MAIN);
     if triggers.any(|trigger| trigger.name.eq_ignore_ascii_case(name)) {
@@ -129,64 +128,5 @@ fn find(schema: &Schema, name: &str, view: &str, if_not_exists: bool) -> Result<
             refuse(format!("cannot create INSTEAD OF trigger on table: {view}"))
         }
         None => refuse(format!("no such table: main.{view}")),
-    }
-}
-
-fn insert(connection: &Arc<Connection>, database: &str, texts: [&str; 3]) -> Result {
-    let mut insert = {
-        // Clients are kept from this table.
-        let _nested = Nested::part(connection);
-        connection.prepare(format!(
-            "INSERT INTO {database}.sqlite_schema(type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)",
-        ))?
-    };
-    for (index, text) in (1..).zip(texts) {
-        if let Some(index) = NonZero::new(index) {
-            insert.bind_at(index, Value::build_text(text.to_owned()))?;
-        }
-    }
-    insert.run_ignore_rows()
-}
-
-impl ViewTriggers {
-    /// Makes the change, in the transaction that is open.
-    pub(crate) fn run(&self, client: &SessionContext) -> Result {
-        let connection = &client.connection;
-        let temporary = client.temporary.schema().filter(|_| self.is_temporary);
-        let schema = temporary.unwrap_or_else(|| connection.current_schema());
-        let database = crate::dialect::database_of(&schema);
-        match &self.change {
-            Change::Create {
-                name,
-                view,
-                if_not_exists,
-                sql,
-            } => {
-                let Some(view) = find(&schema, name, view, *if_not_exists)? else {
-                    return Ok(());
-                };
-                insert(connection, database, [name, &view, sql])?;
-                if !self.is_temporary {
-                    let version = connection.read_schema_version()?;
-                    return connection.write_schema_version(version.wrapping_add(1));
-                }
-                // A rollback restores the engine's temporary schema only if the engine itself has changed it.
-                connection.execute("CREATE TEMP VIEW ferrolite_changed AS SELECT 1")?;
-                connection.execute("DROP VIEW temp.ferrolite_changed")?;
-                crate::dialect::reload_temporary(client, &[])
-            }
-            Change::Drop { view, triggers } => {
-                drop(schema);
-                let triggers = triggers.iter().map(|trigger| ("trigger", trigger));
-                for (kind, name) in triggers.chain([("view", view)]) {
-                    connection.execute(format!(
-                        "DROP {kind} {database}.{}",
-                        schema_text::quoted(name)
-                    ))?;
-                    ddl::remove(connection, kind, name, self.is_temporary)?;
-                }
-                Ok(())
-            }
-        }
     }
 }

@@ -25,9 +25,9 @@ use turso_parser::ast::{
 };
 
 use crate::ast::scope::{Scope, is_rowid};
+use crate::ast::triggers::as_statement;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::dialect::context::SessionContext;
-use crate::dialect::trigger_bodies::as_statement;
+use crate::context::SessionContext;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 

@@ -16,6 +16,7 @@ use turso_parser::ast::{
 };
 
 use super::split_aggregate;
+use crate::ast::patterns::extreme;
 use crate::ast::properties;
 use crate::ast::scope::{Found, Origin, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
@@ -28,19 +29,6 @@ struct Aggregate {
     extreme: Extreme,
     argument: Expr,
     filter: Option<Box<Expr>>,
-}
-
-/// Whether an expression may be an aggregate `max()` or `min()`.
-pub(crate) fn extreme(expr: &Expr) -> Option<Extreme> {
-    match expr {
-        Expr::FunctionCall {
-            name,
-            args,
-            filter_over,
-            ..
-        } if args.len() == 1 && filter_over.over_clause.is_none() => Extreme::named(name.as_str()),
-        _ => None,
-    }
 }
 
 impl Visitor for Extremes {
@@ -263,16 +251,6 @@ impl Found<'_> {
         column.map_or(Some(Collation::Binary), |column| {
             Collation::named(&column.collation().name())
         })
-    }
-
-    /// What a result calls the column.
-    pub(crate) fn shown_name(&self) -> String {
-        let alias = if self.column.is_none() {
-            self.source.rowid_alias()
-        } else {
-            None
-        };
-        alias.unwrap_or_else(|| self.name().to_owned())
     }
 }
 

@@ -1,5 +1,6 @@
 //! Compatibility rewrites for SQLite features that the engine lacks.
 
+pub(crate) mod case_sensitive_like;
 pub(crate) mod declared_types;
 pub(crate) mod double_quoted_strings;
 pub(crate) mod expand_in_table;

@@ -15,10 +15,10 @@ use turso_parser::ast::{
     SelectTable, Stmt, Update,
 };
 
+use crate::ast::chains::{chain, terms};
 use crate::ast::properties;
 use crate::ast::scope::{Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::parser::balance_and_or::{chain, terms};
 
 /// Whether some ON may name a later table. It is only asked what the names look like.
 pub(crate) fn may_concern(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool> {

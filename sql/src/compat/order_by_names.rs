@@ -9,10 +9,9 @@
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
 
-use super::expand_views;
-use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::{from_clause, properties};
 
 #[derive(Default)]
 pub(crate) struct SortedBy {
@@ -66,7 +65,7 @@ impl Visitor for SortedBy {
             return Ok(());
         };
         // A column can only be qualified if its subquery has a name.
-        expand_views::tables(from, &mut |table| {
+        from_clause::tables(from, &mut |table| {
             if let SelectTable::Select {
                 alias: alias @ None,
                 ..

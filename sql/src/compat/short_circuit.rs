@@ -18,10 +18,10 @@ use turso_parser::ast::{
     Stmt, UnaryOperator, Update,
 };
 
+use crate::ast::chains::{chain, terms};
 use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::parser::balance_and_or::{chain, terms};
 
 /// Whether an expression by itself, without its parts, fails with an error for some values.
 pub(crate) fn can_fail(expr: &Expr) -> bool {
@@ -341,7 +341,7 @@ impl Visitor for Fails {
 mod tests {
     use std::sync::Arc;
 
-    use crate::dialect::SessionContext;
+    use crate::context::SessionContext;
     use crate::dialect::tests::{check, database};
 
     #[test]

@@ -11,10 +11,10 @@
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
-use super::{expand_views, min_max_bare_columns};
-use crate::ast::properties;
+use super::min_max_bare_columns;
 use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::visit::{Result, Visitor};
+use crate::ast::{from_clause, properties};
 
 pub(crate) struct Called;
 
@@ -41,8 +41,8 @@ impl Visitor for Called {
                 }
             }
         }
-        for from in expand_views::froms(select) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
                 if let SelectTable::Select { select, .. } = table {
                     name(select, &scope);
                 }

@@ -9,14 +9,10 @@
 //! statement has done so far, like SQLite's. Columns from outside of the query become its parameters. This comes last of all rewrites:
 //! nobody looks into the text any more.
 
-use std::cell::Cell;
 use std::num::NonZero;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use limbo_core::{
-    Connection, Dialect, Func, LimboError, SqliteDialect, Statement, StepResult, Value,
-};
+use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, StepResult, Value};
 use turso_parser::ast::{
     Cmd, Expr, FunctionTail, InsertBody, Literal, Name, OneSelect, ResultColumn, Select,
     SelectBody, Stmt, Upsert, UpsertDo, Variable,
@@ -26,14 +22,9 @@ use super::expand_views::Qualified;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
-use crate::dialect::context;
-
-const FUNCTION: &str = "ferrolite_query";
-
-thread_local! {
-    /// A query runs for the function. None of these calls it again.
-    static IS_ASKING: Cell<bool> = const { Cell::new(false) };
-}
+use crate::context;
+use crate::functions::subquery::{FUNCTION, IS_ASKING};
+use crate::transaction::part;
 
 /// Whether a statement changes rows by an upsert.
 pub(crate) fn may_concern(stmt: &Stmt) -> bool {
@@ -182,12 +173,6 @@ impl Visitor for Given<'_> {
     }
 }
 
-/// The function, if it is called by this name.
-pub(crate) fn function(name: &str) -> Option<Func> {
-    let is_it = name.eq_ignore_ascii_case(FUNCTION) && !IS_ASKING.get();
-    is_it.then(|| Func::Dialect(FUNCTION.to_owned()))
-}
-
 /// Ends the query also when the engine panics.
 struct Asking;
 
@@ -204,18 +189,6 @@ pub(crate) fn answer(
     arguments: &[Value],
 ) -> Option<Result<Value>> {
     (name == FUNCTION).then(|| first_value(connection, arguments))
-}
-
-/// A query that runs while a statement does, as a part of that.
-pub(crate) fn part(connection: &Arc<Connection>, query: &str) -> Result<Statement> {
-    let statement = connection.prepare_internal(query)?;
-    let journal = &statement
-        .get_program()
-        .prepared()
-        .needs_stmt_subtransactions;
-    // It only reads, and has nothing of its own to undo.
-    journal.store(false, Ordering::Relaxed);
-    Ok(statement)
 }
 
 fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
@@ -238,7 +211,8 @@ fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
     }
     let _asking = Asking;
     let _nested = crate::transaction::Nested::part(connection);
-    let mut statement = crate::dialect::guard_functions(part(&client.connection, query.as_str())?)?;
+    let mut statement =
+        crate::functions::guard_functions(part(&client.connection, query.as_str())?)?;
     for (nth, value) in given.iter().enumerate() {
         if let Some(index) = NonZero::new(nth + 1) {
             statement.bind_at(index, value.clone())?;

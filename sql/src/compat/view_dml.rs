@@ -11,7 +11,7 @@ use turso_parser::ast::{
 
 use super::instead_of_triggers::{self, Event, columns, select};
 use crate::ast::visit::Result;
-use crate::schema::temporary;
+use crate::context::temporary;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 

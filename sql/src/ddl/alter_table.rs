@@ -14,17 +14,16 @@ use turso_parser::ast::{
 };
 
 use super::qualifiers::{self, is_named};
-use super::schema_rows::{
-    Row, all_rows, has_counters, nested, put, reload_schema, rows, text_value,
-};
-use super::{
-    Result, automatic_name, dependents, multi_step, stored_text, temporary, with_savepoint,
-};
-use crate::dialect::{self, RenamedColumn, SessionContext};
+use super::{Result, automatic_name, dependents, multi_step, stored_text, with_savepoint};
+use crate::context::{SessionContext, settings};
+use crate::dialect::{self, RenamedColumn};
 use crate::error::Error;
 use crate::parser::schema_text;
-use crate::pragma::catalog;
-use crate::session::Step;
+use crate::schema::schema_rows::{
+    Row, all_rows, has_counters, nested, put, reload_schema, rows, text_value,
+};
+use crate::schema::temporary_tables;
+use crate::step::Step;
 
 #[derive(Debug)]
 pub(crate) struct Alteration {
@@ -83,7 +82,7 @@ impl Alteration {
 
     fn is_legacy_rename(&self, client: &SessionContext) -> bool {
         matches!(self.change, AlterTableBody::RenameTo(_))
-            && client.is_on(catalog::LEGACY_ALTER_TABLE)
+            && client.is_on(settings::LEGACY_ALTER_TABLE)
     }
 
     /// Makes the change in the open transaction. `act` runs the engine's statement.
@@ -95,7 +94,7 @@ impl Alteration {
         let connection = &client.connection;
         let rows = all_rows(connection)?;
         let database = self.name.namespace.as_ref();
-        let Some(target) = temporary::find_table(&rows, database, &self.name.name) else {
+        let Some(target) = temporary_tables::find_table(&rows, database, &self.name.name) else {
             // The table has been dropped since the statement was prepared, which the engine reports.
             return act();
         };
@@ -324,7 +323,7 @@ impl Alteration {
             wanted.sql = stored_text::with_texts(text, schema).or(wanted.sql);
         }
         if let AlterTableBody::RenameTo(new) = &self.change
-            && client.is_on(catalog::LEGACY_ALTER_TABLE)
+            && client.is_on(settings::LEGACY_ALTER_TABLE)
             && !(row.kind == "table" && client.connection.foreign_keys_enabled())
         {
             if is_its && let Some(text) = &row.sql {

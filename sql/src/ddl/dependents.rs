@@ -7,9 +7,10 @@ use ferrolite_sql_text::literal;
 use limbo_core::LimboError;
 
 use super::Result;
-use super::schema_rows::Row;
-use crate::dialect::{self, SessionContext};
+use crate::context::SessionContext;
+use crate::dialect;
 use crate::parser::schema_text;
+use crate::schema::schema_rows::Row;
 
 /// Returns the views that compile, or none if no view mentions `table`.
 pub(super) fn valid_views(client: &Arc<SessionContext>, rows: &[Row], table: &str) -> Vec<Row> {

@@ -11,12 +11,11 @@
 
 mod alter_table;
 mod dependents;
+mod instead_of;
 mod multi_step;
 pub(crate) mod name_case;
 mod qualifiers;
-mod schema_rows;
 mod stored_text;
-mod temporary;
 
 use std::sync::Arc;
 
@@ -24,19 +23,20 @@ use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError, NamespaceId};
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, QualifiedName, Stmt, TableConstraint};
 
-use crate::dialect::{self, SessionContext};
+use crate::context::{SessionContext, temporary};
+use crate::dialect;
 use crate::error::Error;
 use crate::parser::schema_text;
+use crate::schema::schema_rows::{
+    Row, begun, has_counters, last_row, nested, put, remove, rows, table_name, temporary_rows,
+};
 use crate::schema::sqlite_sequence;
-use crate::session::Step;
+use crate::step::Step;
 use alter_table::Alteration;
 use multi_step::Steps;
-use schema_rows::{Row, has_counters, last_row, put, rows, table_name, temporary_rows};
 
 pub(crate) use multi_step::is_set_aside;
-pub(crate) use schema_rows::{has_temporary_schema, nested, remove};
 pub(crate) use stored_text::is_equivalent_renamed;
-pub(crate) use temporary::{table as temporary_table, tables as temporary_tables};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 /// The name prefix of indexes that a constraint creates.
@@ -77,7 +77,7 @@ impl Definition {
         client: &SessionContext,
         schema: &Schema,
     ) -> Option<Self> {
-        let is_temporary = dialect::database_of(schema) == "temp";
+        let is_temporary = temporary::database_of(schema) == "temp";
         let create = |name: &QualifiedName, on: Option<&QualifiedName>, counts| {
             Some(Self::Create {
                 text: schema_text::kept(sql),
@@ -265,27 +265,6 @@ fn counts(body: &CreateTableBody) -> bool {
     }) || of_table.any(|own| {
         matches!(own.constraint, TableConstraint::PrimaryKey { auto_increment, .. } if auto_increment)
     })
-}
-
-/// Runs `act` in the open transaction, or in a new one that the statement `begin` starts. If `act` starts with a
-/// [nested] statement, `begin` must be `BEGIN IMMEDIATE`.
-pub(crate) fn begun<T>(
-    connection: &Arc<Connection>,
-    begin: &str,
-    act: impl FnOnce() -> std::result::Result<T, Error>,
-) -> std::result::Result<T, Error> {
-    if !connection.get_auto_commit() {
-        return act();
-    }
-    connection.execute(begin)?;
-    let done = act().and_then(|done| {
-        connection.execute("COMMIT")?;
-        Ok(done)
-    });
-    if done.is_err() && !connection.get_auto_commit() {
-        connection.execute("ROLLBACK")?;
-    }
-    done
 }
 
 /// Runs `act` in the open transaction. If it fails, only its own changes are rolled back.

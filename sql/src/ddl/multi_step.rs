@@ -20,13 +20,13 @@ use turso_parser::ast::{
     TriggerTime,
 };
 
-use super::schema_rows::{Row, rows, temporary_rows};
 use super::{MAIN, with_savepoint};
-use crate::dialect::{self, SessionContext};
+use crate::context::{SessionContext, settings, temporary};
 use crate::error::Error;
+use crate::foreign_keys::parent_affinity;
 use crate::parser::schema_text;
-use crate::pragma::catalog;
-use crate::session::Step;
+use crate::schema::schema_rows::{Row, rows, temporary_rows};
+use crate::step::Step;
 
 /// The interim name of a column.
 pub(super) const INTERIM_NAME: &str = "ferrolite_renamed";
@@ -53,7 +53,7 @@ impl Steps {
         let AlterTable { name, body } = alter;
         // If the rows cannot be read, the change itself reports the error.
         let temporary = temporary_rows(&client.connection, 0).ok()?;
-        let is_temporary = dialect::database_of(schema) == "temp";
+        let is_temporary = temporary::database_of(schema) == "temp";
         let table = schema.get_btree_table(MAIN, name.name.as_str())?;
         let temporary = temporary.iter().filter(|row| row.kind == "trigger");
         let mut steps = Self {
@@ -166,7 +166,7 @@ pub(crate) fn is_set_aside(
             queries_view(trigger, schema) || is_opaque(trigger, schema) && !names(column)
         }
         AlterTableBody::RenameTo(new) => {
-            client.is_on(catalog::LEGACY_ALTER_TABLE)
+            client.is_on(settings::LEGACY_ALTER_TABLE)
                 || schema_text::begins_with_quote(new.as_str())
                 || is_opaque(trigger, schema)
         }
@@ -177,7 +177,7 @@ pub(crate) fn is_set_aside(
 /// Returns the user's triggers that match the predicate.
 fn triggers(schema: &Schema, is_such: impl Fn(&Trigger) -> bool) -> Vec<Trigger> {
     let triggers = schema.triggers(MAIN);
-    let such = triggers.filter(|trigger| !dialect::is_ours(trigger) && is_such(trigger));
+    let such = triggers.filter(|trigger| !parent_affinity::is_ours(trigger) && is_such(trigger));
     such.map(|trigger| Trigger::clone(trigger)).collect()
 }
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use limbo_core::Connection;
 
-use super::schema_rows::{Row, nested, put, reload_schema, rows, text_value};
-use super::{Result, automatic_name, begun};
+use super::{Result, automatic_name};
 use crate::error::Error;
 use crate::parser::schema_text;
+use crate::schema::schema_rows::{Row, begun, nested, put, reload_schema, rows, text_value};
 
 /// Returns whether a name in the schema differs in case from the name in its definition.
 pub(crate) fn are_lowercase(connection: &Arc<Connection>) -> Result<bool> {

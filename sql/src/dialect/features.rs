@@ -4,13 +4,14 @@ use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 
 use crate::ast::scope::{self, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::{from_clause, patterns};
 use crate::checks::statements;
 use crate::compat::{
-    expand_views, min_max_bare_columns, on_forward_reference, order_by_names,
-    result_alias_in_subquery, short_circuit, subquery_column_names,
+    expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
+    subquery_column_names,
 };
 use crate::optimizer::{keep_correlated_subquery, prefer_filter_index};
-use crate::workarounds::{blob_concat, case_affinity, expression_column_names, having_subquery};
+use crate::workarounds::{blob_concat, expression_column_names, having_subquery};
 
 /// What a statement has that may need a rewrite.
 #[derive(Debug, Default, Clone, Copy)]
@@ -75,7 +76,7 @@ impl Features {
         }) = stmt
         {
             found.later = on_forward_reference::may_concern(from, scope)?;
-            expand_views::tables(from, &mut |table| {
+            from_clause::tables(from, &mut |table| {
                 found.views |= expand_views::is_view(table, scope.schema)
             });
         }
@@ -97,8 +98,8 @@ impl Visitor for Features {
         }
         self.fails |= short_circuit::can_fail(expr);
         self.joins_blobs |= blob_concat::may_concern(expr);
-        self.extremes |= min_max_bare_columns::extreme(expr).is_some();
-        self.cases |= case_affinity::may_concern(expr);
+        self.extremes |= patterns::extreme(expr).is_some();
+        self.cases |= patterns::case_converts_base(expr);
         self.unnamed |= expression_column_names::may_concern(expr);
         self.in_table |= matches!(expr, Expr::InTable { .. });
         self.subqueries |= self.in_table
@@ -127,9 +128,9 @@ impl Visitor for Features {
         self.sorted_by |= order_by_names::may_concern(select);
         self.sorted |= prefer_filter_index::may_concern(select);
         statements::having(select, outer)?;
-        for from in expand_views::froms(select) {
+        for from in from_clause::froms(select) {
             self.later |= on_forward_reference::may_concern(from, outer)?;
-            expand_views::tables(from, &mut |table| {
+            from_clause::tables(from, &mut |table| {
                 self.views |= expand_views::is_view(table, outer.schema);
                 self.subqueries |= matches!(table, SelectTable::Select { .. });
             });

@@ -12,13 +12,14 @@
 //! indexes and tables it keeps trees, which go the same way: see [`stored_ast`]. The session's
 //! [`temporary`] objects hide permanent ones. Before anything is expanded, [`expansion`] checks the size of the result.
 
-pub(crate) mod context;
 mod features;
 mod pipeline;
-mod rewriter;
-pub(crate) mod stored_ast;
-pub(crate) mod temporary_schema;
-pub(crate) mod trigger_bodies;
+mod recompile;
+mod statement_info;
+mod stored_ast;
+mod temporary_reload;
+mod temporary_schema;
+mod trigger_bodies;
 
 use std::sync::Arc;
 
@@ -26,13 +27,28 @@ use limbo_core::schema::{BTreeTable, Schema};
 use limbo_core::{Connection, Func, LimboError, NamespaceId, SqliteDialect, Statement, Value};
 use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
 
-pub(crate) use crate::checks::definitions::check_stored;
+use crate::ast::work_limit;
+use crate::checks::{definitions, drop_column, statements};
+use crate::compat::{instead_of_ddl, instead_of_triggers, upsert_subquery};
+use crate::context::{self, settings, temporary};
+use crate::ddl::Definition;
+use crate::foreign_keys::self_referencing::{self, Tree};
+use crate::foreign_keys::{
+    defer_pragma, mismatch, parent_affinity, quoted_names, replace_reinsert,
+};
+use crate::functions;
+use crate::parser::{balance_and_or, definition, references_not_null, schema_text};
+use crate::pragma::schema_functions;
+use crate::schema::{autoincrement, create_table_text, without_rowid};
+use pipeline::rewrite;
+
+pub(crate) use crate::ast::tables::has_rowid;
 pub(crate) use crate::checks::expansion::check_stored_views;
 pub(crate) use crate::compat::declared_types::Shown;
-pub(crate) use crate::compat::expand_views::{
-    check_size as check_view_size, columns as columns_of_view, remember as remember_views,
-};
+pub(crate) use crate::compat::expand_views::remember as remember_views;
 pub(crate) use crate::compat::instead_of_ddl::ViewTriggers;
+pub(crate) use crate::context::SessionContext;
+pub(crate) use crate::context::schema_cache::RewrittenSchemas;
 pub(crate) use crate::foreign_keys::defer_pragma::{
     has_children as has_deferred_children, is_passive as is_passive_key,
     put_back as put_back_foreign_keys, restore as restore_foreign_keys,
@@ -40,38 +56,23 @@ pub(crate) use crate::foreign_keys::defer_pragma::{
 };
 pub(crate) use crate::foreign_keys::deferred_violations::has_deferred_actions;
 pub(crate) use crate::foreign_keys::mismatch::{
-    drop_own as drop_own_foreign_keys, has_mismatch, hide as hide_foreign_keys, is_one_row,
-    leads_to_key, show as show_foreign_keys,
+    drop_own as drop_own_foreign_keys, has_mismatch, hide as hide_foreign_keys,
+    show as show_foreign_keys,
 };
 pub(crate) use crate::foreign_keys::parent_affinity::{is_ours, may_miss_children};
 pub(crate) use crate::foreign_keys::self_referencing::Orphans;
-pub(crate) use crate::functions::{function_exists, guard_functions, step_guarded};
+pub(crate) use crate::functions::guard_functions;
 pub(crate) use crate::parser::bracket_identifiers::with_quotes;
-pub(crate) use crate::schema::temporary::database_of;
-pub(crate) use crate::schema::without_rowid::has_rowid;
-pub(crate) use context::{SessionContext, StatementInfo, running};
-pub use rewriter::Rewriter;
+pub(crate) use recompile::step as step_guarded;
+pub(crate) use statement_info::StatementInfo;
 pub(crate) use stored_ast::{
-    RenamedColumn, RewrittenSchemas, after_change, before_change, on_opening, rename_table,
-    understood_table, with_texts,
+    RenamedColumn, after_change, before_change, on_opening, rename_table, understood_table,
+    with_texts,
 };
 pub(crate) use temporary_schema::{
     before_emptying as before_emptying_temporary, reload as reload_temporary,
     without_keys as without_temporary_keys,
 };
-
-use crate::ast::work_limit;
-use crate::checks::{definitions, drop_column, statements};
-use crate::compat::{instead_of_ddl, instead_of_triggers};
-use crate::ddl::Definition;
-use crate::foreign_keys::{
-    defer_pragma, mismatch, parent_affinity, replace_reinsert, self_referencing,
-};
-use crate::functions;
-use crate::parser::{balance_and_or, references_not_null, schema_text};
-use crate::pragma::{catalog, schema_functions};
-use crate::schema::{autoincrement, create_table_text, temporary, without_rowid};
-use pipeline::rewrite;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
@@ -104,14 +105,6 @@ pub(crate) fn may_hurt(client: &SessionContext, sql: &str) -> Option<Vec<String>
     }
 }
 
-/// The tree of a definition that the schema keeps.
-pub(crate) fn definition(sql: &str) -> Option<Stmt> {
-    match balance_and_or::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) => Some(stmt),
-        _ => None,
-    }
-}
-
 /// The table whose rows a client's statement deletes, if it does nothing else by itself, and whether that table is temporary.
 pub(crate) fn deleted_from(client: &SessionContext, sql: &str) -> Option<(Arc<BTreeTable>, bool)> {
     let stmt = definition(sql)?;
@@ -123,9 +116,39 @@ pub(crate) fn deleted_from(client: &SessionContext, sql: &str) -> Option<(Arc<BT
     Some((table, client.temporary.is_target(&stmt)))
 }
 
+/// Runs `act` [without the foreign keys](Tree::without_keys) of a self-referencing table.
+pub(crate) fn without_tree_keys<T>(
+    client: &SessionContext,
+    tree: &Tree,
+    act: impl FnOnce() -> T,
+) -> Result<T> {
+    after_change(client)?;
+    tree.without_keys(client, act)
+}
+
+/// Checks the text of a row of the main or the temporary schema before it is stored.
+pub(crate) fn check_stored(sql: &str, is_temporary: bool) -> Result<()> {
+    definitions::check_stored(sql, is_temporary)?;
+    let temporary = is_temporary.then(|| definition(sql)).flatten();
+    temporary.map_or(Ok(()), |stmt| check_temporary_keys(&stmt))
+}
+
+/// Checks the foreign keys of a temporary table, if `stmt` defines a table.
+fn check_temporary_keys(stmt: &Stmt) -> Result<()> {
+    let Stmt::CreateTable {
+        body: CreateTableBody::ColumnsAndConstraints { .. },
+        ..
+    } = stmt
+    else {
+        return Ok(());
+    };
+    // The engine reports a table that it cannot build.
+    understood_table(stmt.clone(), 1).map_or(Ok(()), |table| quoted_names::check_temporary(&table))
+}
+
 /// Adjusts the program of a client's statement that has just been compiled.
 pub(crate) fn finish(statement: Statement) -> Result<Statement> {
-    temporary::engine::undoable(guard_functions(statement)?)
+    temporary_reload::undoable(guard_functions(statement)?)
 }
 
 impl Dialect {
@@ -151,7 +174,7 @@ impl limbo_core::Dialect for Dialect {
 
     fn parse(&self, sql: &str) -> Result<(Option<Cmd>, usize)> {
         crate::budget::note_compilation();
-        if let Some(parameters) = functions::parse_outdated(sql) {
+        if let Some(parameters) = recompile::parse(sql) {
             return parameters;
         }
         let client = context::client(sql);
@@ -182,7 +205,7 @@ impl limbo_core::Dialect for Dialect {
             &mut cmd
             && let Some(client) = client
         {
-            temporary::check_schema_table(stmt)?;
+            statements::check_schema_table(stmt)?;
             client.temporary.refresh(&client.connection, stmt)?;
             let on_temporary = client.temporary.is_target(stmt);
             drop_column::check(stmt, &client)?;
@@ -198,7 +221,7 @@ impl limbo_core::Dialect for Dialect {
             let schemas = client.temporary.over(client.connection.current_schema())?;
             let schema = schemas.of_target(stmt);
             replace_reinsert::check(schema, stmt)?;
-            if client.is_on(catalog::RECURSIVE_TRIGGERS) {
+            if client.is_on(settings::RECURSIVE_TRIGGERS) {
                 replace_reinsert::check_recursion(schema, stmt)?;
             }
             temporary_schema::prepare(&client, stmt, &schemas)?;
@@ -206,6 +229,9 @@ impl limbo_core::Dialect for Dialect {
             let tree = self_referencing::of(stmt, schema).filter(|_| !on_temporary);
             let triggers = instead_of_ddl::take(stmt, &sql[..end], schema, on_temporary)?;
             definitions::check(stmt, &sql[..end])?;
+            if temporary::creates(stmt) {
+                check_temporary_keys(stmt)?;
+            }
             let definition = Definition::of(stmt, written, &client, schema).filter(|_| is_run);
             if definition.as_ref().is_some_and(Definition::is_in_steps) {
                 *stmt = instead_of_ddl::nothing();
@@ -216,7 +242,7 @@ impl limbo_core::Dialect for Dialect {
             }
             let findings =
                 work_limit::interruptible(|| pipeline::for_client(stmt, &client, &schemas))?;
-            context::tell(StatementInfo {
+            statement_info::report(StatementInfo {
                 triggers,
                 definition: definition.map(Arc::new),
                 acts,
@@ -228,7 +254,7 @@ impl limbo_core::Dialect for Dialect {
     }
 
     fn parse_table_sql(&self, sql: &str, root_page: i64) -> Result<BTreeTable> {
-        if let Some(table) = temporary::engine::loaded_table(sql) {
+        if let Some(table) = temporary_reload::loaded_table(sql) {
             return Ok(table);
         }
         let mut table = stored_ast::table(sql, root_page)?;
@@ -285,7 +311,10 @@ impl limbo_core::Dialect for Dialect {
         name: &str,
         arguments: &[Value],
     ) -> Result<Value> {
-        functions::execute(connection, name, arguments)
+        match upsert_subquery::answer(connection, name, arguments) {
+            Some(value) => functions::checked(value?),
+            None => functions::execute(connection, name, arguments),
+        }
     }
 }
 

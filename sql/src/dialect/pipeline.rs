@@ -4,21 +4,20 @@ use limbo_core::schema::Schema;
 use turso_parser::ast::Stmt;
 
 use super::features::Features;
-use super::{SessionContext, StatementInfo, trigger_bodies};
+use super::{SessionContext, StatementInfo};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result};
-use crate::ast::work_limit;
+use crate::ast::{triggers, work_limit};
 use crate::checks::expansion::{self, Measured};
 use crate::checks::statements;
 use crate::compat::{
-    declared_types, double_quoted_strings, expand_in_table, expand_views, min_max_bare_columns,
-    on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
-    subquery_column_names, upsert_subquery, view_dml,
+    case_sensitive_like, declared_types, double_quoted_strings, expand_in_table, expand_views,
+    min_max_bare_columns, on_forward_reference, order_by_names, result_alias_in_subquery,
+    short_circuit, subquery_column_names, upsert_subquery, view_dml,
 };
-use crate::functions::like;
+use crate::context::settings;
+use crate::context::temporary::{self, Schemas};
 use crate::optimizer::{self, join_order_for_limit, prefer_filter_index, top_n_sort};
-use crate::pragma::catalog;
-use crate::schema::temporary::{self, Schemas};
 use crate::schema::{autoincrement, stored_columns, without_rowid};
 use crate::workarounds::{
     blob_concat, case_affinity, cte_scope, expression_column_names, having_subquery,
@@ -202,8 +201,8 @@ pub(super) fn for_client(
     };
     let scope = Scope::of(schema);
     let findings = rewrite_for(owner, stmt, &scope)?;
-    if client.is_on(catalog::CASE_SENSITIVE_LIKE) {
-        visit::statement(stmt, &scope, &mut like::CaseSensitive)?;
+    if client.is_on(settings::CASE_SENSITIVE_LIKE) {
+        visit::statement(stmt, &scope, &mut case_sensitive_like::CaseSensitive)?;
     }
     if optimizes {
         join_order_for_limit::rewrite(stmt, schema)?;
@@ -227,17 +226,17 @@ pub(super) fn temporary_trigger(stmt: &mut Stmt, schemas: &Schemas) -> Result {
         return Ok(());
     };
     let mut scope = Scope::of(schemas.visible());
-    scope.sources = trigger_bodies::scope(schema, tbl_name.name.as_str(), event).sources;
+    scope.sources = triggers::scope(schema, tbl_name.name.as_str(), event).sources;
     let rewrite =
         |stmt: &mut Stmt| rewrite_for(Owner::TemporaryTrigger(schemas), stmt, &scope).map(drop);
     // A part that cannot be rewritten stays as it is written, as in a permanent trigger.
     for command in commands {
-        if let Some(rewritten) = trigger_bodies::as_statement(command.clone(), rewrite) {
+        if let Some(rewritten) = triggers::as_statement(command.clone(), rewrite) {
             *command = rewritten;
         }
     }
     if let Some(condition) = when_clause
-        && let Some(rewritten) = trigger_bodies::when((**condition).clone(), rewrite)
+        && let Some(rewritten) = triggers::when((**condition).clone(), rewrite)
     {
         **condition = rewritten;
     }

@@ -14,65 +14,25 @@
 mod rename_column;
 mod rename_table;
 
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
 
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
 use turso_parser::ast::{CreateTableBody, Name, QualifiedName, SortedColumn, Stmt};
 
-use super::context::SessionContext;
 use super::trigger_bodies;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{NOTHING, Scope};
+use crate::ast::triggers;
 use crate::ast::visit::{self, Result};
 use crate::checks::statements;
 use crate::compat::double_quoted_strings::QuotedText;
+use crate::context::SessionContext;
 use crate::foreign_keys::{hazards, parent_affinity, partial_indexes};
 
 pub(crate) use rename_column::RenamedColumn;
 pub(crate) use rename_table::rename_table;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-
-/// What the sessions of one database know of its schema.
-#[derive(Debug, Default)]
-pub(crate) struct RewrittenSchemas {
-    /// The schemas whose trees are exchanged.
-    schemas: Mutex<Vec<Weak<Schema>>>,
-    /// New names are written in small letters; see [`names`](crate::ddl::name_case).
-    small_names: AtomicBool,
-}
-
-impl RewrittenSchemas {
-    fn schemas(&self) -> MutexGuard<'_, Vec<Weak<Schema>>> {
-        self.schemas.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn write_small_names(&self, small: bool) {
-        self.small_names.store(small, Ordering::Relaxed);
-    }
-
-    pub(crate) fn has_small_names(&self) -> bool {
-        self.small_names.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn has(&self, schema: &Arc<Schema>) -> bool {
-        let known = self.schemas();
-        known
-            .iter()
-            .any(|known| Weak::as_ptr(known) == Arc::as_ptr(schema))
-    }
-
-    pub(crate) fn add(&self, schema: &Arc<Schema>) {
-        let mut known = self.schemas();
-        // As long as somebody remembers where one stands, no other can stand there.
-        known.retain(|known| known.strong_count() > 0);
-        known.push(Arc::downgrade(schema));
-    }
-}
-
-/// The schema where there is none.
-pub(crate) static NOTHING: LazyLock<Schema> = LazyLock::new(Schema::new);
 
 /// Reads a table's text. What it says can only be about itself.
 pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
@@ -113,13 +73,13 @@ pub(crate) fn with_texts(stmt: &mut Stmt, schema: &Schema) -> Result {
             commands,
             ..
         } => {
-            let scope = trigger_bodies::scope(schema, tbl_name.name.as_str(), event);
+            let scope = triggers::scope(schema, tbl_name.name.as_str(), event);
             if let Some(when) = when_clause {
                 visit::expr(when, &scope, &mut QuotedText)?;
             }
             for command in commands {
                 let rewrite = |stmt: &mut Stmt| visit::statement(stmt, &scope, &mut QuotedText);
-                if let Some(other) = trigger_bodies::as_statement(command.clone(), rewrite) {
+                if let Some(other) = triggers::as_statement(command.clone(), rewrite) {
                     *command = other;
                 }
             }
@@ -279,6 +239,7 @@ fn understood_index(kept: &Index, schema: &Schema) -> Option<Index> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+    use crate::context::schema_cache::RewrittenSchemas;
     use crate::database::{connect, open_engine};
     use limbo_core::MemoryIO;
 

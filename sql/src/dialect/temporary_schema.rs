@@ -6,64 +6,33 @@
 //! and triggers. A session that never needs a correction never reloads.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use limbo_core::alloc::TryClone;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table, Trigger};
-use limbo_core::{LimboError, MAIN_DB_ID, PrepareContext, Value};
+use limbo_core::{
+    Connection, LimboError, MAIN_DB_ID, NamespaceId, PrepareContext, SymbolTable, Value,
+};
 use turso_parser::ast::{AlterTable, AlterTableBody, Name, QualifiedName, Stmt};
 
+use super::temporary_reload::Reload;
 use super::{SessionContext, pipeline, stored_ast};
 use crate::ast::visit::Result;
 use crate::compat::instead_of_triggers;
+use crate::context::corrections::{Corrections, KeyId, Trees};
+use crate::context::settings;
+use crate::context::temporary::{COPY, Cache, ROOT, Schemas, Temporary, creates, defines};
 use crate::ddl;
 use crate::foreign_keys::{mismatch, parent_affinity};
-use crate::pragma::catalog;
-use crate::schema::temporary::engine::Reload;
-use crate::schema::temporary::{ROOT, Schemas, defines};
-
-/// A foreign key: its table, and its number there.
-type KeyId = (String, usize);
-
-/// How the engine's temporary schema differs from the declared one.
-#[derive(Default, PartialEq)]
-struct Corrections {
-    hidden_keys: Vec<KeyId>,
-    defers_keys: bool,
-    hidden_triggers: Vec<String>,
-    trees: Trees,
-    /// The names and texts of our own triggers.
-    helpers: Vec<(String, String)>,
-    has_stand_ins: bool,
-}
-
-/// The form in which the engine gets the client's triggers.
-#[derive(Default, Clone, Copy, PartialEq)]
-enum Trees {
-    #[default]
-    Rewritten,
-    /// Rewritten, and named as in the schema table. DROP TABLE finds the rows of triggers by their exact names.
-    ExactlyNamed,
-    /// As written, because ALTER TABLE makes texts from them.
-    Written,
-    /// As written, but with strings in single quotes. The engine takes each word in double quotes for a column.
-    WithStrings,
-}
-
-/// What a session knows of the engine's temporary schema.
-#[derive(Default)]
-pub(crate) struct Loaded {
-    /// The last corrections. They hold while the context does: a rollback can bring back any earlier ones.
-    last: Option<(Corrections, Option<PrepareContext>)>,
-    /// Keys that the session [hides](without_keys) at the moment.
-    hidden_keys: Vec<KeyId>,
-}
+use crate::parser::unresolved_view;
+use crate::transaction::Nested;
 
 /// Runs before a client's statement is compiled.
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -> Result {
     let Some(own) = schemas.temporary() else {
         return Ok(());
     };
-    let on_temporary = crate::schema::temporary::is_target(own, stmt);
+    let on_temporary = crate::context::temporary::is_target(own, stmt);
     let connection = &client.connection;
     // A reload takes a snapshot, and a transaction that takes one too early cannot write. Its BEGIN has prepared for it.
     let may_read = || connection.get_auto_commit() || connection.get_pager().holds_read_lock();
@@ -195,7 +164,7 @@ fn for_alter(
     let are_all_hidden = match alter.body {
         // The session renames the column in them.
         AlterTableBody::RenameColumn { .. } => true,
-        AlterTableBody::RenameTo(_) => client.is_on(catalog::LEGACY_ALTER_TABLE),
+        AlterTableBody::RenameTo(_) => client.is_on(settings::LEGACY_ALTER_TABLE),
         _ => false,
     };
     // The engine edits the triggers on a permanent table only if it knows them.
@@ -343,7 +312,7 @@ impl Corrections {
 
     /// One of the client's triggers, in the form that the engine is to get.
     fn trigger(&self, name: &str, sql: &str, schemas: &Schemas) -> Result<Trigger> {
-        let mut stmt = crate::dialect::definition(sql).ok_or_else(|| lost(name))?;
+        let mut stmt = crate::parser::definition(sql).ok_or_else(|| lost(name))?;
         match self.trees {
             Trees::Rewritten | Trees::ExactlyNamed => {
                 pipeline::temporary_trigger(&mut stmt, schemas)?;
@@ -385,4 +354,88 @@ fn text(trigger: &Trigger) -> String {
 
 fn lost(name: &str) -> LimboError {
     LimboError::Corrupt(format!("cannot read the temporary object {name}"))
+}
+
+impl Temporary {
+    /// Updates the copy before `stmt` is compiled.
+    pub(crate) fn refresh(&self, connection: &Arc<Connection>, stmt: &Stmt) -> Result {
+        if !self.is_used.load(Ordering::Relaxed) {
+            self.is_used.store(creates(stmt), Ordering::Relaxed);
+            return Ok(());
+        }
+        // Reading the schema table takes a snapshot, and a transaction that takes one too early cannot write. A transaction
+        // without a snapshot has changed no schema, so the copy that was made for its BEGIN is still valid.
+        let in_transaction = !connection.get_auto_commit();
+        let nested = in_transaction.then(|| Nested::query(connection));
+        let ends = matches!(
+            stmt,
+            Stmt::Commit { .. } | Stmt::Rollback { .. } | Stmt::Release { .. }
+        );
+        let context = Some(PrepareContext::from_connection(connection));
+        if ends || matches!(nested, Some(None)) || self.cache().context == context {
+            return Ok(());
+        }
+        self.read(connection)
+    }
+
+    pub(crate) fn read(&self, connection: &Arc<Connection>) -> Result {
+        let context = Some(PrepareContext::from_connection(connection));
+        let query = "SELECT type, name, tbl_name, rootpage, sql FROM temp.sqlite_schema";
+        let rows = connection.prepare(query)?.run_collect_rows()?;
+        let mut cache = self.cache();
+        if cache.rows != rows {
+            let own = (!rows.is_empty())
+                .then(|| build_schema(&rows))
+                .transpose()?;
+            *cache = Cache {
+                rows,
+                own: own.map(Arc::new),
+                ..Cache::default()
+            };
+        }
+        cache.context = context;
+        Ok(())
+    }
+}
+
+/// Builds a schema from the rows of its schema table, as the engine does. An index, trigger or view may have become invalid since it
+/// was created; that must not fail every statement of the session.
+fn build_schema(rows: &[Vec<Value>]) -> Result<Schema> {
+    let mut schema = Schema::with_options(false, &crate::dialect::Dialect)?;
+    schema.add_namespace(NamespaceId::new(1), COPY);
+    let symbols = SymbolTable::new();
+    let (mut indexes, mut automatic) = Default::default();
+    let (mut roots, mut index_roots, mut materialized) = Default::default();
+    for row in rows {
+        let [kind, name, table, root, sql] = row.as_slice() else {
+            continue;
+        };
+        let [kind, name, table] = [kind, name, table].map(|it| it.to_text().unwrap_or_default());
+        let loaded = schema.handle_schema_row(
+            kind,
+            name,
+            table,
+            root.as_int().unwrap_or_default(),
+            sql.to_text(),
+            &symbols,
+            &mut indexes,
+            &mut automatic,
+            &mut roots,
+            &mut index_roots,
+            &mut materialized,
+            &|_| None,
+            &crate::dialect::Dialect,
+        );
+        match (loaded, kind, sql.to_text()) {
+            (Err(error), "table", _) => return Err(error),
+            (Err(error), "view", Some(sql)) => {
+                schema.add_view(ROOT, unresolved_view(name, sql).ok_or(error)?)?
+            }
+            _ => {}
+        }
+    }
+    if let Err(error) = schema.populate_indices(&symbols, indexes, automatic, false) {
+        log::debug!(error:%; "a temporary index is unknown to the rewrites");
+    }
+    Ok(schema)
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use limbo_core::{Connection, MemoryIO};
 use turso_parser::ast::Cmd;
 
+use crate::context::settings::{self, Change};
 use crate::database::{connect, open_engine};
-use crate::pragma::{Change, catalog};
 
 mod equivalence;
 mod flatten;
@@ -18,7 +18,7 @@ mod joins;
 /// Sets `PRAGMA ferrolite_optimizer` for a client.
 pub(crate) fn set_optimizer(client: &super::SessionContext, is_on: bool) {
     client.set(Change {
-        name: catalog::OPTIMIZER,
+        name: settings::OPTIMIZER,
         value: i64::from(is_on),
     });
 }

@@ -115,7 +115,7 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
                 let found = SqliteDialect.resolve_function(name, count);
                 found.is_ok_and(|found| found.is_some())
             });
-            let exists = exists && crate::dialect::function_exists(name);
+            let exists = exists && crate::functions::function_exists(name);
             exists.then(|| format!("wrong number of arguments to function {name}()"))
         }
         "duplicate column name" => {

@@ -114,7 +114,7 @@ fn of_new(table: &BTreeTable, expr: &Expr) -> Result<String> {
     }
 
     let mut expr = expr.clone();
-    let scope = Scope::of(&crate::dialect::stored_ast::NOTHING);
+    let scope = Scope::of(&crate::ast::scope::NOTHING);
     visit::expr(&mut expr, &scope, &mut New(table))?;
     Ok(expr.to_string())
 }

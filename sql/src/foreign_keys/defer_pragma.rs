@@ -11,7 +11,7 @@ use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table};
 use turso_parser::ast::RefAct;
 
 use crate::ast::visit::Result;
-use crate::dialect::context::SessionContext;
+use crate::context::SessionContext;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 

@@ -17,164 +17,18 @@
 //! parent it counts one less, though it has not counted one more. There all children that are without a parent for a moment are noted,
 //! by their rowids.
 
-use std::collections::BTreeSet;
-use std::num::NonZero;
-use std::sync::{Arc, Mutex, PoisonError};
-
+use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
-use limbo_core::{Connection, LimboError, NamespaceId, Statement, Value};
 use turso_parser::ast::RefAct;
 
 use super::conflicting_rows::Unique;
-use super::parent_affinity::{self, ENFORCED, PREFIX, quoted};
+use super::orphan_queries;
+use super::parent_affinity::{self, PREFIX, quoted};
 use crate::ast::visit::Result;
-use crate::dialect::context;
-use crate::pragma::foreign_key_check;
-use crate::schema::temporary;
+use crate::context::temporary;
+use crate::functions::foreign_keys::{ENFORCED, FUNCTION};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-
-/// Notes a key.
-pub(crate) const FUNCTION: &str = "ferrolite_owed";
-
-/// Keys that are remembered one by one. Of more than these, all children are looked through.
-const MOST_KEYS: usize = 100_000;
-
-/// The keys of one transaction.
-#[derive(Default)]
-pub(crate) struct PendingKeys(Mutex<Keys>);
-
-/// What was noted.
-#[derive(Default)]
-pub(crate) struct Keys {
-    /// The query for a child without its parent, and the key that it is asked with.
-    noted: BTreeSet<(String, Vec<Value>)>,
-    are_too_many: bool,
-}
-
-impl PendingKeys {
-    fn note(&self, query: &str, key: &[Value]) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if keys.noted.len() < MOST_KEYS {
-            keys.noted.insert((query.to_owned(), key.to_vec()));
-        } else {
-            keys.are_too_many = true;
-        }
-    }
-
-    /// Something was done for which the engine may have counted wrong, and of which nothing is noted.
-    pub(crate) fn doubt(&self) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        keys.are_too_many = true;
-    }
-
-    /// The transaction is over.
-    pub(crate) fn forget(&self) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if !keys.noted.is_empty() || keys.are_too_many {
-            *keys = Keys::default();
-        }
-    }
-
-    /// Takes what was noted so far, so that what a statement notes stands by itself.
-    pub(crate) fn set_aside(&self) -> Keys {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
-    }
-
-    /// Adds it again.
-    pub(crate) fn put_back(&self, aside: Keys) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        keys.are_too_many |= aside.are_too_many;
-        keys.noted.extend(aside.noted);
-    }
-
-    /// Whether there are children without parents by one of the keys. None if there were too many to say.
-    pub(crate) fn has_orphans(&self, connection: &Arc<Connection>) -> Result<Option<bool>> {
-        self.look_up(connection, |_| true)
-    }
-
-    /// The same for those that were noted with one of these queries.
-    pub(crate) fn has_orphans_of(
-        &self,
-        connection: &Arc<Connection>,
-        queries: &[String],
-    ) -> Result<Option<bool>> {
-        self.look_up(connection, |query| {
-            queries.iter().any(|asked| asked == query)
-        })
-    }
-
-    /// The same as a part of the statement that has noted them.
-    pub(crate) fn has_orphans_within(&self, connection: &Arc<Connection>) -> Result<bool> {
-        let keys = self.set_aside();
-        let found = is_any_found(connection, &keys.noted, |_| true, true)?;
-        Ok(found.unwrap_or(true))
-    }
-
-    fn look_up(
-        &self,
-        connection: &Arc<Connection>,
-        is_asked: impl Fn(&str) -> bool,
-    ) -> Result<Option<bool>> {
-        let keys = {
-            let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            std::mem::take(&mut *keys)
-        };
-        let found = is_any_found(connection, &keys.noted, is_asked, false);
-        let are_too_many = keys.are_too_many;
-        // The transaction may go on, and try again.
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = keys;
-        let found = found?;
-        Ok(found.filter(|found| *found || !are_too_many))
-    }
-}
-
-/// Whether one of the queries finds something. Those with the same words come one after the other, and are prepared once. None if one cannot
-/// be asked any more, because its tables are others now.
-fn is_any_found(
-    connection: &Arc<Connection>,
-    noted: &BTreeSet<(String, Vec<Value>)>,
-    is_asked: impl Fn(&str) -> bool,
-    is_part: bool,
-) -> Result<Option<bool>> {
-    let mut prepared: Option<(&str, Statement)> = None;
-    for (query, key) in noted.iter().filter(|(query, _)| is_asked(query)) {
-        let mut statement = match prepared.take() {
-            Some((known, mut statement)) if known == query => {
-                statement.reset()?;
-                statement
-            }
-            _ if is_part => crate::compat::upsert_subquery::part(connection, query)?,
-            _ => match connection.prepare(query) {
-                Err(LimboError::ParseError(_)) => return Ok(None),
-                prepared => prepared?,
-            },
-        };
-        for (nth, value) in key.iter().enumerate() {
-            if let Some(index) = NonZero::new(nth + 1) {
-                statement.bind_at(index, value.clone())?;
-            }
-        }
-        if !statement.run_collect_rows()?.is_empty() {
-            return Ok(Some(true));
-        }
-        prepared = Some((query, statement));
-    }
-    Ok(Some(false))
-}
-
-/// Notes what one of the functions is called with: a query, something of a child, and the key.
-pub(crate) fn note(connection: &Connection, function: &str, arguments: &[Value]) {
-    let client = context::running().filter(|client| std::ptr::eq(&*client.connection, connection));
-    if let (Some(client), [Value::Text(query), _, key @ ..]) = (client, arguments) {
-        let keys = if function == FUNCTION {
-            &client.owed
-        } else {
-            &client.left
-        };
-        keys.note(query.as_str(), key);
-    }
-}
 
 /// The triggers that the schema needs.
 pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
@@ -376,7 +230,7 @@ pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
 
 /// The query for the child with a rowid, if it has no parent.
 fn of_child(schema: &Schema, key: &ResolvedFkRef) -> Result<String> {
-    let orphans = foreign_key_check::orphans_of(schema, &key.child_table, &key.fk)?;
+    let orphans = orphan_queries::orphans_of(schema, &key.child_table, &key.fk)?;
     Ok(format!("{orphans} AND child.rowid = ?1"))
 }
 

@@ -2,7 +2,7 @@
 //! [names with quotes](quoted_names).
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 use limbo_core::schema::{Column, ForeignKey, Schema};
 use turso_parser::ast::{AlterTable, AlterTableBody, RefAct, Stmt};
@@ -11,79 +11,53 @@ use super::partial_indexes::{self, Misleading};
 use super::quoted_names::{self, Unusable};
 use super::replace_reinsert::{self, Reached};
 use crate::ast::visit::Result;
-use crate::ddl;
-use crate::dialect::context::SessionContext;
+use crate::context::SessionContext;
+use crate::schema::schema_rows;
 
-/// A value that is computed once for each schema.
-#[derive(Default)]
-pub(crate) struct PerSchema<T>(Mutex<(Weak<Schema>, Arc<T>)>);
-
-impl<T> PerSchema<T> {
-    pub(crate) fn get(&self, schema: &Arc<Schema>, compute: impl FnOnce(&Schema) -> T) -> Arc<T> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if Weak::as_ptr(&known.0) != Arc::as_ptr(schema) {
-            *known = (Arc::downgrade(schema), Arc::new(compute(schema)));
-        }
-        Arc::clone(&known.1)
-    }
+fn hazards(client: &SessionContext, schema: &Arc<Schema>) -> Arc<(Vec<Misleading>, Vec<Unusable>)> {
+    client.hazards.get(schema, |schema| {
+        (partial_indexes::find(schema), quoted_names::find(schema))
+    })
 }
 
-/// A session's state for this module.
-#[derive(Default)]
-pub(crate) struct Hazards {
-    found: PerSchema<(Vec<Misleading>, Vec<Unusable>)>,
-    /// Tables on which the session may have temporary triggers, in lowercase. These triggers are not in the schema, so a write to such
-    /// a table may have any effect.
-    triggered: Mutex<BTreeSet<String>>,
+fn triggered(client: &SessionContext) -> MutexGuard<'_, BTreeSet<String>> {
+    client
+        .triggered
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Hazards {
-    fn of(&self, schema: &Arc<Schema>) -> Arc<(Vec<Misleading>, Vec<Unusable>)> {
-        self.found.get(schema, |schema| {
-            (partial_indexes::find(schema), quoted_names::find(schema))
-        })
-    }
-
-    fn triggered(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.triggered
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn note_triggers(&self, client: &SessionContext, stmt: &Stmt) {
-        match stmt {
-            Stmt::CreateTrigger {
-                temporary,
-                trigger_name,
-                tbl_name,
-                ..
-            } if *temporary
-                || trigger_name.namespace.is_some()
-                || ddl::has_temporary_schema(&client.connection) =>
-            {
-                self.triggered()
-                    .insert(tbl_name.name.as_str().to_lowercase());
-            }
-            Stmt::AlterTable(AlterTable {
-                name,
-                body: AlterTableBody::RenameTo(new),
-            }) => {
-                let mut triggered = self.triggered();
-                if triggered.contains(&name.name.as_str().to_lowercase()) {
-                    triggered.insert(new.as_str().to_lowercase());
-                }
-            }
-            _ => {}
+fn note_triggers(client: &SessionContext, stmt: &Stmt) {
+    match stmt {
+        Stmt::CreateTrigger {
+            temporary,
+            trigger_name,
+            tbl_name,
+            ..
+        } if *temporary
+            || trigger_name.namespace.is_some()
+            || schema_rows::has_temporary_schema(&client.connection) =>
+        {
+            triggered(client).insert(tbl_name.name.as_str().to_lowercase());
         }
+        Stmt::AlterTable(AlterTable {
+            name,
+            body: AlterTableBody::RenameTo(new),
+        }) => {
+            let mut triggered = super::hazards::triggered(client);
+            if triggered.contains(&name.name.as_str().to_lowercase()) {
+                triggered.insert(new.as_str().to_lowercase());
+            }
+        }
+        _ => {}
     }
 }
 
 /// Runs before each statement of a client is compiled.
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
-    let hazards = &client.mismatches.hazards;
-    hazards.note_triggers(client, stmt);
+    note_triggers(client, stmt);
     let schema = client.connection.current_schema();
-    let (indexes, keys) = &*hazards.of(&schema);
+    let (indexes, keys) = &*hazards(client, &schema);
     if indexes.is_empty() && keys.is_empty() {
         return Ok(());
     }
@@ -94,7 +68,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
     drop(schema);
     let is_unknown = reached
         .iter()
-        .any(|it| hazards.triggered().contains(&it.table));
+        .any(|it| triggered(client).contains(&it.table));
     for key in keys {
         if is_unknown || key.parent.loses_keys(&reached) {
             return key.refuse();
@@ -108,7 +82,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
 /// Runs before a table is dropped, which deletes its rows.
 pub(crate) fn before_drop(client: &SessionContext, table: &str) -> Result {
     let schema = client.connection.current_schema();
-    let (indexes, keys) = &*client.mismatches.hazards.of(&schema);
+    let (indexes, keys) = &*hazards(client, &schema);
     if !keys.is_empty() {
         let reached = replace_reinsert::reached_by_delete(&schema, table);
         let mut concerned = keys.iter().filter(|key| key.parent.loses_keys(&reached));

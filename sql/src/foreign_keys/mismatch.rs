@@ -15,22 +15,13 @@ use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{InsertBody, OneSelect, RefAct, ResolveType, Stmt, TriggerEvent};
 
-use super::hazards::{self, Hazards, PerSchema};
-use super::{defer_pragma, parent_affinity, replace_reinsert};
+use super::{defer_pragma, hazards, parent_affinity, replace_reinsert};
 use crate::ast::visit::Result;
-use crate::dialect::context::SessionContext;
-use crate::pragma::catalog;
+use crate::context::{SessionContext, settings};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 /// Before the name of a parent that the engine is not to find.
 const HIDDEN: char = '\0';
-
-/// What a session knows of the foreign keys that need special handling.
-#[derive(Default)]
-pub(crate) struct Found {
-    mismatches: PerSchema<Vec<Mismatch>>,
-    pub(crate) hazards: Hazards,
-}
 
 /// A key that leads to no key of a table that is there.
 struct Mismatch {
@@ -41,10 +32,10 @@ struct Mismatch {
     deferred: bool,
 }
 
-impl Found {
-    fn of(&self, schema: &Arc<Schema>) -> Arc<Vec<Mismatch>> {
-        self.mismatches.get(schema, |schema| all(schema).collect())
-    }
+fn mismatches(client: &SessionContext, schema: &Arc<Schema>) -> Arc<Vec<Mismatch>> {
+    client
+        .mismatches
+        .get(schema, |schema| all(schema).collect())
 }
 
 fn all(schema: &Schema) -> impl Iterator<Item = Mismatch> {
@@ -123,7 +114,7 @@ pub(crate) fn check(client: &SessionContext, stmt: &Stmt) -> Result {
         _ => {}
     }
     let schema = client.schema_of_target(stmt);
-    let found = client.mismatches.of(&schema);
+    let found = mismatches(client, &schema);
     if found.is_empty() {
         return Ok(());
     }
@@ -164,7 +155,7 @@ impl Mismatch {
                 let table = tbl_name.name.as_str();
                 let mut triggers = schema.get_triggers_for_table(MAIN, table);
                 self.deferred
-                    || client.is_on(catalog::DEFER_FOREIGN_KEYS)
+                    || client.is_on(settings::DEFER_FOREIGN_KEYS)
                     || !is_one_row(body)
                     || triggers
                         .any(|it| it.event == TriggerEvent::Insert && !parent_affinity::is_ours(it))
@@ -231,7 +222,7 @@ pub(crate) fn show(client: &SessionContext) -> Result {
 
 /// Whether keys lead to a table and to none of its keys, or such a key is its own.
 pub(crate) fn has_mismatch(client: &SessionContext, schema: &Arc<Schema>, table: &str) -> bool {
-    let found = client.mismatches.of(schema);
+    let found = mismatches(client, schema);
     let mut found = found.iter();
     found.any(|it| it.parent.eq_ignore_ascii_case(table) || it.child.eq_ignore_ascii_case(table))
 }

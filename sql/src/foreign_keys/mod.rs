@@ -5,6 +5,7 @@ pub(crate) mod defer_pragma;
 pub(crate) mod deferred_violations;
 pub(crate) mod hazards;
 pub(crate) mod mismatch;
+pub(crate) mod orphan_queries;
 pub(crate) mod parent_affinity;
 pub(crate) mod partial_indexes;
 pub(crate) mod quoted_names;

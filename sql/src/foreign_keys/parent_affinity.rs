@@ -25,7 +25,9 @@ use super::conflicting_rows::{self, Unique};
 use super::replace_reinsert::{self, Replacing};
 use super::{deferred_violations, replace_orphans};
 use crate::ast::visit::Result;
-use crate::dialect::context::SessionContext;
+use crate::context::SessionContext;
+use crate::functions::foreign_keys::ENFORCED;
+
 pub(crate) use crate::parser::schema_text::quoted;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -40,9 +42,6 @@ const REAL: char = 'E';
 
 /// What the names of these triggers begin with.
 pub(crate) const PREFIX: &str = "ferrolite_children_";
-
-/// A function that says whether foreign keys are enforced for the connection.
-pub(crate) const ENFORCED: &str = "ferrolite_foreign_keys";
 
 /// Whether a trigger is one of these.
 pub(crate) fn is_ours(trigger: &Trigger) -> bool {

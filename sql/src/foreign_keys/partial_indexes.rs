@@ -20,12 +20,10 @@ use limbo_core::{Connection, NamespaceId};
 use turso_parser::ast::{Expr, Literal, Name, Operator, Stmt, UnaryOperator};
 
 use super::hazards::Parent;
-use crate::ast::properties;
 use crate::ast::visit::Result;
-use crate::ddl;
-use crate::dialect::context::SessionContext;
-use crate::dialect::stored_ast;
-use crate::parser::balance_and_or;
+use crate::ast::{chains, properties};
+use crate::context::SessionContext;
+use crate::schema::temporary_tables;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 /// Precedes the name of the first column of a hidden index.
@@ -77,7 +75,7 @@ fn misleads(key: &ForeignKey, columns: &[&str], condition: &Expr) -> bool {
     };
     key.child_columns.len() == columns.len()
         && pairs.all(|(own, indexed)| own.eq_ignore_ascii_case(indexed))
-        && !balance_and_or::terms(condition.clone(), Operator::And)
+        && !chains::terms(condition.clone(), Operator::And)
             .iter()
             .all(keeps_children)
 }
@@ -151,11 +149,12 @@ pub(crate) fn on_temporary_table(connection: &Arc<Connection>, stmt: &mut Stmt) 
     else {
         return Ok(());
     };
-    let Some(text) = ddl::temporary_table(connection, idx_name.namespace.as_ref(), tbl_name)?
+    let Some(text) =
+        temporary_tables::temporary_table(connection, idx_name.namespace.as_ref(), tbl_name)?
     else {
         return Ok(());
     };
-    let table = stored_ast::table(&text, 1)?;
+    let table = connection.dialect().parse_table_sql(&text, 1)?;
     let names = columns.iter().map(|column| column_name(&column.expr));
     let Some(names) = names.collect::<Option<Vec<String>>>() else {
         return Ok(());

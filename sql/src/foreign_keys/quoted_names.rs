@@ -9,11 +9,11 @@
 
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
 use limbo_core::{LimboError, NamespaceId};
-use turso_parser::ast::{RefAct, Stmt};
+use turso_parser::ast::RefAct;
 
 use super::hazards::Parent;
+use crate::ast::scope;
 use crate::ast::visit::Result;
-use crate::dialect::stored_ast;
 use crate::parser::schema_text;
 
 /// A foreign key whose action the engine cannot compile.
@@ -56,10 +56,6 @@ impl Unusable {
 }
 
 /// Refuses a temporary table with such a key at once, because later statements cannot see its keys.
-pub(crate) fn check_temporary(create: &Stmt) -> Result {
-    // The engine reports a table that it cannot build.
-    let Ok(table) = stored_ast::understood_table(create.clone(), 1) else {
-        return Ok(());
-    };
-    of_table(&table, &stored_ast::NOTHING).try_for_each(|key| key.refuse())
+pub(crate) fn check_temporary(table: &BTreeTable) -> Result {
+    of_table(table, &scope::NOTHING).try_for_each(|key| key.refuse())
 }

@@ -17,24 +17,18 @@
 
 use std::collections::BTreeSet;
 
+use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
-use limbo_core::{Connection, LimboError, NamespaceId, Value};
 use turso_parser::ast::{RefAct, TriggerCmd};
 
 use super::conflicting_rows::Unique;
 use super::deferred_violations::{self, Noted};
-use super::parent_affinity::{self, ENFORCED, PREFIX, quoted};
+use super::parent_affinity::{self, PREFIX, quoted};
 use super::replace_reinsert::Replacing;
 use crate::ast::visit::Result;
-use crate::dialect::context;
-use crate::pragma::catalog;
+use crate::functions::foreign_keys::{ENFORCED, LOOK_UP, NOTE};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-
-/// Notes a key.
-pub(crate) const NOTE: &str = "ferrolite_left";
-/// Fails if a key that was noted has children, and no parent.
-pub(crate) const LOOK_UP: &str = "ferrolite_none_left";
 
 /// The triggers that a table needs while its rows may be replaced by an INSERT. What is noted has to be there before it is looked up, and
 /// of two triggers the later one comes first.
@@ -119,22 +113,4 @@ fn written_before(schema: &Schema, table: &str) -> BTreeSet<String> {
         }
     }
     tables
-}
-
-/// Fails if something that was noted is left.
-pub(crate) fn look_up(connection: &Connection) -> Result<Value> {
-    let client = context::running().filter(|client| std::ptr::eq(&*client.connection, connection));
-    let Some(client) = client else {
-        return Ok(Value::Null);
-    };
-    // Where all keys are deferred, they are looked up at the end.
-    let are_deferred = client.is_on(catalog::DEFER_FOREIGN_KEYS);
-    if !are_deferred && client.left.has_orphans_within(&client.connection)? {
-        client.left.forget();
-        return Err(LimboError::ForeignKeyConstraint(
-            "FOREIGN KEY constraint failed".to_owned(),
-        ));
-    }
-    client.left.forget();
-    Ok(Value::Null)
 }

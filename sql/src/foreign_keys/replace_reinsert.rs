@@ -14,7 +14,9 @@ use turso_parser::ast::{
     InsertBody, Name, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
 
-use crate::dialect::{self, is_ours};
+use super::parent_affinity::is_ours;
+use super::{defer_pragma, deferred_violations, mismatch};
+use crate::ast::tables::replaces_always;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -143,7 +145,7 @@ pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
     let Some(statement) = written(schema, stmt) else {
         return Vec::new();
     };
-    let is_one = matches!(stmt, Stmt::Insert { body, .. } if dialect::is_one_row(body));
+    let is_one = matches!(stmt, Stmt::Insert { body, .. } if mismatch::is_one_row(body));
     let triggers = schema.triggers(MAIN).any(|trigger| !is_ours(trigger));
     let writes = match triggers {
         true => with_consequences(schema, vec![statement]),
@@ -187,7 +189,7 @@ pub(crate) fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
     let Some(statement) = written(schema, stmt) else {
         return false;
     };
-    if !statement.replaces && !dialect::has_deferred_actions(schema) {
+    if !statement.replaces && !deferred_violations::has_deferred_actions(schema) {
         return false;
     }
     let acts = |table: &str, deed| {
@@ -198,7 +200,7 @@ pub(crate) fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
     let writes = with_consequences(schema, vec![statement]);
     writes.iter().any(|write| {
         acts(&write.table, write.deed)
-            || write.replaces && dialect::has_deferred_children(schema, &write.table)
+            || write.replaces && defer_pragma::has_children(schema, &write.table)
     })
 }
 
@@ -218,7 +220,7 @@ pub(crate) fn may_mend(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
     let statement = written(schema, stmt)?;
     let (mut is_one_row, mut rewrites) = (false, false);
     if let Stmt::Insert { body, .. } = stmt {
-        is_one_row = dialect::is_one_row(body);
+        is_one_row = mismatch::is_one_row(body);
         rewrites = !is_one_row && matches!(body, InsertBody::Select(_, Some(_)));
     }
     let own = statement.table.clone();
@@ -508,14 +510,4 @@ fn is_key<'a>(schema: &Schema, table: &str, columns: impl Iterator<Item = &'a st
             || alias.is_some_and(|it| it.name.as_deref().is_some_and(is_it))
             || unique().any(|it| is_it(&it.name))
     })
-}
-
-/// Whether a constraint of the table says `ON CONFLICT REPLACE`.
-pub(crate) fn replaces_always(schema: &Schema, table: &str) -> bool {
-    let replace = Some(ResolveType::Replace);
-    let key = schema.get_btree_table(MAIN, table);
-    key.is_some_and(|key| key.rowid_alias_conflict_clause == replace)
-        || schema
-            .get_indices(MAIN, table)
-            .any(|index| index.on_conflict == replace)
 }

@@ -17,11 +17,9 @@ use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema};
 use turso_parser::ast::{Expr, Name, Operator, Stmt};
 
-use super::{defer_pragma, deferred_violations, parent_affinity, replace_reinsert};
+use super::{defer_pragma, deferred_violations, orphan_queries, parent_affinity, replace_reinsert};
 use crate::ast::visit::Result;
-use crate::dialect::context::SessionContext;
-use crate::dialect::stored_ast;
-use crate::pragma::foreign_key_check;
+use crate::context::SessionContext;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -109,7 +107,6 @@ impl Tree {
         act: impl FnOnce() -> T,
     ) -> Result<T> {
         let connection = &client.connection;
-        stored_ast::after_change(client)?;
         let schema = connection.current_schema();
         let known = schema.get_btree_table(MAIN, &self.table);
         let mut triggers = Vec::new();
@@ -164,7 +161,7 @@ impl Tree {
         let is_asked = |child: &BTreeTable, key: &ForeignKey| {
             child.name == self.table && is_own(key, &child.name)
         };
-        foreign_key_check::count(&client.connection, is_asked)
+        orphan_queries::count(&client.connection, is_asked)
     }
 }
 

@@ -87,7 +87,7 @@ pub(super) fn check_size(size: usize) -> Result {
 }
 
 /// Returns a result unless it exceeds the largest value.
-pub(super) fn checked(value: Value) -> Result<Value> {
+pub(crate) fn checked(value: Value) -> Result<Value> {
     check_size(bytes(&value).len())?;
     Ok(value)
 }

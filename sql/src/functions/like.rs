@@ -8,61 +8,11 @@
 //! So does the function `like`. GLOB always does.
 
 use limbo_core::{LimboError, Value};
-use turso_parser::ast::{Expr, FunctionTail, LikeOperator, Name, UnaryOperator};
 
 use super::{Case, MAX_PATTERN_BYTES, Pattern};
-use crate::ast::scope::Scope;
-use crate::ast::visit::{Descend, Result, Visitor};
 
 /// The function that stands for it.
 pub(crate) const FUNCTION: &str = "ferrolite_like";
-
-pub(crate) struct CaseSensitive;
-
-impl Visitor for CaseSensitive {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::FunctionCall { name, .. } if name.as_str().eq_ignore_ascii_case("like") => {
-                *name = Name::exact(FUNCTION.to_owned());
-            }
-            Expr::Like {
-                op: LikeOperator::Like,
-                ..
-            } => {
-                let like = std::mem::replace(expr, Expr::Literal(turso_parser::ast::Literal::Null));
-                if let Expr::Like {
-                    lhs,
-                    not,
-                    rhs,
-                    escape,
-                    ..
-                } = like
-                {
-                    let call = Expr::FunctionCall {
-                        name: Name::exact(FUNCTION.to_owned()),
-                        distinctness: None,
-                        args: [rhs, lhs].into_iter().chain(escape).collect(),
-                        order_by: Vec::new(),
-                        within_group: Vec::new(),
-                        filter_over: FunctionTail {
-                            filter_clause: None,
-                            over_clause: None,
-                        },
-                    };
-                    *expr = if not {
-                        Expr::Unary(UnaryOperator::Not, Box::new(call))
-                    } else {
-                        call
-                    };
-                }
-            }
-            _ => {}
-        }
-        Ok(Descend::Yes)
-    }
-}
 
 /// Runs the function: the pattern, the text, and the character that takes away the meaning of the one behind it.
 pub(crate) fn run(arguments: &[Value]) -> std::result::Result<Value, LimboError> {

@@ -14,6 +14,7 @@ mod bytecode;
 mod compile_options;
 mod concat;
 mod extensions;
+pub(crate) mod foreign_keys;
 mod json;
 pub(crate) mod last_insert_rowid;
 pub(crate) mod like;
@@ -21,37 +22,34 @@ mod min_max_row;
 mod pattern;
 pub(crate) mod percentile;
 pub(crate) mod printf;
-mod recompile;
 mod search;
 mod strings;
+pub(crate) mod subquery;
 mod table;
+pub(crate) mod top_n;
 pub(crate) mod total_changes;
 
 use limbo_core::{Connection, Dialect as _, Func, LimboError, SqliteDialect, Value};
 use turso_parser::ast::{Expr, FunctionTail, Name};
 
-use crate::compat::upsert_subquery;
-use crate::foreign_keys::{deferred_violations, parent_affinity, replace_orphans};
-use crate::optimizer::top_n_sort;
-use arguments::{Arguments, checked};
+use arguments::Arguments;
 use table::Guard;
 
 pub(crate) use affinity::conversion;
+pub(crate) use arguments::checked;
 pub(crate) use bytecode::guard as guard_functions;
 pub(crate) use concat::JOINED;
 pub(crate) use min_max_row::{BESIDE, Collation, Extreme};
 pub(crate) use pattern::{Case, MAX_PATTERN_BYTES, Pattern};
-pub(crate) use recompile::parse as parse_outdated;
-pub(crate) use recompile::step as step_guarded;
 pub(crate) use table::exists as function_exists;
 
 /// Functions that stand for what the engine has not, or has otherwise.
 const OWN_FUNCTIONS: [&str; 5] = [
-    parent_affinity::ENFORCED,
-    replace_orphans::LOOK_UP,
-    replace_orphans::NOTE,
+    foreign_keys::ENFORCED,
+    foreign_keys::LOOK_UP,
+    foreign_keys::NOTE,
     like::FUNCTION,
-    deferred_violations::FUNCTION,
+    foreign_keys::FUNCTION,
 ];
 
 /// All functions of our own, and how many arguments they take.
@@ -63,8 +61,8 @@ const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 9] = [
     (min_max_row::BESIDE, 1..=1),
     (concat::JOINED, 1..=1),
     (compile_options::USED, 1..=1),
-    (top_n_sort::IN_TIME, 1..=1),
-    (top_n_sort::SORTED, 3..=4),
+    (top_n::IN_TIME, 1..=1),
+    (top_n::SORTED, 3..=4),
 ];
 
 /// A call of a function.
@@ -82,30 +80,6 @@ pub(crate) fn expr(function: &str, arguments: Vec<Expr>) -> Expr {
     }
 }
 
-/// The column whose value [`BESIDE`] takes from a row, if the expression is that.
-pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
-    fn arguments(expr: &Expr) -> Option<(&str, &[Box<Expr>])> {
-        match expr {
-            Expr::FunctionCall { name, args, .. } => Some((name.as_str(), args.as_slice())),
-            _ => None,
-        }
-    }
-    let expr = match expr {
-        Expr::Collate(inner, _) => inner,
-        expr => expr,
-    };
-    let (BESIDE, [extreme]) = arguments(expr)? else {
-        return None;
-    };
-    let (_, [packed]) = arguments(extreme)? else {
-        return None;
-    };
-    let (_, [_key, value, ..]) = arguments(packed)? else {
-        return None;
-    };
-    Some(value)
-}
-
 /// Resolves a function name for the engine.
 pub(crate) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
     let mut own = OWN_FUNCTIONS.iter();
@@ -118,7 +92,7 @@ pub(crate) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, Limb
     if arguments == 0 && name.eq_ignore_ascii_case(total_changes::FUNCTION) {
         return Ok(Some(Func::Dialect(total_changes::FUNCTION.to_owned())));
     }
-    if let Some(function) = upsert_subquery::function(name) {
+    if let Some(function) = subquery::function(name) {
         return Ok(Some(function));
     }
     let Some((name_in_table, guard)) = table::find(name) else {
@@ -158,18 +132,18 @@ fn execute_own(
     name: &str,
     arguments: &[Value],
 ) -> Result<Value, LimboError> {
-    if let Some(answer) = top_n_sort::answer(name, arguments) {
+    if let Some(answer) = top_n::answer(name, arguments) {
         return Ok(answer);
     }
     match name {
-        parent_affinity::ENFORCED => {
+        foreign_keys::ENFORCED => {
             return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
         }
         like::FUNCTION => return like::run(arguments),
         total_changes::FUNCTION => return Ok(total_changes::answer(connection)),
-        replace_orphans::LOOK_UP => return replace_orphans::look_up(connection),
-        replace_orphans::NOTE | deferred_violations::FUNCTION => {
-            deferred_violations::note(connection, name, arguments);
+        foreign_keys::LOOK_UP => return foreign_keys::look_up(connection),
+        foreign_keys::NOTE | foreign_keys::FUNCTION => {
+            foreign_keys::note(connection, name, arguments);
             return Ok(Value::Null);
         }
         _ => {}
@@ -177,8 +151,7 @@ fn execute_own(
     if name == last_insert_rowid::FUNCTION {
         return last_insert_rowid::answer(connection);
     }
-    upsert_subquery::answer(connection, name, arguments)
-        .or_else(|| call(name, arguments))
+    call(name, arguments)
         .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))
 }
 

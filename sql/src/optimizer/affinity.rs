@@ -10,10 +10,10 @@ use limbo_core::schema::{Index, IndexColumn, Schema, Table};
 use turso_parser::ast::{As, Expr, Literal, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
 use super::value_ranges::compares;
+use crate::ast::from_clause;
 use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::visit::{self, Result, Visitor};
-use crate::compat::expand_views;
 
 /// How a value compares: what it is changed to for that, and whether by its bytes.
 pub(crate) type Kind = (char, bool);
@@ -46,8 +46,8 @@ impl Visitor for Collect<'_, '_> {
     const NEEDS_NAMES: bool = false;
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for from in expand_views::froms(select) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
                 if let SelectTable::Table(name, ..) = &*table
                     && let Some(called) = properties::called(table)
                     && let Some(found) = self.0.get_table(MAIN, name.name.as_str())
@@ -62,8 +62,8 @@ impl Visitor for Collect<'_, '_> {
 
     /// The tables of the subqueries are known by now.
     fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for from in expand_views::froms(select) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
                 if let SelectTable::Select {
                     select,
                     alias: Some(alias),

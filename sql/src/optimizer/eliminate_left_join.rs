@@ -12,10 +12,9 @@ use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, JoinConstraint, JoinedSelectTable, Select, SelectTable};
 
 use super::affinity::Tables;
-use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::compat::expand_views;
+use crate::ast::{from_clause, properties};
 
 /// Takes such joins out.
 pub(crate) struct UnusedJoin<'s> {
@@ -63,7 +62,7 @@ impl Visitor for UnusedJoin<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn select_done(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {
-        let froms = expand_views::froms(select).filter(|from| !properties::has_right(from));
+        let froms = from_clause::froms(select).filter(|from| !properties::has_right(from));
         let joins = froms.flat_map(|from| &from.joins);
         let found: Vec<String> = joins.filter_map(|join| self.found_by_key(join)).collect();
         // From the right: one may be needed only by the next.
@@ -71,7 +70,7 @@ impl Visitor for UnusedJoin<'_> {
             let mut uses = Uses { called, count: 0 };
             visit::select(select, scope, &mut uses)?;
             if uses.count == 1 {
-                for from in expand_views::froms(select) {
+                for from in from_clause::froms(select) {
                     from.joins.retain(|join| {
                         properties::called(&join.table).is_none_or(|name| name.as_str() != called)
                     });

@@ -26,10 +26,10 @@ use turso_parser::ast::{
     ResultColumn, Select, SelectTable, SortedColumn,
 };
 
+use crate::ast::from_clause;
 use crate::ast::properties::{self, Clause, ExprProperties, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
-use crate::compat::expand_views;
 use joins::{left_last, make_inner};
 use substitute::{Gone, put_in, put_in_order};
 use uses::{Counted, Uses};
@@ -65,8 +65,8 @@ impl Visitor for Flatten<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for from in expand_views::froms(select) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
                 if let SelectTable::Table(name, ..) = table
                     && let Some(table) = self.schema.get_table(MAIN, name.name.as_str())
                 {

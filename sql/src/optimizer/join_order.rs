@@ -25,10 +25,9 @@ use turso_parser::ast::{Expr, OneSelect, Operator, Select, SelectTable};
 
 use super::push_down_predicates::PushDown;
 use super::{subquery_to_lateral, top_n_sort};
-use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::parser::balance_and_or;
+use crate::ast::{chains, properties};
 use cost::{Plan, Step};
 use sources::Join;
 
@@ -151,7 +150,7 @@ impl<'s> JoinOrder<'s> {
         let inner = plan.steps.iter().filter(|step| !step.source.is_left);
         self.done += usize::from(inner.count() > 1);
         *from = properties::joined(tables);
-        *where_clause = balance_and_or::chain(conditions, Operator::And).map(Box::new);
+        *where_clause = chains::chain(conditions, Operator::And).map(Box::new);
         Ok(())
     }
 }

@@ -15,10 +15,10 @@ use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Limit, Literal, OneSelect, ResultColumn, Select};
 
 use super::affinity::Tables;
+use crate::ast::from_clause;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
-use crate::compat::expand_views;
 
 /// Keeps subqueries where they stand.
 pub(crate) struct LookedUp<'s> {
@@ -63,8 +63,8 @@ impl<'s> LookedUp<'s> {
     /// Whether a query compares a column by which its own tables can be searched with one from outside.
     fn is_looked_up(&self, query: &mut Select) -> Result<bool> {
         let mut own = Vec::new();
-        for from in expand_views::froms(query) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(query) {
+            from_clause::tables(from, &mut |table| {
                 own.extend(properties::called(table).map(|name| name.as_str().to_owned()));
             });
         }

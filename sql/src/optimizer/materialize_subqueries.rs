@@ -25,8 +25,7 @@ use super::flatten_subqueries::MOST_TABLES;
 use crate::ast::properties::{self, ExprProperties, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Result, Visitor};
-use crate::compat::expand_views;
-use crate::parser::balance_and_or;
+use crate::ast::{chains, from_clause};
 
 /// Makes tables of subqueries.
 pub(crate) struct Once<'s> {
@@ -53,7 +52,7 @@ impl Visitor for Once<'_> {
         }
         let mut ctes = Vec::new();
         let may_end_early = select.limit.is_some() && select.order_by.is_empty();
-        let has_join = expand_views::froms(select).any(|from| !from.joins.is_empty());
+        let has_join = from_clause::froms(select).any(|from| !from.joins.is_empty());
         let is_repeated = has_join
             && !ExprProperties::inside(select, self.schema)?
                 .tables
@@ -246,7 +245,7 @@ fn has_rows(from: &mut FromClause, known: &[(Expr, ExprProperties)]) -> Option<B
 fn about(known: &[(Expr, ExprProperties)], tables: &[&SelectTable]) -> Option<Box<Expr>> {
     let own = known.iter().filter(|(_, look)| is_about(look, tables));
     let own = own.map(|(condition, _)| condition.clone());
-    balance_and_or::chain(own.collect(), Operator::And).map(Box::new)
+    chains::chain(own.collect(), Operator::And).map(Box::new)
 }
 
 fn is_about(look: &ExprProperties, tables: &[&SelectTable]) -> bool {

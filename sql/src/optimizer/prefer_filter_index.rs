@@ -188,14 +188,6 @@ impl Found<'_> {
         std::ptr::eq::<Source>(self.source, source)
     }
 
-    /// Whether it is the rowid, by one of its names.
-    pub(crate) fn is_rowid(&self) -> bool {
-        self.source.table().is_some_and(|table| {
-            let column = table.get_column_by_name(self.name());
-            column.is_none_or(|(_, column)| column.is_rowid_alias())
-        })
-    }
-
     /// Whether rows can be found by it.
     pub(crate) fn leads_index(&self, schema: &Schema) -> bool {
         let Some(table) = self.source.table() else {

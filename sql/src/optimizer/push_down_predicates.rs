@@ -28,10 +28,10 @@ use turso_parser::ast::{
 use super::affinity::{self, Kind, Tables, Values};
 use super::value_ranges::Ranges;
 use super::{push_down_limit, subquery_to_lateral};
+use crate::ast::from_clause;
 use crate::ast::properties::{self, ExprProperties, nothing};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::compat::expand_views;
 
 /// By how many operators, names and values a condition may grow when it moves one level down.
 const MOST_GROWTH: usize = 2_000;
@@ -210,7 +210,7 @@ impl PushDown<'_> {
             }
         };
         add(condition);
-        expand_views::tables(from, &mut |table| {
+        from_clause::tables(from, &mut |table| {
             if let SelectTable::Select { select, .. } = table {
                 for part in properties::members(select) {
                     if let OneSelect::Select { where_clause, .. } = part {

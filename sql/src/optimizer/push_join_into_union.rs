@@ -18,10 +18,10 @@ use turso_parser::ast::{
 
 use super::affinity::Tables;
 use super::push_down_predicates::names;
+use crate::ast::from_clause;
 use crate::ast::properties::{self, Clause};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::compat::expand_views;
 
 /// How many parts there may be.
 const MOST_PARTS: usize = 8;
@@ -135,7 +135,7 @@ fn parts_of(
             from: Some(from), ..
         } = &mut whole
         {
-            expand_views::tables(from, &mut |table| {
+            from_clause::tables(from, &mut |table| {
                 let Some(was) = properties::called(table).cloned() else {
                     return;
                 };

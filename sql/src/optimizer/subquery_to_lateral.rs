@@ -22,9 +22,9 @@ use turso_parser::ast::{
 };
 
 use super::push_down_predicates::PushDown;
+use crate::ast::from_clause;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
-use crate::compat::expand_views;
 
 /// Asks the right sides of a query's LEFT JOINs for what belongs to a row. `known` is what holds for all rows of the query, and if it says that there
 /// are few, they may be costly. Otherwise only those are asked that are joins of tables.
@@ -103,7 +103,7 @@ pub(crate) fn ask_by(
     let Some(mut moved) = push.moved(query, called, condition, None)? else {
         return Ok(false);
     };
-    for (from, condition) in expand_views::froms(query).zip(&mut moved) {
+    for (from, condition) in from_clause::froms(query).zip(&mut moved) {
         let about = ExprProperties::at([&mut *condition], push.schema)?.tables;
         for (table, _) in properties::tables(from) {
             if let SelectTable::Select {
@@ -161,7 +161,7 @@ pub(crate) fn is_of_tables(query: &mut Select, schema: &Schema) -> Result<bool> 
             return Ok(false);
         }
     }
-    for (table, _) in expand_views::froms(query).flat_map(properties::tables) {
+    for (table, _) in from_clause::froms(query).flat_map(properties::tables) {
         let is_so = match table {
             SelectTable::Table(..) | SelectTable::Select { lateral: true, .. } => true,
             SelectTable::Select { select, .. } => is_of_tables(select, schema)?,

@@ -12,11 +12,7 @@
 //! The key is a column that compares by bytes. Where an index may give the order nothing is to be sorted, so the column is in none, and is
 //! equal to nothing. Only the query itself is concerned, not those inside of it, which may run more than once.
 
-use std::cmp::Ordering;
-use std::collections::BinaryHeap;
-
 use limbo_core::schema::Schema;
-use limbo_core::{Numeric, Value};
 use turso_parser::ast::{
     Expr, FromClause, Limit, Literal, OneSelect, Operator, ResultColumn, Select, SortOrder,
     SortedColumn, Stmt, UnaryOperator,
@@ -25,18 +21,8 @@ use turso_parser::ast::{
 use crate::ast::properties::{self, ExprProperties, MAIN};
 use crate::ast::scope::{Found, Scope};
 use crate::ast::visit::Result;
-use crate::dialect::context;
 use crate::functions;
-
-/// Whether a row may be among the first.
-pub(crate) const IN_TIME: &str = "ferrolite_in_time";
-/// Notes a row that is sorted: its key, whether the greatest comes first, LIMIT and OFFSET.
-pub(crate) const SORTED: &str = "ferrolite_sorted";
-
-/// If more rows are wanted, all are sorted.
-const MOST: usize = 10_000;
-/// If a key has more bytes, too.
-const LONGEST: usize = 1_000;
+use crate::functions::top_n::{IN_TIME, SORTED};
 
 /// Has a query leave out rows that it would sort in vain.
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
@@ -231,109 +217,4 @@ fn is_equal_to_something(
         Expr::IsNull(inner) => is_it(inner),
         _ => false,
     })
-}
-
-/// The keys of rows that are sorted, as far as they are wanted.
-#[derive(Debug, Default)]
-pub(crate) struct First {
-    keys: BinaryHeap<Key>,
-    /// No row is left out.
-    wants_all: bool,
-    is_full: bool,
-}
-
-/// The one that comes last is the greatest.
-#[derive(Debug, PartialEq, Eq)]
-struct Key {
-    value: Value,
-    descends: bool,
-}
-
-impl Key {
-    fn order(&self, value: &Value) -> Ordering {
-        let order = self.value.cmp(value);
-        if self.descends {
-            order.reverse()
-        } else {
-            order
-        }
-    }
-}
-
-impl Ord for Key {
-    fn cmp(&self, other: &Self) -> Ordering {
-        self.order(&other.value)
-    }
-}
-
-impl PartialOrd for Key {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl First {
-    fn is_in_time(&self, value: &Value) -> bool {
-        let last = self.keys.peek().filter(|_| self.is_full);
-        last.is_none_or(|last| last.order(value) != Ordering::Less)
-    }
-
-    fn note(&mut self, value: &Value, descends: bool, wanted: usize) {
-        let bytes = match value {
-            Value::Text(text) => text.as_str().len(),
-            Value::Blob(blob) => blob.len(),
-            _ => 0,
-        };
-        if self.wants_all || wanted > MOST || bytes > LONGEST {
-            *self = Self {
-                wants_all: true,
-                ..Self::default()
-            };
-            return;
-        }
-        let last = self.keys.peek().filter(|_| self.is_full);
-        if last.is_some_and(|last| last.order(value) != Ordering::Greater) {
-            return;
-        }
-        self.keys.push(Key {
-            value: value.clone(),
-            descends,
-        });
-        if self.keys.len() > wanted {
-            self.keys.pop();
-        }
-        self.is_full = self.keys.len() >= wanted;
-    }
-}
-
-/// How many rows are wanted; as good as all if that is no number.
-fn sum(limits: &[Value]) -> usize {
-    let integer = |value: &Value| match value {
-        Value::Numeric(Numeric::Integer(integer)) => Some(*integer),
-        _ => None,
-    };
-    let limit = limits.first().and_then(integer);
-    let offset = limits.get(1).map_or(Some(0), integer);
-    let limit = limit.and_then(|limit| usize::try_from(limit).ok());
-    let offset = offset.map(|offset| usize::try_from(offset).unwrap_or(0));
-    let sum = limit
-        .zip(offset)
-        .and_then(|(limit, offset)| limit.checked_add(offset));
-    sum.unwrap_or(usize::MAX)
-}
-
-/// Answers one of the two functions; none if it is another.
-pub(crate) fn answer(name: &str, arguments: &[Value]) -> Option<Value> {
-    match (name, arguments) {
-        (IN_TIME, [key]) => {
-            let is_in_time = context::with_first(|first| first.is_in_time(key));
-            Some(Value::from_i64(is_in_time.unwrap_or(true).into()))
-        }
-        (SORTED, [key, descends, limits @ ..]) => {
-            let descends = *descends != Value::from_i64(0);
-            context::with_first(|first| first.note(key, descends, sum(limits)));
-            Some(Value::Null)
-        }
-        _ => None,
-    }
 }

@@ -11,15 +11,14 @@
 //! alone. The conditions stay in their order.
 
 use limbo_core::{Dialect, LimboError, SqliteDialect};
-use turso_parser::ast::{Cmd, Expr, Operator};
+use turso_parser::ast::Cmd;
 use turso_parser::lexer::Lexer;
 use turso_parser::token::TokenType;
 
 use super::deep_expressions;
+use crate::ast::chains::FEW;
 use crate::ast::visit::Result;
 
-/// Chains up to this length stay as they are.
-const FEW: usize = 32;
 /// How deep brackets and CASE may be nested in a text that is read here.
 const MAX_DEPTH: usize = 1000;
 
@@ -47,56 +46,6 @@ pub(crate) fn parse(sql: &str) -> Result<(Option<Cmd>, usize)> {
 pub(crate) fn is_too_high(error: &LimboError) -> bool {
     let words = error.to_string();
     words.contains("Expression tree is too large")
-}
-
-/// What an operator joins, also inside of brackets.
-pub(crate) fn terms(whole: Expr, operator: Operator) -> Vec<Expr> {
-    let (mut rest, mut found) = (vec![whole], Vec::new());
-    while let Some(next) = rest.pop() {
-        match next {
-            Expr::Binary(left, its, right) if its == operator => rest.extend([*right, *left]),
-            Expr::Parenthesized(mut list) if is_chain(&list, operator) => {
-                rest.extend(list.pop().map(|one| *one));
-            }
-            other => found.push(other),
-        }
-    }
-    found
-}
-
-fn is_chain(list: &[Box<Expr>], operator: Operator) -> bool {
-    match list {
-        [one] => match &**one {
-            Expr::Binary(_, its, _) => *its == operator,
-            Expr::Parenthesized(list) => is_chain(list, operator),
-            _ => false,
-        },
-        _ => false,
-    }
-}
-
-/// Joins conditions by AND or OR. The tree of many is low, and its text means what the tree does.
-pub(crate) fn chain(terms: Vec<Expr>, operator: Operator) -> Option<Expr> {
-    let bracketed = terms.into_iter().map(|term| match term {
-        Expr::Binary(_, Operator::And | Operator::Or, _) => {
-            Expr::Parenthesized(vec![Box::new(term)])
-        }
-        term => term,
-    });
-    let join = |left, right| Expr::Binary(Box::new(left), operator, Box::new(right));
-    let mut terms: Vec<Expr> = bracketed.collect();
-    while terms.len() > FEW {
-        let mut rest = terms.into_iter();
-        let mut joined = Vec::with_capacity(rest.len().div_ceil(2));
-        while let Some(left) = rest.next() {
-            joined.push(match rest.next() {
-                Some(right) => Expr::Parenthesized(vec![Box::new(join(left, right))]),
-                None => left,
-            });
-        }
-        terms = joined;
-    }
-    terms.into_iter().reduce(join)
 }
 
 /// A text that is made from another, and means the same.

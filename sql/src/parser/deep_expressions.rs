@@ -14,9 +14,8 @@ use turso_parser::ast::{As, Cmd, Expr, Name, OneSelect, ResultColumn, Select, Se
 use turso_parser::token::TokenType;
 
 use super::balance_and_or::{Changed, Reader, is_too_high};
-use crate::ast::scope::Scope;
+use crate::ast::scope::{NOTHING, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::dialect::stored_ast::NOTHING;
 
 /// What begins with it stands for a part of the text.
 const MARK: char = '\u{1}';

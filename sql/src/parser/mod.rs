@@ -5,3 +5,34 @@ pub(crate) mod bracket_identifiers;
 pub(crate) mod deep_expressions;
 pub(crate) mod references_not_null;
 pub(crate) mod schema_text;
+
+use limbo_core::schema::View;
+use turso_parser::ast::{Cmd, Stmt};
+
+/// The tree of a definition that the schema keeps.
+pub(crate) fn definition(sql: &str) -> Option<Stmt> {
+    match balance_and_or::parse(sql).ok()?.0? {
+        Cmd::Stmt(stmt) => Some(stmt),
+        _ => None,
+    }
+}
+
+/// A view whose columns the engine cannot list.
+pub(crate) fn unresolved_view(name: &str, sql: &str) -> Option<View> {
+    let Stmt::CreateView {
+        select, columns, ..
+    } = crate::parser::definition(sql)?
+    else {
+        return None;
+    };
+    let names = columns
+        .iter()
+        .map(|column| column.col_name.as_str().to_owned());
+    Some(View {
+        name: name.to_owned(),
+        sql: sql.to_owned(),
+        select_stmt: select,
+        columns: Vec::new(),
+        explicit_columns: names.collect(),
+    })
+}

@@ -5,71 +5,16 @@ use std::borrow::Cow;
 use ferrolite_sql_text::literal;
 use limbo_core::Value;
 
-use super::settings::{Change, Settings};
 use super::{Pragma, schema_functions};
+use crate::context::settings::{
+    BUSY_TIMEOUT, CASE_SENSITIVE_LIKE, Change, Kind, SETTINGS, Settings, WAL_AUTOCHECKPOINT,
+};
 use crate::error::Error;
 
-pub(super) const BUSY_TIMEOUT: &str = "busy_timeout";
-pub(crate) const CASE_SENSITIVE_LIKE: &str = "case_sensitive_like";
-pub(crate) const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
-pub(crate) const FOREIGN_KEYS: &str = "foreign_keys";
-pub(crate) const IGNORE_CHECK_CONSTRAINTS: &str = "ignore_check_constraints";
-pub(crate) const LEGACY_ALTER_TABLE: &str = "legacy_alter_table";
-/// Off disables the rewrites that only make a query faster.
-pub(crate) const OPTIMIZER: &str = "ferrolite_optimizer";
-pub(crate) const QUERY_ONLY: &str = "query_only";
-pub(crate) const RECURSIVE_TRIGGERS: &str = "recursive_triggers";
 const MMAP_SIZE: &str = "mmap_size";
 const TEMP_STORE_DIRECTORY: &str = "temp_store_directory";
-const WAL_AUTOCHECKPOINT: &str = "wal_autocheckpoint";
 const DATA_VERSION: &str = "data_version";
 const WAL_CHECKPOINT: &str = "wal_checkpoint";
-
-/// A kind of setting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// A boolean that changes the behaviour of statements.
-    Behavioral,
-    /// A boolean that concerns only files, memory or speed.
-    Hint,
-    /// A number with this minimum. Setting it returns the new value.
-    Number(i64),
-    /// A hint that is one of these names, or its position among them.
-    Choice(&'static [&'static str]),
-}
-
-/// The per-session settings: name, default and kind.
-const SETTINGS: &[(&str, i64, Kind)] = &[
-    ("analysis_limit", 0, Kind::Number(0)),
-    ("automatic_index", 1, Kind::Hint),
-    (BUSY_TIMEOUT, 0, Kind::Number(0)),
-    ("cache_spill", 1, Kind::Hint),
-    (CASE_SENSITIVE_LIKE, 0, Kind::Behavioral),
-    ("cell_size_check", 0, Kind::Hint),
-    ("checkpoint_fullfsync", 0, Kind::Hint),
-    (DEFER_FOREIGN_KEYS, 0, Kind::Behavioral),
-    ("empty_result_callbacks", 0, Kind::Hint),
-    (OPTIMIZER, 1, Kind::Behavioral),
-    (FOREIGN_KEYS, 1, Kind::Behavioral),
-    ("fullfsync", 0, Kind::Hint),
-    ("hard_heap_limit", 0, Kind::Number(0)),
-    (IGNORE_CHECK_CONSTRAINTS, 0, Kind::Behavioral),
-    ("journal_size_limit", -1, Kind::Number(-1)),
-    (LEGACY_ALTER_TABLE, 0, Kind::Behavioral),
-    (QUERY_ONLY, 0, Kind::Behavioral),
-    ("read_uncommitted", 0, Kind::Hint),
-    (RECURSIVE_TRIGGERS, 0, Kind::Behavioral),
-    ("reverse_unordered_selects", 0, Kind::Hint),
-    ("soft_heap_limit", 0, Kind::Number(0)),
-    (
-        "temp_store",
-        0,
-        Kind::Choice(&["default", "file", "memory"]),
-    ),
-    ("threads", 0, Kind::Number(0)),
-    ("trusted_schema", 1, Kind::Hint),
-    (WAL_AUTOCHECKPOINT, 1000, Kind::Number(0)),
-];
 
 /// A PRAGMA whose value is fixed for all sessions.
 #[derive(Debug, Clone, Copy)]
@@ -376,19 +321,6 @@ fn column(name: &'static str) -> &'static str {
     } else {
         name
     }
-}
-
-/// Returns the value of a setting in a new session.
-pub(super) fn default(name: &str) -> i64 {
-    let mut settings = SETTINGS.iter();
-    let known = settings.find(|(known, ..)| *known == name);
-    known.map_or(0, |(_, default, _)| *default)
-}
-
-/// Returns whether a setting changes the behaviour of statements.
-pub(super) fn affects_statements(name: &str) -> bool {
-    let mut settings = SETTINGS.iter();
-    settings.any(|(known, _, kind)| *known == name && *kind == Kind::Behavioral)
 }
 
 /// Parses a boolean as SQLite does.

@@ -13,16 +13,15 @@ pub(crate) mod foreign_key_check;
 mod names;
 pub(crate) mod schema_functions;
 mod setting_functions;
-mod settings;
 
 use std::borrow::Cow;
 
 use ferrolite_sql_text::lexer::{Lexeme, LexemeKind, Scanner};
 
+pub(crate) use crate::context::settings::Change;
+pub use crate::context::settings::Settings;
 pub(crate) use catalog::Plan;
 pub(crate) use names::References;
-pub(crate) use settings::Change;
-pub use settings::Settings;
 
 /// A parsed PRAGMA statement, for callers that implement their own PRAGMAs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

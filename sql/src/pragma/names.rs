@@ -12,8 +12,11 @@ use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, ForeignKeyClause, Stmt, TableConstraint,
 };
 
-use crate::dialect::{columns_of_view, database_of, definition, has_rowid, running};
-use crate::parser::schema_text;
+use crate::ast::tables::has_rowid;
+use crate::compat::expand_views::columns_of_view;
+use crate::context::running;
+use crate::context::temporary::database_of;
+use crate::parser::{definition, schema_text};
 
 type Result<T> = std::result::Result<T, LimboError>;
 

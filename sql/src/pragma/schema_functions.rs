@@ -17,7 +17,7 @@ use turso_ext::{
 
 use super::names::{self, Kind, Names};
 use super::{catalog, defaults, foreign_key_check, setting_functions};
-use crate::dialect::{function_exists, guard_functions};
+use crate::functions::{function_exists, guard_functions};
 use crate::transaction::Nested;
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -362,7 +362,11 @@ impl Listed {
             about => about.as_deref().unwrap_or_default(),
         };
         if matches!(function.name, "table_info" | "table_xinfo") {
-            crate::dialect::check_view_size(connection, requested.schema.as_deref(), about)?;
+            crate::compat::expand_views::check_view_size(
+                connection,
+                requested.schema.as_deref(),
+                about,
+            )?;
         }
         let mut rows = run_pragma(
             connection,

@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 use turso_ext::{ConstraintInfo, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode};
 
 use super::catalog::{self, FixedValue};
-use crate::dialect;
+use crate::context::{self, settings};
 
 type Result<T> = std::result::Result<T, LimboError>;
 
@@ -41,9 +41,9 @@ impl InternalVirtualTable for SettingTable {
         let value = match self.is {
             Some(is) => is.to_value(),
             None => {
-                let client = dialect::running();
+                let client = context::running();
                 let set = client.map(|client| client.settings().get(self.name));
-                Value::from_i64(set.unwrap_or_else(|| catalog::default(self.name)))
+                Value::from_i64(set.unwrap_or_else(|| settings::default(self.name)))
             }
         };
         Ok(Arc::new(RwLock::new(One(value))))

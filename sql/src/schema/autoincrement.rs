@@ -81,7 +81,7 @@ pub(crate) fn counter(stmt: &Stmt, schema: &Schema) -> Option<Counter> {
     let sequence = schema.get_sequence(MAIN, &autoincrement_sequence_name(&table.name))?;
     let written = sequence.name.strip_prefix(AUTOINCREMENT_SEQ_PREFIX)?;
     (written != table.name).then(|| Counter {
-        database: crate::dialect::database_of(schema),
+        database: crate::context::temporary::database_of(schema),
         table: written.to_owned(),
         seen: None,
     })

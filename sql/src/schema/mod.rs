@@ -2,7 +2,8 @@
 
 pub(crate) mod autoincrement;
 pub(crate) mod create_table_text;
+pub(crate) mod schema_rows;
 pub(crate) mod sqlite_sequence;
 pub(crate) mod stored_columns;
-pub(crate) mod temporary;
+pub(crate) mod temporary_tables;
 pub(crate) mod without_rowid;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use limbo_core::schema::{Schema, Sequence, autoincrement_sequence_name};
 use limbo_core::{Connection, LimboError, NamespaceId, Value};
 
-use crate::ddl::{begun, nested};
+use super::schema_rows::{begun, nested};
 use crate::error::Error;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;

@@ -25,14 +25,13 @@ use turso_parser::ast::{
 };
 
 use super::create_table_text::{Edits, Part, Word, WrittenTable};
-use super::temporary;
 use crate::ast::scope::{self, Scope};
+use crate::ast::tables::{MARK, has_rowid};
 use crate::ast::visit::{Descend, Result, Visitor};
+use crate::context::temporary;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// How the name of the primary key ends.
-const MARK: &str = "without rowid";
 /// The same, where the key is a column whose type is written INTEGER.
 const INTEGER_MARK: &str = "integer without rowid";
 
@@ -51,12 +50,6 @@ const AFTER_TYPE: [&str; 12] = [
     "as",
     "on",
 ];
-
-/// Whether SQLite would say that the table has a rowid.
-pub(crate) fn has_rowid(table: &BTreeTable) -> bool {
-    let name = table.primary_key_constraint_name.as_deref();
-    table.has_rowid && !name.is_some_and(|name| name.ends_with(MARK))
-}
 
 fn lacks_rowid(table: &Table) -> bool {
     table.btree().is_some_and(|table| !has_rowid(&table))

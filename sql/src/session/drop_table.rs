@@ -11,10 +11,10 @@ use ferrolite_sql_text::literal;
 use limbo_core::NamespaceId;
 
 use super::{Session, Statement, Step};
+use crate::context::settings;
 use crate::dialect;
 use crate::error::Error;
 use crate::guard::Kind;
-use crate::pragma::catalog;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -33,7 +33,7 @@ impl Session {
         let mut keys = known.foreign_keys.iter();
         let is_tree = keys.any(|key| key.parent_table.eq_ignore_ascii_case(&table));
         let is_deferred = self.in_transaction()
-            && (self.client.is_on(catalog::DEFER_FOREIGN_KEYS)
+            && (self.client.is_on(settings::DEFER_FOREIGN_KEYS)
                 || dialect::has_deferred_children(&schema, &table));
         let is_concerned = is_deferred
             || is_tree

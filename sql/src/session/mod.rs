@@ -39,6 +39,7 @@ use crate::{parameters, vacuum};
 use savepoints::Savepoints;
 use settings::Versions;
 
+pub use crate::step::Step;
 pub use statement::{Columns, Statement};
 
 /// A client's session with a database. Dropping it rolls back its transaction and releases its write lock.
@@ -65,15 +66,6 @@ impl fmt::Debug for Session {
             .field("write_lock", &self.lock)
             .finish_non_exhaustive()
     }
-}
-
-/// The result of one step of a statement.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Step {
-    /// A row, to be read with [`Statement::row`].
-    Row,
-    /// The statement is done.
-    Done,
 }
 
 impl Session {

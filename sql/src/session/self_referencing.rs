@@ -3,9 +3,9 @@
 use ferrolite_sql_text::literal;
 
 use super::{Session, Statement, Step};
-use crate::dialect::Orphans;
+use crate::context::settings;
+use crate::dialect::{self, Orphans};
 use crate::error::{Error, code};
-use crate::pragma::catalog;
 
 /// Up to this number of rows, scanning is faster than recompiling the statement.
 const SCAN_THRESHOLD_ROWS: usize = 1000;
@@ -22,7 +22,7 @@ impl Session {
         // EXPLAIN deletes nothing, and has rows.
         if statement.inner.num_columns() > 0
             || !self.connection.foreign_keys_enabled()
-            || self.client.is_on(catalog::DEFER_FOREIGN_KEYS)
+            || self.client.is_on(settings::DEFER_FOREIGN_KEYS)
             || !self.has_many_rows(&tree.table)?
         {
             return Ok(None);
@@ -34,7 +34,7 @@ impl Session {
         let is_autocommit = self.connection.get_auto_commit();
         run("SAVEPOINT ferrolite_tree")?;
         let aside = self.client.owed.set_aside();
-        let done = tree.without_keys(&self.client, || {
+        let done = dialect::without_tree_keys(&self.client, &tree, || {
             let done = self.advance(statement);
             if done.is_err() {
                 statement.inner.reset_best_effort();

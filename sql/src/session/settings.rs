@@ -3,6 +3,7 @@
 use ferrolite_sql_text::lexer::Scanner;
 
 use super::{Session, Statement};
+use crate::context::settings;
 use crate::dialect;
 use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
@@ -77,7 +78,7 @@ impl Session {
     }
 
     pub(super) fn is_query_only(&self) -> bool {
-        self.client.is_on(catalog::QUERY_ONLY)
+        self.client.is_on(settings::QUERY_ONLY)
     }
 
     fn data_version(&self) -> i64 {
@@ -130,7 +131,7 @@ impl Session {
 
     /// Prepares the session for a run of `statement`.
     pub(super) fn before(&self, statement: &mut Statement) -> Result<(), Error> {
-        if statement.kind == Kind::Commit && self.client.is_on(catalog::DEFER_FOREIGN_KEYS) {
+        if statement.kind == Kind::Commit && self.client.is_on(settings::DEFER_FOREIGN_KEYS) {
             dialect::restore_foreign_keys(&self.client)?;
         }
         // A PRAGMA is evaluated at compile time, so it is compiled again for each run.
@@ -160,12 +161,12 @@ impl Session {
             log::warn!(error:%; "a foreign key may stay out of sight in a session");
         }
         // Foreign keys are deferred for one transaction. A PRAGMA does not count as a transaction.
-        if ended && statement.pragma.is_none() && self.client.is_on(catalog::DEFER_FOREIGN_KEYS) {
+        if ended && statement.pragma.is_none() && self.client.is_on(settings::DEFER_FOREIGN_KEYS) {
             if let Err(error) = dialect::restore_foreign_keys(&self.client) {
                 log::warn!(error:%; "foreign keys may stay deferred in a session");
             }
             self.change(Change {
-                name: catalog::DEFER_FOREIGN_KEYS,
+                name: settings::DEFER_FOREIGN_KEYS,
                 value: 0,
             });
         }
@@ -176,18 +177,18 @@ impl Session {
         let is_on = value != 0;
         match name {
             // As in SQLite, this has no effect in a transaction.
-            catalog::FOREIGN_KEYS if self.in_transaction() => return,
-            catalog::FOREIGN_KEYS => self.connection.set_foreign_keys_enabled(is_on),
-            catalog::IGNORE_CHECK_CONSTRAINTS => {
+            settings::FOREIGN_KEYS if self.in_transaction() => return,
+            settings::FOREIGN_KEYS => self.connection.set_foreign_keys_enabled(is_on),
+            settings::IGNORE_CHECK_CONSTRAINTS => {
                 self.connection.set_check_constraints_ignored(is_on);
             }
             // Prepared statements may have a different meaning now. The engine recompiles them when one of its settings
             // changes.
-            catalog::CASE_SENSITIVE_LIKE
-            | catalog::DEFER_FOREIGN_KEYS
-            | catalog::LEGACY_ALTER_TABLE
-            | catalog::OPTIMIZER
-            | catalog::RECURSIVE_TRIGGERS => self.client.recompile_statements(),
+            settings::CASE_SENSITIVE_LIKE
+            | settings::DEFER_FOREIGN_KEYS
+            | settings::LEGACY_ALTER_TABLE
+            | settings::OPTIMIZER
+            | settings::RECURSIVE_TRIGGERS => self.client.recompile_statements(),
             _ => {}
         }
         self.client.set(change);

@@ -17,10 +17,12 @@
 use limbo_core::schema::{BTreeTable, ForeignKey};
 
 use super::{Session, Statement, Step};
+use crate::context::settings;
 use crate::dialect;
 use crate::error::{Error, code};
+use crate::foreign_keys::orphan_queries;
 use crate::guard::Kind;
-use crate::pragma::{Change, catalog, foreign_key_check};
+use crate::pragma::Change;
 
 impl Session {
     /// Commits the open transaction unless it would leave orphans.
@@ -63,10 +65,10 @@ impl Session {
 
     /// Returns whether the open transaction has increased the number of orphans of deferred keys.
     fn has_new_orphans(&self) -> Result<bool, Error> {
-        let are_all = self.client.is_on(catalog::DEFER_FOREIGN_KEYS);
+        let are_all = self.client.is_on(settings::DEFER_FOREIGN_KEYS);
         let count = |session: &Self| {
             let counted =
-                foreign_key_check::count(&session.connection, |_, key| are_all || key.deferred);
+                orphan_queries::count(&session.connection, |_, key| are_all || key.deferred);
             counted.map_err(|error| self.explain_write(error))
         };
         let left = count(self)?;
@@ -111,7 +113,7 @@ impl Session {
         }
         if !statement.changes_rows()
             || error.code() != code::CONSTRAINT_FOREIGNKEY
-            || self.client.is_on(catalog::DEFER_FOREIGN_KEYS)
+            || self.client.is_on(settings::DEFER_FOREIGN_KEYS)
             // Its rows would be returned before its success is known.
             || statement.inner.num_columns() > 0
         {
@@ -161,7 +163,7 @@ impl Session {
             ran.map_err(|error| self.explain_write(error))
         };
         let orphans = || {
-            let counted = foreign_key_check::count(&self.connection, &is_asked);
+            let counted = orphan_queries::count(&self.connection, &is_asked);
             counted.map_err(|error| self.explain_write(error))
         };
         run("SAVEPOINT ferrolite_mend")?;
@@ -201,7 +203,7 @@ impl Session {
     ) -> Result<(), Error> {
         let defer = |value| {
             self.change(Change {
-                name: catalog::DEFER_FOREIGN_KEYS,
+                name: settings::DEFER_FOREIGN_KEYS,
                 value,
             });
         };

@@ -13,7 +13,7 @@ use turso_parser::ast::ResolveType;
 
 use super::{Session, Statement, Step};
 use crate::error::{Error, code};
-use crate::pragma::foreign_key_check;
+use crate::foreign_keys::orphan_queries;
 use crate::{dialect, transaction};
 
 impl Session {
@@ -94,7 +94,7 @@ impl Session {
     ) -> Result<Result<Step, Error>, Error> {
         let is_touched = |name: &str| tables.iter().any(|own| own.eq_ignore_ascii_case(name));
         let orphans = || {
-            let counted = foreign_key_check::count(&self.connection, |child, key| {
+            let counted = orphan_queries::count(&self.connection, |child, key| {
                 !key.deferred && (is_touched(&child.name) || is_touched(&key.parent_table))
             });
             counted.map_err(|error| self.explain_write(error))

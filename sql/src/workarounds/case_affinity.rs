@@ -10,44 +10,18 @@
 
 use turso_parser::ast::{Expr, Operator};
 
+use crate::ast::patterns::{case_converts_base, is_column, is_given};
 use crate::ast::properties::ExprProperties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
 
 pub(crate) struct Cases;
 
-/// Whether a comparison may change the value for the next one.
-pub(crate) fn may_concern(expr: &Expr) -> bool {
-    let Expr::Case {
-        base: Some(base),
-        when_then_pairs,
-        ..
-    } = expr
-    else {
-        return false;
-    };
-    let Some((_, earlier)) = when_then_pairs.split_last() else {
-        return false;
-    };
-    !is_column(base) && earlier.iter().any(|(when, _)| !is_given(when))
-}
-
-fn is_column(expr: &Expr) -> bool {
-    matches!(
-        expr,
-        Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..)
-    )
-}
-
-fn is_given(expr: &Expr) -> bool {
-    matches!(expr, Expr::Literal(_) | Expr::Variable(_))
-}
-
 impl Visitor for Cases {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if !may_concern(expr) {
+        if !case_converts_base(expr) {
             return Ok(Descend::Yes);
         }
         if let Expr::Case {

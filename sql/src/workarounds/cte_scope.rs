@@ -13,9 +13,9 @@ use turso_parser::ast::{
     Update, With,
 };
 
+use crate::ast::from_clause;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::compat::expand_views;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let mut carried = Carried::default();
@@ -55,7 +55,7 @@ impl Visitor for Carried {
         if self.around.is_empty() {
             return Ok(());
         }
-        let mut froms = expand_views::froms(select);
+        let mut froms = from_clause::froms(select);
         froms.try_for_each(|from| self.joins(from, scope))
     }
 
@@ -178,8 +178,8 @@ impl Visitor for Asks {
     }
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for from in expand_views::froms(select) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
                 if let SelectTable::Table(name, ..) = table {
                     self.note(name);
                 }

@@ -42,12 +42,6 @@ impl Visitor for RowidAlias {
 }
 
 impl Source {
-    /// The name of the column that stands for the rowid.
-    pub(crate) fn rowid_alias(&self) -> Option<String> {
-        let table = self.table()?.btree()?;
-        table.get_rowid_alias_column()?.1.name.clone()
-    }
-
     fn is_new_or_old(&self) -> bool {
         ["new", "old"]
             .iter()

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use limbo_core::schema::Table;
 
 use super::is_rowid;
-use crate::schema::without_rowid;
+use crate::ast::tables;
 
 /// A table of a query.
 pub(crate) struct Source {
@@ -85,7 +85,7 @@ impl Source {
 
     pub(super) fn has_rowid(&self) -> bool {
         let table = self.table().and_then(|table| table.btree());
-        table.is_some_and(|table| without_rowid::has_rowid(&table))
+        table.is_some_and(|table| tables::has_rowid(&table))
     }
 
     pub(super) fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
@@ -177,6 +177,12 @@ impl Source {
             Columns::Made(outputs) => outputs.get(column?)?.origin.clone(),
         }
     }
+
+    /// The name of the column that stands for the rowid.
+    pub(crate) fn rowid_alias(&self) -> Option<String> {
+        let table = self.table()?.btree()?;
+        table.get_rowid_alias_column()?.1.name.clone()
+    }
 }
 
 impl Found<'_> {
@@ -196,6 +202,24 @@ impl Found<'_> {
     /// Whether it shows that column by way of a function, which does not compare as the column does.
     pub(crate) fn is_beside(&self) -> bool {
         self.source.is_beside(self.column)
+    }
+
+    /// Whether it is the rowid, by one of its names.
+    pub(crate) fn is_rowid(&self) -> bool {
+        self.source.table().is_some_and(|table| {
+            let column = table.get_column_by_name(self.name());
+            column.is_none_or(|(_, column)| column.is_rowid_alias())
+        })
+    }
+
+    /// What a result calls the column.
+    pub(crate) fn shown_name(&self) -> String {
+        let alias = if self.column.is_none() {
+            self.source.rowid_alias()
+        } else {
+            None
+        };
+        alias.unwrap_or_else(|| self.name().to_owned())
     }
 }
 

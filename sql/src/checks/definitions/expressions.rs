@@ -7,9 +7,8 @@ use turso_parser::ast::{
 use super::functions::{self, Call};
 use super::refuse;
 use super::syntax::width;
-use crate::ast::scope::{Scope, is_rowid};
+use crate::ast::scope::{NOTHING, Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::dialect::stored_ast::NOTHING;
 
 /// Where such an expression stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -6,11 +6,9 @@ use turso_parser::ast::{
 };
 
 use super::{refuse, without_nulls_order};
-use crate::ast::properties;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{NOTHING, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::dialect::stored_ast::NOTHING;
-use crate::dialect::trigger_bodies;
+use crate::ast::{properties, triggers};
 use crate::parser::schema_text::{self, Token};
 
 /// SQLite's limits.
@@ -109,7 +107,7 @@ pub(super) fn tree(stmt: &Stmt, is_temporary: bool) -> Result {
             }
             commands.into_iter().try_for_each(|command| {
                 let mut checked = Ok(());
-                trigger_bodies::as_statement(command, |stmt| {
+                triggers::as_statement(command, |stmt| {
                     checked = syntax.command(stmt, &scope);
                     Ok(())
                 });

@@ -7,9 +7,8 @@ use turso_parser::ast::{
 
 use super::expressions::{self, Place, Row};
 use super::{MAX_COLUMNS, refuse, without_nulls_order};
-use crate::ast::scope::Scope;
+use crate::ast::scope::{NOTHING, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::dialect::stored_ast::NOTHING;
 use crate::parser::schema_text;
 
 pub(super) struct Table<'a> {

@@ -13,10 +13,10 @@ use turso_parser::ast::{
 };
 
 use super::{COMMAND, Measure, Place, Size, refuse};
+use crate::ast::tables::replaces_always;
 use crate::ast::visit::Result;
 use crate::ast::work_limit;
-use crate::foreign_keys::replace_reinsert::replaces_always;
-use crate::schema::temporary::{self, Schemas};
+use crate::context::temporary::{self, Schemas};
 
 const ROOT: NamespaceId = NamespaceId::ROOT;
 /// How deep triggers and actions may be nested: SQLite's own limit.

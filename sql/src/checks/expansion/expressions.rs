@@ -8,9 +8,8 @@ use turso_parser::ast::{
 
 use super::queries::Sources;
 use super::{COMMAND, Measure, Place, Size};
+use crate::ast::patterns;
 use crate::ast::visit::Result;
-use crate::compat::min_max_bare_columns;
-use crate::workarounds::case_affinity;
 
 impl Measure<'_> {
     pub(super) fn each<'e>(
@@ -58,7 +57,7 @@ impl Measure<'_> {
                 else_expr,
             } => {
                 size = self.each(base.as_deref(), place)?;
-                if case_affinity::may_concern(expr) && size.queries == 0 {
+                if patterns::case_converts_base(expr) && size.queries == 0 {
                     size.add_copies(size.terms, when_then_pairs.len() as u64 - 1);
                 }
                 let branches = when_then_pairs.iter().flat_map(|(when, then)| [when, then]);
@@ -84,7 +83,7 @@ impl Measure<'_> {
                 let sorted = order_by.iter().chain(within_group).map(|term| &term.expr);
                 size = self.each(args.iter().chain(sorted).map(|it| &**it), place)?;
                 size.add(self.tail(filter_over, place)?);
-                if min_max_bare_columns::extreme(expr).is_some() {
+                if patterns::extreme(expr).is_some() {
                     (size.extreme, size.names) = (size.terms, 0);
                 }
             }

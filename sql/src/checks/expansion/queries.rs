@@ -7,10 +7,11 @@ use turso_parser::ast::{
     OneSelect, QualifiedName, ResultColumn, Select, SelectTable, SortedColumn, With,
 };
 
-use super::{Aliases, Defined, IN_FROM, MAX_COLUMNS, Measure, Place, QUERY, Size, TABLE, refuse};
+use super::{Aliases, Defined, IN_FROM, Measure, Place, QUERY, Size, TABLE, refuse};
 use crate::ast::properties;
+use crate::ast::scope::MAX_COLUMNS;
 use crate::ast::visit::Result;
-use crate::schema::temporary;
+use crate::context::temporary;
 
 /// The size of the result column at a position of GROUP BY or ORDER BY. `sizes` omits columns of one term.
 fn at_position(position: &str, sizes: &[(usize, Size)]) -> Size {

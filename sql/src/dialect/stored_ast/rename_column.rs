@@ -8,9 +8,9 @@ use turso_parser::ast::{
 };
 
 use crate::ast::scope::Scope;
+use crate::ast::triggers;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::dialect::trigger_bodies;
-use crate::schema::temporary;
+use crate::context::temporary;
 
 /// A column that is renamed.
 pub(crate) struct RenamedColumn<'a> {
@@ -51,7 +51,7 @@ impl RenamedColumn<'_> {
         }
         for command in commands {
             let rename = |stmt: &mut Stmt| visit::statement(stmt, &scope, &mut uses);
-            if let Some(renamed) = trigger_bodies::as_statement(command.clone(), rename) {
+            if let Some(renamed) = triggers::as_statement(command.clone(), rename) {
                 *command = renamed;
             }
             self.in_assignments(command, &table);

@@ -2,11 +2,9 @@
 
 use turso_parser::ast::{Expr, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable};
 
-use super::NOTHING;
-use crate::ast::properties;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{NOTHING, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::compat::expand_views;
+use crate::ast::{from_clause, properties};
 
 /// Renames a table of the main schema in a query. `is_hidden` is set if the unqualified name refers to a temporary object.
 pub(crate) fn rename_table(select: &mut Select, old: &str, new: &Name, is_hidden: bool) -> Result {
@@ -82,8 +80,8 @@ impl Visitor for Renamed<'_> {
         let mut level = self.level();
         let mut defined = select.with.iter().flat_map(|with| &with.ctes);
         level.is_hidden |= defined.any(|table| self.is_old(&table.tbl_name));
-        for from in expand_views::froms(select) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
                 let is_called_so = properties::called(table).is_some_and(|name| self.is_old(name));
                 let is_renamed = match table {
                     SelectTable::Table(name, alias, _) => {

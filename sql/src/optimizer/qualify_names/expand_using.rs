@@ -1,18 +1,16 @@
 //! The tables of a FROM, and what joins them: USING and NATURAL become conditions that name both columns.
 
+use limbo_core::schema::Table;
 use turso_parser::ast::{
     As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Name, Operator, QualifiedName,
     SelectTable,
 };
 
-use limbo_core::schema::Table;
-
 use super::scope::{Column, Frame, Source};
 use super::{Names, Shown, unclear};
-use crate::ast::properties;
 use crate::ast::visit::Result;
-use crate::compat::expand_views;
-use crate::schema::{temporary, without_rowid};
+use crate::ast::{from_clause, properties, tables};
+use crate::context::temporary;
 
 impl Names<'_> {
     pub(super) fn from(
@@ -31,7 +29,7 @@ impl Names<'_> {
         }
         // The tables outside keep their names rather than those inside of subqueries.
         let mut called = Vec::new();
-        expand_views::tables(from, &mut |table| {
+        from_clause::tables(from, &mut |table| {
             let (SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias)) =
                 table
             else {
@@ -185,7 +183,7 @@ impl Names<'_> {
             return unclear();
         };
         let has_rowid = match &*table {
-            Table::BTree(table) => without_rowid::has_rowid(table),
+            Table::BTree(table) => tables::has_rowid(table),
             _ => false,
         };
         let columns = table.columns().iter().map(|column| {

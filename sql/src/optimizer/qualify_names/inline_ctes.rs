@@ -8,10 +8,10 @@ use turso_parser::ast::{Expr, Materialized, Name, QualifiedName, Select, SelectT
 
 use super::scope::{Definition, Frame};
 use super::{Names, Shown, unclear};
+use crate::ast::from_clause;
 use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::compat::expand_views;
 
 /// How many subqueries may come of the tables that WITHs define.
 const MOST_COPIES: usize = 512;
@@ -59,8 +59,8 @@ impl Visitor for Mentions {
             self.hidden
                 .push(table.tbl_name.as_str().to_ascii_lowercase());
         }
-        for from in expand_views::froms(select) {
-            expand_views::tables(from, &mut |table| {
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
                 if let SelectTable::Table(name, ..) = table {
                     self.note(name);
                 }

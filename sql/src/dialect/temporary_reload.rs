@@ -13,9 +13,9 @@ use limbo_core::{
     Connection, LimboError, MAIN_DB_ID, PreparedProgram, QueryMode, Statement, TEMP_DB_ID,
 };
 
-use super::ROOT;
 use crate::ast::visit::Result;
 use crate::budget;
+use crate::context::temporary::ROOT;
 use crate::transaction::Nested;
 
 thread_local! {

@@ -5,19 +5,15 @@
 //! unqualified name is looked up in its root namespace, as in a session without temporary objects; [`locate`] resolves qualified
 //! names. The engine's own temporary schema gets its [`temporary_schema`] by a reload.
 
-pub(crate) mod engine;
-
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use limbo_core::alloc::TryClone;
 use limbo_core::schema::{Schema, Table, View};
-use limbo_core::{Connection, LimboError, NamespaceId, PrepareContext, SymbolTable, Value};
-use turso_parser::ast::{AlterTable, Name, QualifiedName, Stmt, TriggerCmd, Update};
+use limbo_core::{LimboError, NamespaceId, PrepareContext, Value};
+use turso_parser::ast::{AlterTable, Name, QualifiedName, Stmt, Update};
 
-use crate::ast::visit::Result;
-use crate::dialect::temporary_schema;
-use crate::transaction::Nested;
+use super::{Result, corrections};
 
 pub(crate) const ROOT: NamespaceId = NamespaceId::ROOT;
 /// The namespace of a visible schema that lists the temporary tables and views.
@@ -25,26 +21,26 @@ const TEMPORARY: &str = "temp";
 /// The namespace of a visible schema that holds the permanent objects which temporary ones hide.
 const HIDDEN: &str = "hidden";
 /// An empty namespace that marks the copy of the temporary schema.
-const COPY: &str = "copy";
+pub(crate) const COPY: &str = "copy";
 
 /// A session's copy of its temporary schema.
 #[derive(Default)]
 pub(crate) struct Temporary {
     /// The session has compiled a statement that creates a temporary object.
-    is_used: AtomicBool,
+    pub(crate) is_used: AtomicBool,
     cache: Mutex<Cache>,
-    loaded: Mutex<temporary_schema::Loaded>,
+    loaded: Mutex<corrections::Loaded>,
 }
 
 #[derive(Default)]
 pub(crate) struct Cache {
     /// The engine changes this with every change of a schema, and with every rollback of one.
-    context: Option<PrepareContext>,
+    pub(crate) context: Option<PrepareContext>,
     pub(crate) rows: Vec<Vec<Value>>,
     /// None if there are no temporary objects.
-    own: Option<Arc<Schema>>,
+    pub(crate) own: Option<Arc<Schema>>,
     /// The visible schema, and the main schema that it was built from.
-    visible: Option<(Weak<Schema>, Arc<Schema>)>,
+    pub(crate) visible: Option<(Weak<Schema>, Arc<Schema>)>,
 }
 
 /// The schemas in which the names of one statement are resolved.
@@ -59,7 +55,7 @@ impl Temporary {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn loaded(&self) -> MutexGuard<'_, temporary_schema::Loaded> {
+    pub(crate) fn loaded(&self) -> MutexGuard<'_, corrections::Loaded> {
         self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -67,44 +63,6 @@ impl Temporary {
     pub(crate) fn schema(&self) -> Option<Arc<Schema>> {
         let is_used = self.is_used.load(Ordering::Relaxed);
         is_used.then(|| self.cache().own.clone()).flatten()
-    }
-
-    /// Updates the copy before `stmt` is compiled.
-    pub(crate) fn refresh(&self, connection: &Arc<Connection>, stmt: &Stmt) -> Result {
-        if !self.is_used.load(Ordering::Relaxed) {
-            self.is_used.store(creates(stmt), Ordering::Relaxed);
-            return Ok(());
-        }
-        // Reading the schema table takes a snapshot, and a transaction that takes one too early cannot write. A transaction
-        // without a snapshot has changed no schema, so the copy that was made for its BEGIN is still valid.
-        let in_transaction = !connection.get_auto_commit();
-        let nested = in_transaction.then(|| Nested::query(connection));
-        let ends = matches!(
-            stmt,
-            Stmt::Commit { .. } | Stmt::Rollback { .. } | Stmt::Release { .. }
-        );
-        let context = Some(PrepareContext::from_connection(connection));
-        if ends || matches!(nested, Some(None)) || self.cache().context == context {
-            return Ok(());
-        }
-        self.read(connection)
-    }
-
-    pub(crate) fn read(&self, connection: &Arc<Connection>) -> Result {
-        let context = Some(PrepareContext::from_connection(connection));
-        let query = "SELECT type, name, tbl_name, rootpage, sql FROM temp.sqlite_schema";
-        let rows = connection.prepare(query)?.run_collect_rows()?;
-        let mut cache = self.cache();
-        if cache.rows != rows {
-            let own = (!rows.is_empty()).then(|| load(&rows)).transpose()?;
-            *cache = Cache {
-                rows,
-                own: own.map(Arc::new),
-                ..Cache::default()
-            };
-        }
-        cache.context = context;
-        Ok(())
     }
 
     /// Whether an unqualified name refers to a temporary table or view.
@@ -170,7 +128,7 @@ fn is(qualifier: Option<&Name>, schema: &str) -> bool {
 }
 
 /// Whether a statement creates a temporary object. Indexes, and triggers without the keyword, need a temporary table first.
-fn creates(stmt: &Stmt) -> bool {
+pub(crate) fn creates(stmt: &Stmt) -> bool {
     match stmt {
         Stmt::CreateTable {
             temporary,
@@ -194,33 +152,6 @@ fn creates(stmt: &Stmt) -> bool {
 /// Whether a statement creates a temporary trigger; `on_temporary` says whether its table is temporary.
 pub(crate) fn creates_trigger(stmt: &Stmt, on_temporary: bool) -> bool {
     matches!(stmt, Stmt::CreateTrigger { .. }) && (on_temporary || creates(stmt))
-}
-
-/// Refuses a write to the temporary schema table. The engine protects the schema table only under its permanent names.
-pub(crate) fn check_schema_table(stmt: &Stmt) -> Result {
-    let check = |table: &Name| {
-        let mut names = ["sqlite_temp_master", "sqlite_temp_schema"].into_iter();
-        match names.any(|name| name.eq_ignore_ascii_case(table.as_str())) {
-            true => Err(LimboError::ParseError(
-                "table sqlite_temp_master may not be modified".to_owned(),
-            )),
-            false => Ok(()),
-        }
-    };
-    match stmt {
-        Stmt::Insert { tbl_name, .. }
-        | Stmt::Update(Update { tbl_name, .. })
-        | Stmt::Delete { tbl_name, .. } => check(&tbl_name.name),
-        Stmt::CreateTrigger { commands, .. } => {
-            commands.iter().try_for_each(|command| match command {
-                TriggerCmd::Insert { tbl_name, .. }
-                | TriggerCmd::Update { tbl_name, .. }
-                | TriggerCmd::Delete { tbl_name, .. } => check(tbl_name),
-                TriggerCmd::Select(_) => Ok(()),
-            })
-        }
-        _ => Ok(()),
-    }
 }
 
 pub(crate) fn is_target(own: &Schema, stmt: &Stmt) -> bool {
@@ -259,68 +190,6 @@ pub(crate) fn is_target(own: &Schema, stmt: &Stmt) -> bool {
 pub(crate) fn defines(own: &Schema, name: &str) -> bool {
     let table = own.get_btree_table(ROOT, name);
     table.is_some_and(|table| table.root_page != 1) || own.get_view(ROOT, name).is_some()
-}
-
-/// Builds a schema from the rows of its schema table, as the engine does. An index, trigger or view may have become invalid since it
-/// was created; that must not fail every statement of the session.
-fn load(rows: &[Vec<Value>]) -> Result<Schema> {
-    let mut schema = Schema::with_options(false, &crate::dialect::Dialect)?;
-    schema.add_namespace(NamespaceId::new(1), COPY);
-    let symbols = SymbolTable::new();
-    let (mut indexes, mut automatic) = Default::default();
-    let (mut roots, mut index_roots, mut materialized) = Default::default();
-    for row in rows {
-        let [kind, name, table, root, sql] = row.as_slice() else {
-            continue;
-        };
-        let [kind, name, table] = [kind, name, table].map(|it| it.to_text().unwrap_or_default());
-        let loaded = schema.handle_schema_row(
-            kind,
-            name,
-            table,
-            root.as_int().unwrap_or_default(),
-            sql.to_text(),
-            &symbols,
-            &mut indexes,
-            &mut automatic,
-            &mut roots,
-            &mut index_roots,
-            &mut materialized,
-            &|_| None,
-            &crate::dialect::Dialect,
-        );
-        match (loaded, kind, sql.to_text()) {
-            (Err(error), "table", _) => return Err(error),
-            (Err(error), "view", Some(sql)) => {
-                schema.add_view(ROOT, unresolved_view(name, sql).ok_or(error)?)?
-            }
-            _ => {}
-        }
-    }
-    if let Err(error) = schema.populate_indices(&symbols, indexes, automatic, false) {
-        log::debug!(error:%; "a temporary index is unknown to the rewrites");
-    }
-    Ok(schema)
-}
-
-/// A view whose columns the engine cannot list.
-pub(crate) fn unresolved_view(name: &str, sql: &str) -> Option<View> {
-    let Stmt::CreateView {
-        select, columns, ..
-    } = crate::dialect::definition(sql)?
-    else {
-        return None;
-    };
-    let names = columns
-        .iter()
-        .map(|column| column.col_name.as_str().to_owned());
-    Some(View {
-        name: name.to_owned(),
-        sql: sql.to_owned(),
-        select_stmt: select,
-        columns: Vec::new(),
-        explicit_columns: names.collect(),
-    })
 }
 
 /// Builds the visible schema.

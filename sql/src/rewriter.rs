@@ -6,8 +6,8 @@ use std::sync::Arc;
 use limbo_core::MemoryIO;
 use turso_parser::ast::Cmd;
 
-use super::{Dialect, SessionContext};
 use crate::database::{connect, open_engine};
+use crate::dialect::{Dialect, SessionContext};
 use crate::error::Error;
 use crate::guard;
 
@@ -49,7 +49,7 @@ impl Rewriter {
     pub fn rewrite(&self, sql: &str) -> Result<Option<String>, Error> {
         let place = guard::inspect(sql)?.place;
         let sql = sql.get(place).unwrap_or_default();
-        let quoted = super::with_quotes(sql)?;
+        let quoted = crate::dialect::with_quotes(sql)?;
         let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
         let parse = || limbo_core::Dialect::parse(&Dialect, sql);
         let (parsed, _) = self.0.with_context(sql.as_ptr().addr(), parse);

@@ -1,4 +1,4 @@
-//! Keeps the [checks](super::bytecode) in a statement that is compiled again after the schema has changed.
+//! Keeps the [checks](crate::functions::bytecode) in a statement that is compiled again after the schema has changed.
 //!
 //! The engine recompiles an outdated statement inside `step` and runs the new program at once, without checks. A program can only be
 //! exchanged together with its statement, whose bound parameters cannot be read. So when the engine asks the dialect to parse the outdated
@@ -15,8 +15,9 @@ use limbo_core::{
 };
 use turso_parser::ast::Cmd;
 
-use super::arguments::Result;
-use crate::dialect::context::{SessionContext, StatementInfo};
+use super::StatementInfo;
+use crate::ast::visit::Result;
+use crate::context::SessionContext;
 use crate::{budget, transaction};
 
 /// The engine's own limit on recompilations in one step.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use limbo_core::{Connection, NamespaceId, Numeric, Value};
 
-use super::Result;
-use crate::dialect::SessionContext;
+use crate::ast::visit::Result;
+use crate::context::SessionContext;
+use crate::error::Error;
 use crate::parser::schema_text;
 use crate::transaction::Nested;
 
@@ -14,23 +15,23 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// A row of `sqlite_schema`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Row {
+pub(crate) struct Row {
     /// It is a row of `sqlite_temp_schema`.
-    pub(super) is_temporary: bool,
-    pub(super) rowid: i64,
-    pub(super) kind: String,
-    pub(super) name: String,
-    pub(super) table: String,
-    pub(super) sql: Option<String>,
+    pub(crate) is_temporary: bool,
+    pub(crate) rowid: i64,
+    pub(crate) kind: String,
+    pub(crate) name: String,
+    pub(crate) table: String,
+    pub(crate) sql: Option<String>,
 }
 
 impl Row {
-    pub(super) fn database(&self) -> &'static str {
+    pub(crate) fn database(&self) -> &'static str {
         database(self.is_temporary)
     }
 
     /// Returns a name as it is stored in this row's schema table. No other node reads the temporary one.
-    pub(super) fn spelled(&self, client: &SessionContext, name: &str) -> String {
+    pub(crate) fn spelled(&self, client: &SessionContext, name: &str) -> String {
         match self.is_temporary {
             true => name.to_owned(),
             false => client.spelled(name),
@@ -38,7 +39,7 @@ impl Row {
     }
 
     /// Whether the text contains this name or word.
-    pub(super) fn mentions(&self, name: &str) -> bool {
+    pub(crate) fn mentions(&self, name: &str) -> bool {
         self.sql
             .as_deref()
             .is_some_and(|sql| schema_text::mentions(sql, name))
@@ -55,7 +56,7 @@ pub(crate) fn has_temporary_schema(connection: &Connection) -> bool {
     databases.any(|(_, name, _)| name == database(true))
 }
 
-pub(super) fn text_value(text: &str) -> Value {
+pub(crate) fn text_value(text: &str) -> Value {
     Value::build_text(text.to_owned())
 }
 
@@ -73,7 +74,7 @@ pub(crate) fn nested(connection: &Arc<Connection>, sql: &str, values: &[Value]) 
 }
 
 /// The last rowid of the main or the temporary schema.
-pub(super) fn last_row(connection: &Arc<Connection>, is_temporary: bool) -> Result<i64> {
+pub(crate) fn last_row(connection: &Arc<Connection>, is_temporary: bool) -> Result<i64> {
     if is_temporary && !has_temporary_schema(connection) {
         return Ok(0);
     }
@@ -89,12 +90,12 @@ pub(super) fn last_row(connection: &Arc<Connection>, is_temporary: bool) -> Resu
 }
 
 /// Returns the rows of the main schema whose rowid is greater than `last`.
-pub(super) fn rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
+pub(crate) fn rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
     read(connection, false, last)
 }
 
 /// The same for the temporary schema.
-pub(super) fn temporary_rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
+pub(crate) fn temporary_rows(connection: &Arc<Connection>, last: i64) -> Result<Vec<Row>> {
     match has_temporary_schema(connection) {
         true => read(connection, true, last),
         false => Ok(Vec::new()),
@@ -102,7 +103,7 @@ pub(super) fn temporary_rows(connection: &Arc<Connection>, last: i64) -> Result<
 }
 
 /// The rows of both schemas.
-pub(super) fn all_rows(connection: &Arc<Connection>) -> Result<Vec<Row>> {
+pub(crate) fn all_rows(connection: &Arc<Connection>) -> Result<Vec<Row>> {
     Ok([rows(connection, 0)?, temporary_rows(connection, 0)?].concat())
 }
 
@@ -139,7 +140,7 @@ fn read(connection: &Arc<Connection>, is_temporary: bool, last: i64) -> Result<V
 }
 
 /// Whether the main or the temporary schema has the table `sqlite_sequence`.
-pub(super) fn has_counters(connection: &Arc<Connection>, is_temporary: bool) -> Result<bool> {
+pub(crate) fn has_counters(connection: &Arc<Connection>, is_temporary: bool) -> Result<bool> {
     const NAME: &str = "sqlite_sequence";
     Ok(match is_temporary {
         true => temporary_rows(connection, 0)?
@@ -150,7 +151,7 @@ pub(super) fn has_counters(connection: &Arc<Connection>, is_temporary: bool) -> 
 }
 
 /// The name of an index's table as it was written.
-pub(super) fn table_name(connection: &Arc<Connection>, index: &Row) -> Result<Option<String>> {
+pub(crate) fn table_name(connection: &Arc<Connection>, index: &Row) -> Result<Option<String>> {
     let select = format!(
         "SELECT name FROM {}.sqlite_schema WHERE type = 'table' AND name = ?1 COLLATE NOCASE",
         index.database()
@@ -165,7 +166,7 @@ pub(super) fn table_name(connection: &Arc<Connection>, index: &Row) -> Result<Op
 }
 
 /// Updates the names and the text of a schema row.
-pub(super) fn put(connection: &Arc<Connection>, now: &Row, wanted: &Row) -> Result {
+pub(crate) fn put(connection: &Arc<Connection>, now: &Row, wanted: &Row) -> Result {
     if (&now.name, &now.table, &now.sql) == (&wanted.name, &wanted.table, &wanted.sql) {
         return Ok(());
     }
@@ -206,7 +207,28 @@ pub(crate) fn remove(
 }
 
 /// Makes the engine reload the schema. The open transaction must already have written.
-pub(super) fn reload_schema(connection: &Arc<Connection>) -> Result {
+pub(crate) fn reload_schema(connection: &Arc<Connection>) -> Result {
     let version = connection.read_schema_version()?;
     connection.write_schema_version(version.wrapping_add(1))
+}
+
+/// Runs `act` in the open transaction, or in a new one that the statement `begin` starts. If `act` starts with a
+/// [nested] statement, `begin` must be `BEGIN IMMEDIATE`.
+pub(crate) fn begun<T>(
+    connection: &Arc<Connection>,
+    begin: &str,
+    act: impl FnOnce() -> std::result::Result<T, Error>,
+) -> std::result::Result<T, Error> {
+    if !connection.get_auto_commit() {
+        return act();
+    }
+    connection.execute(begin)?;
+    let done = act().and_then(|done| {
+        connection.execute("COMMIT")?;
+        Ok(done)
+    });
+    if done.is_err() && !connection.get_auto_commit() {
+        connection.execute("ROLLBACK")?;
+    }
+    done
 }

@@ -6,12 +6,11 @@ use limbo_core::Connection;
 use limbo_core::schema::BTreeTable;
 use turso_parser::ast::Name;
 
-use super::Result;
 use super::schema_rows::{Row, temporary_rows};
-use crate::dialect;
+use crate::ast::visit::Result;
 
 /// Returns the definition of the temporary table that a name refers to, if any. `database` is the name's qualifier.
-pub(crate) fn table(
+pub(crate) fn temporary_table(
     connection: &Arc<Connection>,
     database: Option<&Name>,
     name: &Name,
@@ -21,17 +20,16 @@ pub(crate) fn table(
 }
 
 /// The session's temporary tables.
-pub(crate) fn tables(connection: &Arc<Connection>) -> Result<Vec<BTreeTable>> {
+pub(crate) fn temporary_tables(connection: &Arc<Connection>) -> Result<Vec<BTreeTable>> {
     let rows = temporary_rows(connection, 0)?;
     let tables = rows.iter().filter(|row| row.kind == "table");
-    let definitions = tables.filter_map(|row| dialect::definition(row.sql.as_deref()?));
-    definitions
-        .map(|stmt| dialect::understood_table(stmt, 0))
-        .collect()
+    let dialect = connection.dialect();
+    let texts = tables.filter_map(|row| row.sql.as_deref());
+    texts.map(|sql| dialect.parse_table_sql(sql, 0)).collect()
 }
 
 /// The table among `rows` that a name refers to. A temporary table hides a permanent one.
-pub(super) fn find_table<'r>(
+pub(crate) fn find_table<'r>(
     rows: &'r [Row],
     database: Option<&Name>,
     name: &Name,

@@ -5,27 +5,31 @@
 //! so beforehand, for the thread and the text in question, and learns afterwards what was found out. What the engine parses for
 //! itself meanwhile is none of ours.
 
+pub(crate) mod corrections;
+pub(crate) mod counters;
+pub(crate) mod pending_keys;
+pub(crate) mod schema_cache;
+pub(crate) mod settings;
+pub(crate) mod temporary;
+pub(crate) mod top_n_keys;
+
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use limbo_core::Connection;
 use limbo_core::schema::Schema;
+use limbo_core::{Connection, LimboError};
 use turso_parser::ast::Stmt;
 
-use super::stored_ast::RewrittenSchemas;
-use crate::compat::declared_types::Shown;
-use crate::compat::instead_of_ddl::ViewTriggers;
-use crate::ddl::Definition;
-use crate::foreign_keys::deferred_violations::PendingKeys;
-use crate::foreign_keys::mismatch;
-use crate::foreign_keys::self_referencing::Tree;
-use crate::functions::last_insert_rowid::LastRowid;
-use crate::functions::total_changes::TotalChanges;
-use crate::optimizer::top_n_sort::First;
-use crate::pragma::{Change, Settings, catalog};
-use crate::schema::sqlite_sequence::Counter;
-use crate::schema::temporary::Temporary;
+use counters::{LastRowid, TotalChanges};
+use pending_keys::PendingKeys;
+use schema_cache::{LastSchema, RewrittenSchemas, SchemaCache};
+use settings::{Change, Settings};
+use temporary::Temporary;
+use top_n_keys::First;
+
+pub(crate) type Result<T = ()> = std::result::Result<T, LimboError>;
 
 thread_local! {
     static ASKED: RefCell<Option<Asked>> = const { RefCell::new(None) };
@@ -45,44 +49,21 @@ pub(crate) struct SessionContext {
     settings_matter: AtomicBool,
     /// The last schema whose foreign keys were [deferred](crate::foreign_keys::defer_pragma).
     pub(crate) deferred: LastSchema,
-    pub(crate) mismatches: mismatch::Found,
+    pub(crate) mismatches: SchemaCache,
+    pub(crate) hazards: SchemaCache,
+    /// Tables on which the session may have temporary triggers, in lowercase. These triggers are not in the schema, so a write to such
+    /// a table may have any effect.
+    pub(crate) triggered: Mutex<BTreeSet<String>>,
     /// Of the open transaction.
     pub(crate) owed: PendingKeys,
     /// Of the row that a statement writes.
     pub(crate) left: PendingKeys,
 }
 
-/// Remembers a schema that something was done for.
-#[derive(Default)]
-pub(crate) struct LastSchema(Mutex<Weak<Schema>>);
-
-/// What was found out about a statement while it was parsed.
-#[derive(Debug, Default)]
-pub(crate) struct StatementInfo {
-    /// The columns of the schema that its result shows, where the engine does not know them.
-    pub(crate) declared: Option<Vec<Option<Shown>>>,
-    /// It inserts into a table without rowid, so that the session's last rowid stays as it is.
-    pub(crate) keeps_rowid: bool,
-    /// A change that the session is to make itself. Then the statement is not for the engine.
-    pub(crate) triggers: Option<ViewTriggers>,
-    /// What it does to the schema.
-    pub(crate) definition: Option<Arc<Definition>>,
-    /// Foreign keys that are deferred may act because of it.
-    pub(crate) acts: bool,
-    /// It deletes rows that refer to others of their table.
-    pub(crate) tree: Option<Arc<Tree>>,
-    /// The counter that it leaves, if [its name is to be seen to](crate::schema::sqlite_sequence).
-    pub(crate) counter: Option<Counter>,
-    /// It changes counters by itself.
-    pub(crate) changes_counters: bool,
-}
-
 struct Asked {
     client: Arc<SessionContext>,
     /// Where the text stands in memory. It is only compared.
     text: usize,
-    /// None before the text was parsed.
-    findings: Option<StatementInfo>,
     /// Of the run that begins.
     first: First,
 }
@@ -108,7 +89,9 @@ impl SessionContext {
             settings: Mutex::default(),
             settings_matter: AtomicBool::new(false),
             deferred: LastSchema::default(),
-            mismatches: mismatch::Found::default(),
+            mismatches: SchemaCache::default(),
+            hazards: SchemaCache::default(),
+            triggered: Mutex::default(),
             owed: PendingKeys::default(),
             left: PendingKeys::default(),
         })
@@ -142,7 +125,7 @@ impl SessionContext {
 
     /// Whether all foreign keys are deferred at the moment.
     pub(crate) fn defers_keys(&self) -> bool {
-        !self.connection.get_auto_commit() && self.is_on(catalog::DEFER_FOREIGN_KEYS)
+        !self.connection.get_auto_commit() && self.is_on(settings::DEFER_FOREIGN_KEYS)
     }
 
     /// Makes the engine compile each prepared statement again, which it does after any change of a setting.
@@ -159,29 +142,21 @@ impl SessionContext {
 
     /// Whether the rewrites that only save time are applied to the client's statements.
     pub(crate) fn optimizes(&self) -> bool {
-        !self.settings_matter.load(Ordering::Relaxed) || self.settings().is_on(catalog::OPTIMIZER)
+        !self.settings_matter.load(Ordering::Relaxed) || self.settings().is_on(settings::OPTIMIZER)
     }
 
-    /// Does something during which the engine may parse the text at address `text` for this client. If it has, what was found out
-    /// comes with it.
-    pub(crate) fn with_context<T>(
-        self: &Arc<Self>,
-        text: usize,
-        act: impl FnOnce() -> T,
-    ) -> (T, Option<StatementInfo>) {
+    /// Does something during which the engine may parse the text at address `text` for this client.
+    pub(crate) fn enter<T>(self: &Arc<Self>, text: usize, act: impl FnOnce() -> T) -> T {
         let asked = Asked {
             client: Arc::clone(self),
             text,
-            findings: None,
             first: First::default(),
         };
         let _until = Until(ASKED.replace(Some(asked)));
-        let result = act();
-        let findings = ASKED.with_borrow_mut(|asked| asked.as_mut()?.findings.take());
-        (result, findings)
+        act()
     }
 
-    /// Whether the trees of this schema are known to be exchanged; see [`kept`](super::stored_ast).
+    /// Whether the trees of this schema are known to be exchanged; see [`kept`](crate::dialect::stored_ast).
     pub(crate) fn understands(&self, schema: &Arc<Schema>) -> bool {
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if Weak::as_ptr(&last) == Arc::as_ptr(schema) {
@@ -200,24 +175,6 @@ impl SessionContext {
     }
 }
 
-impl LastSchema {
-    /// Whether the schema is another than the last time.
-    pub(crate) fn is_replaced_by(&self, schema: &Arc<Schema>) -> bool {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_new = Weak::as_ptr(&seen) != Arc::as_ptr(schema);
-        if is_new {
-            // As long as somebody remembers where it stands, no other can stand there.
-            *seen = Arc::downgrade(schema);
-        }
-        is_new
-    }
-
-    /// Has the next one be another.
-    pub(crate) fn forget(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Weak::new();
-    }
-}
-
 /// For whom this text is to be understood as SQLite does.
 pub(crate) fn client(text: &str) -> Option<Arc<SessionContext>> {
     ASKED.with_borrow(|asked| {
@@ -229,16 +186,6 @@ pub(crate) fn client(text: &str) -> Option<Arc<SessionContext>> {
 /// For whom the engine is at work on this thread.
 pub(crate) fn running() -> Option<Arc<SessionContext>> {
     ASKED.with_borrow(|asked| Some(Arc::clone(&asked.as_ref()?.client)))
-}
-
-/// Leaves what was found out for the session.
-pub(crate) fn tell(findings: StatementInfo) {
-    ASKED.with_borrow_mut(|asked| {
-        if let Some(asked) = asked {
-            asked.findings = Some(findings);
-            asked.first = First::default();
-        }
-    });
 }
 
 /// Does something with what the query that runs has noted of its first rows. There is nothing once it has given one.

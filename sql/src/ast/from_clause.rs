@@ -1,0 +1,24 @@
+//! Iteration over the tables of FROM clauses.
+
+use turso_parser::ast::{FromClause, OneSelect, Select, SelectTable};
+
+use super::properties;
+
+/// What a FROM takes its rows from, also inside of brackets.
+pub(crate) fn tables(from: &mut FromClause, act: &mut impl FnMut(&mut SelectTable)) {
+    let joined = from.joins.iter_mut().map(|join| &mut join.table);
+    for table in std::iter::once(&mut from.select).chain(joined) {
+        match &mut **table {
+            SelectTable::Sub(inner, _) => tables(inner, act),
+            table => act(table),
+        }
+    }
+}
+
+/// The FROMs of a query, without those of the queries inside.
+pub(crate) fn froms(select: &mut Select) -> impl Iterator<Item = &mut FromClause> {
+    properties::members(select).filter_map(|part| match part {
+        OneSelect::Select { from, .. } => from.as_mut(),
+        OneSelect::Values(_) => None,
+    })
+}

@@ -1,0 +1,69 @@
+//! Expression patterns that several rules recognize.
+
+use turso_parser::ast::Expr;
+
+use crate::functions::{BESIDE, Extreme};
+
+/// The column whose value [`BESIDE`] takes from a row, if the expression is that.
+pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
+    fn arguments(expr: &Expr) -> Option<(&str, &[Box<Expr>])> {
+        match expr {
+            Expr::FunctionCall { name, args, .. } => Some((name.as_str(), args.as_slice())),
+            _ => None,
+        }
+    }
+    let expr = match expr {
+        Expr::Collate(inner, _) => inner,
+        expr => expr,
+    };
+    let (BESIDE, [extreme]) = arguments(expr)? else {
+        return None;
+    };
+    let (_, [packed]) = arguments(extreme)? else {
+        return None;
+    };
+    let (_, [_key, value, ..]) = arguments(packed)? else {
+        return None;
+    };
+    Some(value)
+}
+
+/// Whether an expression may be an aggregate `max()` or `min()`.
+pub(crate) fn extreme(expr: &Expr) -> Option<Extreme> {
+    match expr {
+        Expr::FunctionCall {
+            name,
+            args,
+            filter_over,
+            ..
+        } if args.len() == 1 && filter_over.over_clause.is_none() => Extreme::named(name.as_str()),
+        _ => None,
+    }
+}
+
+/// Whether a comparison may change the value for the next one.
+pub(crate) fn case_converts_base(expr: &Expr) -> bool {
+    let Expr::Case {
+        base: Some(base),
+        when_then_pairs,
+        ..
+    } = expr
+    else {
+        return false;
+    };
+    let Some((_, earlier)) = when_then_pairs.split_last() else {
+        return false;
+    };
+    !is_column(base) && earlier.iter().any(|(when, _)| !is_given(when))
+}
+
+pub(crate) fn is_column(expr: &Expr) -> bool {
+    matches!(
+        expr,
+        Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..)
+    )
+}
+
+pub(crate) fn is_given(expr: &Expr) -> bool {
+    matches!(expr, Expr::Literal(_) | Expr::Variable(_))
+}

@@ -1,0 +1,54 @@
+//! Rewrites LIKE for `PRAGMA case_sensitive_like = ON`.
+
+use turso_parser::ast::{Expr, FunctionTail, LikeOperator, Name, UnaryOperator};
+
+use crate::ast::scope::Scope;
+use crate::ast::visit::{Descend, Result, Visitor};
+use crate::functions::like::FUNCTION;
+
+pub(crate) struct CaseSensitive;
+
+impl Visitor for CaseSensitive {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        match expr {
+            Expr::FunctionCall { name, .. } if name.as_str().eq_ignore_ascii_case("like") => {
+                *name = Name::exact(FUNCTION.to_owned());
+            }
+            Expr::Like {
+                op: LikeOperator::Like,
+                ..
+            } => {
+                let like = std::mem::replace(expr, Expr::Literal(turso_parser::ast::Literal::Null));
+                if let Expr::Like {
+                    lhs,
+                    not,
+                    rhs,
+                    escape,
+                    ..
+                } = like
+                {
+                    let call = Expr::FunctionCall {
+                        name: Name::exact(FUNCTION.to_owned()),
+                        distinctness: None,
+                        args: [rhs, lhs].into_iter().chain(escape).collect(),
+                        order_by: Vec::new(),
+                        within_group: Vec::new(),
+                        filter_over: FunctionTail {
+                            filter_clause: None,
+                            over_clause: None,
+                        },
+                    };
+                    *expr = if not {
+                        Expr::Unary(UnaryOperator::Not, Box::new(call))
+                    } else {
+                        call
+                    };
+                }
+            }
+            _ => {}
+        }
+        Ok(Descend::Yes)
+    }
+}

@@ -1,0 +1,62 @@
+//! The session's own values of `last_insert_rowid()` and `total_changes()`.
+
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Mutex, PoisonError};
+
+use limbo_core::Connection;
+
+/// The last rowid of a session, where the engine has another.
+#[derive(Debug, Default)]
+pub(crate) struct LastRowid(Mutex<Option<Hidden>>);
+
+#[derive(Debug, Clone, Copy)]
+struct Hidden {
+    engine: i64,
+    real: i64,
+}
+
+impl LastRowid {
+    fn hidden(&self) -> std::sync::MutexGuard<'_, Option<Hidden>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The session's last rowid.
+    pub(crate) fn get(&self, connection: &Connection) -> i64 {
+        let engine = connection.last_insert_rowid();
+        match *self.hidden() {
+            Some(hidden) if hidden.engine == engine => hidden.real,
+            _ => engine,
+        }
+    }
+
+    /// The engine's last rowid is that of a table without rowid; `real` was the last before.
+    pub(crate) fn hide(&self, connection: &Connection, real: i64) {
+        let engine = connection.last_insert_rowid();
+        *self.hidden() = (engine != real).then_some(Hidden { engine, real });
+    }
+
+    /// The engine's last rowid is right again.
+    pub(crate) fn show(&self) {
+        *self.hidden() = None;
+    }
+
+    /// Whether the engine's last rowid is not the session's.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.hidden().is_some()
+    }
+}
+
+/// The difference between the session's count and the engine's.
+#[derive(Debug, Default)]
+pub(crate) struct TotalChanges(AtomicI64);
+
+impl TotalChanges {
+    pub(crate) fn get(&self, connection: &Connection) -> i64 {
+        connection.total_changes() + self.0.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set(&self, connection: &Connection, total: i64) {
+        self.0
+            .store(total - connection.total_changes(), Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,90 @@
+//! Values that are remembered for one version of the schema.
+
+use std::any::Any;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use limbo_core::schema::Schema;
+
+/// Remembers a schema that something was done for.
+#[derive(Default)]
+pub(crate) struct LastSchema(Mutex<Weak<Schema>>);
+
+impl LastSchema {
+    /// Whether the schema is another than the last time.
+    pub(crate) fn is_replaced_by(&self, schema: &Arc<Schema>) -> bool {
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_new = Weak::as_ptr(&seen) != Arc::as_ptr(schema);
+        if is_new {
+            // As long as somebody remembers where it stands, no other can stand there.
+            *seen = Arc::downgrade(schema);
+        }
+        is_new
+    }
+
+    /// Has the next one be another.
+    pub(crate) fn forget(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Weak::new();
+    }
+}
+
+/// What the sessions of one database know of its schema.
+#[derive(Debug, Default)]
+pub(crate) struct RewrittenSchemas {
+    /// The schemas whose trees are exchanged.
+    schemas: Mutex<Vec<Weak<Schema>>>,
+    /// New names are written in small letters; see [`names`](crate::ddl::name_case).
+    small_names: AtomicBool,
+}
+
+impl RewrittenSchemas {
+    fn schemas(&self) -> MutexGuard<'_, Vec<Weak<Schema>>> {
+        self.schemas.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn write_small_names(&self, small: bool) {
+        self.small_names.store(small, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_small_names(&self) -> bool {
+        self.small_names.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn has(&self, schema: &Arc<Schema>) -> bool {
+        let known = self.schemas();
+        known
+            .iter()
+            .any(|known| Weak::as_ptr(known) == Arc::as_ptr(schema))
+    }
+
+    pub(crate) fn add(&self, schema: &Arc<Schema>) {
+        let mut known = self.schemas();
+        // As long as somebody remembers where one stands, no other can stand there.
+        known.retain(|known| known.strong_count() > 0);
+        known.push(Arc::downgrade(schema));
+    }
+}
+
+/// A value that is computed once for each version of the schema. Its type is private to the rule that owns the cache.
+#[derive(Default)]
+pub(crate) struct SchemaCache(Mutex<(Weak<Schema>, Option<Cached>)>);
+
+type Cached = Arc<dyn Any + Send + Sync>;
+
+impl SchemaCache {
+    pub(crate) fn get<T: Any + Send + Sync>(
+        &self,
+        schema: &Arc<Schema>,
+        compute: impl FnOnce(&Schema) -> T,
+    ) -> Arc<T> {
+        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if Weak::as_ptr(&cached.0) == Arc::as_ptr(schema)
+            && let Some(Ok(value)) = cached.1.clone().map(Arc::downcast)
+        {
+            return value;
+        }
+        let value = Arc::new(compute(schema));
+        *cached = (Arc::downgrade(schema), Some(value.clone()));
+        value
+    }
+}

@@ -1,0 +1,85 @@
+//! The heap of sort keys for a query with ORDER BY and LIMIT.
+
+use std::cmp::Ordering;
+use std::collections::BinaryHeap;
+
+use limbo_core::Value;
+
+/// If more rows are wanted, all are sorted.
+const MOST: usize = 10_000;
+
+/// If a key has more bytes, too.
+const LONGEST: usize = 1_000;
+
+/// The keys of rows that are sorted, as far as they are wanted.
+#[derive(Debug, Default)]
+pub(crate) struct First {
+    keys: BinaryHeap<Key>,
+    /// No row is left out.
+    wants_all: bool,
+    is_full: bool,
+}
+
+/// The one that comes last is the greatest.
+#[derive(Debug, PartialEq, Eq)]
+struct Key {
+    value: Value,
+    descends: bool,
+}
+
+impl Key {
+    fn order(&self, value: &Value) -> Ordering {
+        let order = self.value.cmp(value);
+        if self.descends {
+            order.reverse()
+        } else {
+            order
+        }
+    }
+}
+
+impl Ord for Key {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.order(&other.value)
+    }
+}
+
+impl PartialOrd for Key {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl First {
+    pub(crate) fn is_in_time(&self, value: &Value) -> bool {
+        let last = self.keys.peek().filter(|_| self.is_full);
+        last.is_none_or(|last| last.order(value) != Ordering::Less)
+    }
+
+    pub(crate) fn note(&mut self, value: &Value, descends: bool, wanted: usize) {
+        let bytes = match value {
+            Value::Text(text) => text.as_str().len(),
+            Value::Blob(blob) => blob.len(),
+            _ => 0,
+        };
+        if self.wants_all || wanted > MOST || bytes > LONGEST {
+            *self = Self {
+                wants_all: true,
+                ..Self::default()
+            };
+            return;
+        }
+        let last = self.keys.peek().filter(|_| self.is_full);
+        if last.is_some_and(|last| last.order(value) != Ordering::Greater) {
+            return;
+        }
+        self.keys.push(Key {
+            value: value.clone(),
+            descends,
+        });
+        if self.keys.len() > wanted {
+            self.keys.pop();
+        }
+        self.is_full = self.keys.len() >= wanted;
+    }
+}

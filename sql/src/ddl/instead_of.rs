@@ -1,0 +1,72 @@
+//! Creates and drops INSTEAD OF triggers.
+
+use std::num::NonZero;
+use std::sync::Arc;
+
+use limbo_core::{Connection, Value};
+
+use crate::ast::visit::Result;
+use crate::compat::instead_of_ddl::{Change, ViewTriggers, find};
+use crate::context::SessionContext;
+use crate::parser::schema_text;
+use crate::schema::schema_rows;
+use crate::transaction::Nested;
+
+fn insert(connection: &Arc<Connection>, database: &str, texts: [&str; 3]) -> Result {
+    let mut insert = {
+        // Clients are kept from this table.
+        let _nested = Nested::part(connection);
+        connection.prepare(format!(
+            "INSERT INTO {database}.sqlite_schema(type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)",
+        ))?
+    };
+    for (index, text) in (1..).zip(texts) {
+        if let Some(index) = NonZero::new(index) {
+            insert.bind_at(index, Value::build_text(text.to_owned()))?;
+        }
+    }
+    insert.run_ignore_rows()
+}
+
+impl ViewTriggers {
+    /// Makes the change, in the transaction that is open.
+    pub(crate) fn run(&self, client: &SessionContext) -> Result {
+        let connection = &client.connection;
+        let temporary = client.temporary.schema().filter(|_| self.is_temporary);
+        let schema = temporary.unwrap_or_else(|| connection.current_schema());
+        let database = crate::context::temporary::database_of(&schema);
+        match &self.change {
+            Change::Create {
+                name,
+                view,
+                if_not_exists,
+                sql,
+            } => {
+                let Some(view) = find(&schema, name, view, *if_not_exists)? else {
+                    return Ok(());
+                };
+                insert(connection, database, [name, &view, sql])?;
+                if !self.is_temporary {
+                    let version = connection.read_schema_version()?;
+                    return connection.write_schema_version(version.wrapping_add(1));
+                }
+                // A rollback restores the engine's temporary schema only if the engine itself has changed it.
+                connection.execute("CREATE TEMP VIEW ferrolite_changed AS SELECT 1")?;
+                connection.execute("DROP VIEW temp.ferrolite_changed")?;
+                crate::dialect::reload_temporary(client, &[])
+            }
+            Change::Drop { view, triggers } => {
+                drop(schema);
+                let triggers = triggers.iter().map(|trigger| ("trigger", trigger));
+                for (kind, name) in triggers.chain([("view", view)]) {
+                    connection.execute(format!(
+                        "DROP {kind} {database}.{}",
+                        schema_text::quoted(name)
+                    ))?;
+                    schema_rows::remove(connection, kind, name, self.is_temporary)?;
+                }
+                Ok(())
+            }
+        }
+    }
+}

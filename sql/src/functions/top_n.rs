@@ -1,0 +1,43 @@
+//! The functions that the top-N sort calls.
+
+use limbo_core::{Numeric, Value};
+
+use crate::context;
+
+/// Whether a row may be among the first.
+pub(crate) const IN_TIME: &str = "ferrolite_in_time";
+
+/// Notes a row that is sorted: its key, whether the greatest comes first, LIMIT and OFFSET.
+pub(crate) const SORTED: &str = "ferrolite_sorted";
+
+/// How many rows are wanted; as good as all if that is no number.
+fn sum(limits: &[Value]) -> usize {
+    let integer = |value: &Value| match value {
+        Value::Numeric(Numeric::Integer(integer)) => Some(*integer),
+        _ => None,
+    };
+    let limit = limits.first().and_then(integer);
+    let offset = limits.get(1).map_or(Some(0), integer);
+    let limit = limit.and_then(|limit| usize::try_from(limit).ok());
+    let offset = offset.map(|offset| usize::try_from(offset).unwrap_or(0));
+    let sum = limit
+        .zip(offset)
+        .and_then(|(limit, offset)| limit.checked_add(offset));
+    sum.unwrap_or(usize::MAX)
+}
+
+/// Answers one of the two functions; none if it is another.
+pub(crate) fn answer(name: &str, arguments: &[Value]) -> Option<Value> {
+    match (name, arguments) {
+        (IN_TIME, [key]) => {
+            let is_in_time = context::with_first(|first| first.is_in_time(key));
+            Some(Value::from_i64(is_in_time.unwrap_or(true).into()))
+        }
+        (SORTED, [key, descends, limits @ ..]) => {
+            let descends = *descends != Value::from_i64(0);
+            context::with_first(|first| first.note(key, descends, sum(limits)));
+            Some(Value::Null)
+        }
+        _ => None,
+    }
+}
