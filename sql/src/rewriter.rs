@@ -4,12 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 
 use limbo_core::MemoryIO;
-use turso_parser::ast::Cmd;
 
 use crate::database::{connect, open_engine};
-use crate::dialect::{Dialect, SessionContext};
+use crate::dialect::{self, SessionContext};
 use crate::error::Error;
-use crate::guard;
+use crate::rule::RuleInfo;
 
 /// Says what the engine compiles in place of statements where a certain schema holds.
 ///
@@ -47,17 +46,40 @@ impl Rewriter {
     /// # Errors
     /// When it does not parse, or is refused. What else is wrong with it is found when it is compiled.
     pub fn rewrite(&self, sql: &str) -> Result<Option<String>, Error> {
-        let place = guard::inspect(sql)?.place;
-        let sql = sql.get(place).unwrap_or_default();
-        let quoted = crate::dialect::with_quotes(sql)?;
-        let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
-        let parse = || limbo_core::Dialect::parse(&Dialect, sql);
-        let (parsed, _) = self.0.with_context(sql.as_ptr().addr(), parse);
-        let (Some(Cmd::Stmt(stmt) | Cmd::Explain(stmt) | Cmd::ExplainQueryPlan { stmt, .. }), _) =
-            parsed?
-        else {
-            return Ok(None);
-        };
-        Ok(Some(stmt.to_string()))
+        self.0.rewrite(sql)
+    }
+
+    /// Returns all rules in the order in which they run, followed by the rules of the optimizer.
+    #[must_use]
+    pub fn rules() -> Vec<RuleInfo> {
+        dialect::rules()
+    }
+
+    /// Starts to record which rules fire, and switches the rules in `disabled` off. All others are on.
+    ///
+    /// This does not affect the bodies of triggers or the definitions of tables and indexes in the schema.
+    ///
+    /// ```
+    /// let rewriter = ferrolite_sql::Rewriter::new(&["CREATE TABLE t(a)"])?;
+    /// let sql = r#"SELECT "b" FROM t"#;
+    /// rewriter.trace_rules(&[])?;
+    /// rewriter.rewrite(sql)?;
+    /// assert_eq!(rewriter.take_fired_rules(), ["double_quoted_strings"]);
+    /// rewriter.trace_rules(&["double_quoted_strings"])?;
+    /// assert_eq!(rewriter.rewrite(sql)?.as_deref(), Some(sql));
+    /// # Ok::<(), ferrolite_sql::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    /// Returns an error with the code `SQLITE_MISUSE` if a name is not that of a [rule](Self::rules).
+    pub fn trace_rules(&self, disabled: &[&str]) -> Result<(), Error> {
+        self.0.trace_rules(disabled)
+    }
+
+    /// Returns the names of the rules that have fired since the last call or [`trace_rules`](Self::trace_rules), in order.
+    /// A rule fires when it changes or rejects a statement, or changes how the statement is run.
+    #[must_use]
+    pub fn take_fired_rules(&self) -> Vec<&'static str> {
+        self.0.take_fired_rules()
     }
 }

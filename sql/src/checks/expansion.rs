@@ -134,7 +134,7 @@ struct Measure<'s> {
 }
 
 /// A statement that has passed the check.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Measured {
     /// Its size after expansion.
     pub(crate) terms: u64,

@@ -24,7 +24,17 @@ use crate::schema::temporary_tables;
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// HAVING asks for groups: those of GROUP BY, or the one that an aggregate in the result makes of all rows.
-pub(crate) fn having(select: &mut Select, scope: &Scope<'_>) -> Result {
+pub(crate) struct HavingWithoutAggregate;
+
+impl Visitor for HavingWithoutAggregate {
+    const NEEDS_NAMES: bool = false;
+
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        having(select, outer)
+    }
+}
+
+fn having(select: &mut Select, scope: &Scope<'_>) -> Result {
     for part in properties::members(select) {
         let OneSelect::Select {
             columns,
@@ -173,7 +183,10 @@ pub(crate) fn table(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
 }
 
 /// The engine would panic on renaming a table-valued function, and leave the index of a redefined key column behind.
-pub(crate) fn altered(alter: &AlterTable, connection: &Arc<Connection>) -> Result {
+pub(crate) fn altered(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
+    let Stmt::AlterTable(alter) = stmt else {
+        return Ok(());
+    };
     let name = &alter.name;
     let schema = connection.current_schema();
     let Some(table) = schema.get_table(MAIN, name.name.as_str()) else {

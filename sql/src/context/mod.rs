@@ -16,12 +16,13 @@ pub(crate) mod top_n_keys;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError};
 use turso_parser::ast::Stmt;
 
+use crate::rule::Trace;
 use counters::{LastRowid, TotalChanges};
 use pending_keys::PendingKeys;
 use schema_cache::{LastSchema, RewrittenSchemas, SchemaCache};
@@ -58,6 +59,8 @@ pub(crate) struct SessionContext {
     pub(crate) owed: PendingKeys,
     /// Of the row that a statement writes.
     pub(crate) left: PendingKeys,
+    /// Set only by tests that switch rules off or record them.
+    pub(crate) trace: OnceLock<Trace>,
 }
 
 struct Asked {
@@ -94,6 +97,7 @@ impl SessionContext {
             triggered: Mutex::default(),
             owed: PendingKeys::default(),
             left: PendingKeys::default(),
+            trace: OnceLock::new(),
         })
     }
 

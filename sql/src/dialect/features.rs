@@ -5,7 +5,6 @@ use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 use crate::ast::scope::{self, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, patterns};
-use crate::checks::statements;
 use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
     subquery_column_names,
@@ -55,7 +54,8 @@ pub(super) struct Features {
     queries: usize,
     /// A WITH.
     pub(super) has_with: bool,
-    has_having: bool,
+    /// A HAVING clause.
+    pub(super) has_having: bool,
     has_aliases: bool,
     has_queries: bool,
 }
@@ -127,7 +127,6 @@ impl Visitor for Features {
         self.subqueries |= self.has_with;
         self.sorted_by |= order_by_names::may_concern(select);
         self.sorted |= prefer_filter_index::may_concern(select);
-        statements::having(select, outer)?;
         for from in from_clause::froms(select) {
             self.later |= on_forward_reference::may_concern(from, outer)?;
             from_clause::tables(from, &mut |table| {

@@ -13,8 +13,10 @@
 //! [`temporary`] objects hide permanent ones. Before anything is expanded, [`expansion`] checks the size of the result.
 
 mod features;
+mod inspect;
 mod pipeline;
 mod recompile;
+mod stages;
 mod statement_info;
 mod stored_ast;
 mod temporary_reload;
@@ -27,20 +29,14 @@ use limbo_core::schema::{BTreeTable, Schema};
 use limbo_core::{Connection, Func, LimboError, NamespaceId, SqliteDialect, Statement, Value};
 use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
 
-use crate::ast::work_limit;
-use crate::checks::{definitions, drop_column, statements};
-use crate::compat::{instead_of_ddl, instead_of_triggers, upsert_subquery};
-use crate::context::{self, settings, temporary};
-use crate::ddl::Definition;
-use crate::foreign_keys::self_referencing::{self, Tree};
-use crate::foreign_keys::{
-    defer_pragma, mismatch, parent_affinity, quoted_names, replace_reinsert,
-};
-use crate::functions;
-use crate::parser::{balance_and_or, definition, references_not_null, schema_text};
+use crate::checks::definitions;
+use crate::compat::upsert_subquery;
+use crate::foreign_keys::self_referencing::Tree;
+use crate::foreign_keys::{quoted_names, replace_reinsert};
+use crate::parser::{balance_and_or, definition, schema_text};
 use crate::pragma::schema_functions;
 use crate::schema::{autoincrement, create_table_text, without_rowid};
-use pipeline::rewrite;
+use crate::{context, functions};
 
 pub(crate) use crate::ast::tables::has_rowid;
 pub(crate) use crate::checks::expansion::check_stored_views;
@@ -63,6 +59,7 @@ pub(crate) use crate::foreign_keys::parent_affinity::{is_ours, may_miss_children
 pub(crate) use crate::foreign_keys::self_referencing::Orphans;
 pub(crate) use crate::functions::guard_functions;
 pub(crate) use crate::parser::bracket_identifiers::with_quotes;
+pub(crate) use pipeline::rules;
 pub(crate) use recompile::step as step_guarded;
 pub(crate) use statement_info::StatementInfo;
 pub(crate) use stored_ast::{
@@ -177,80 +174,12 @@ impl limbo_core::Dialect for Dialect {
         if let Some(parameters) = recompile::parse(sql) {
             return parameters;
         }
-        let client = context::client(sql);
-        if let Some(client) = &client {
-            // Others may have changed the schema. The engine looks for that only when it has the tree.
-            client.connection.maybe_update_schema();
-        }
-        let kept = match client {
-            Some(_) => create_table_text::kept(sql)?,
-            None => None,
+        let Some(client) = context::client(sql) else {
+            return stages::parse(sql, None);
         };
-        let altered = client
-            .as_ref()
-            .and_then(|_| references_not_null::in_alter(sql));
-        let (mut cmd, end, written) = match (&kept, &altered) {
-            (Some(kept), _) => (balance_and_or::parse(&kept.text)?.0, kept.next, &*kept.text),
-            (None, Some(altered)) => {
-                let (cmd, end) = balance_and_or::parse(&altered.text)?;
-                (cmd, altered.origin(end), &altered.text[..end])
-            }
-            (None, None) => {
-                let (cmd, end) = balance_and_or::parse(sql)?;
-                (cmd, end, &sql[..end])
-            }
-        };
-        let is_run = matches!(cmd, Some(Cmd::Stmt(_)));
-        if let Some(Cmd::Stmt(stmt) | Cmd::Explain(stmt) | Cmd::ExplainQueryPlan { stmt, .. }) =
-            &mut cmd
-            && let Some(client) = client
-        {
-            statements::check_schema_table(stmt)?;
-            client.temporary.refresh(&client.connection, stmt)?;
-            let on_temporary = client.temporary.is_target(stmt);
-            drop_column::check(stmt, &client)?;
-            stored_ast::before(&client, stmt)?;
-            instead_of_triggers::prepare(&client, stmt)?;
-            statements::table(stmt, &client.connection)?;
-            statements::added_reference(stmt, &client.connection)?;
-            if !on_temporary {
-                parent_affinity::before_replace(&client, stmt)?;
-            }
-            defer_pragma::see_to(&client)?;
-            mismatch::check(&client, stmt)?;
-            let schemas = client.temporary.over(client.connection.current_schema())?;
-            let schema = schemas.of_target(stmt);
-            replace_reinsert::check(schema, stmt)?;
-            if client.is_on(settings::RECURSIVE_TRIGGERS) {
-                replace_reinsert::check_recursion(schema, stmt)?;
-            }
-            temporary_schema::prepare(&client, stmt, &schemas)?;
-            let acts = replace_reinsert::acts_on_deferred(schema, stmt);
-            let tree = self_referencing::of(stmt, schema).filter(|_| !on_temporary);
-            let triggers = instead_of_ddl::take(stmt, &sql[..end], schema, on_temporary)?;
-            definitions::check(stmt, &sql[..end])?;
-            if temporary::creates(stmt) {
-                check_temporary_keys(stmt)?;
-            }
-            let definition = Definition::of(stmt, written, &client, schema).filter(|_| is_run);
-            if definition.as_ref().is_some_and(Definition::is_in_steps) {
-                *stmt = instead_of_ddl::nothing();
-            }
-            autoincrement::take(stmt)?;
-            if temporary::creates_trigger(stmt, on_temporary) {
-                pipeline::temporary_trigger(stmt, &schemas)?;
-            }
-            let findings =
-                work_limit::interruptible(|| pipeline::for_client(stmt, &client, &schemas))?;
-            statement_info::report(StatementInfo {
-                triggers,
-                definition: definition.map(Arc::new),
-                acts,
-                tree,
-                ..findings
-            });
-        }
-        Ok((cmd, end))
+        // Other sessions may have changed the schema. The engine checks for that only after parsing.
+        client.connection.maybe_update_schema();
+        stages::for_session(&client, sql)
     }
 
     fn parse_table_sql(&self, sql: &str, root_page: i64) -> Result<BTreeTable> {

@@ -1,244 +1,582 @@
-//! Which rewrites a statement gets, and in which order.
+//! The rule pipeline: every check and rewrite, in the order in which they run.
+//!
+//! Each rule receives the statement as the earlier rules have left it. Where the order matters, a comment gives the
+//! reason. The table is divided into [stages](super::stages), which differ in what their rules can see.
+//!
+//! Each rule has a golden script of the same name in `sql/tests/rules`. Unless the rule is an optimization, the script
+//! contains a canary: a case that the engine gets wrong when the rule is switched off.
 
-use limbo_core::schema::Schema;
+use std::sync::Arc;
+
 use turso_parser::ast::Stmt;
 
 use super::features::Features;
-use super::{SessionContext, StatementInfo};
-use crate::ast::scope::Scope;
-use crate::ast::visit::{self, Result};
-use crate::ast::{triggers, work_limit};
-use crate::checks::expansion::{self, Measured};
-use crate::checks::statements;
+use super::stages::{self, Analysis, Owner, Parse, Preparation, Rewrite, Text};
+use super::{stored_ast, temporary_schema};
+use crate::checks::{definitions, drop_column, expansion, statements};
 use crate::compat::{
     case_sensitive_like, declared_types, double_quoted_strings, expand_in_table, expand_views,
-    min_max_bare_columns, on_forward_reference, order_by_names, result_alias_in_subquery,
-    short_circuit, subquery_column_names, upsert_subquery, view_dml,
+    instead_of_ddl, instead_of_triggers, min_max_bare_columns, on_forward_reference,
+    order_by_names, result_alias_in_subquery, short_circuit, subquery_column_names,
+    upsert_subquery, view_dml,
 };
-use crate::context::settings;
-use crate::context::temporary::{self, Schemas};
+use crate::context::{settings, temporary};
+use crate::ddl::Definition;
+use crate::foreign_keys::{
+    defer_pragma, hazards, mismatch, parent_affinity, partial_indexes, replace_reinsert,
+    self_referencing,
+};
 use crate::optimizer::{self, join_order_for_limit, prefer_filter_index, top_n_sort};
-use crate::schema::{autoincrement, stored_columns, without_rowid};
+use crate::parser::{balance_and_or, references_not_null};
+use crate::rule::RuleKind::{Check, Compatibility, ForeignKeys, Optimization, Workaround};
+use crate::rule::{Rule, RuleInfo};
+use crate::schema::{autoincrement, create_table_text, stored_columns, without_rowid};
 use crate::workarounds::{
     blob_concat, case_affinity, cte_scope, expression_column_names, having_subquery,
     replace_index_entry, rowid_auto_index, upsert_replace_constraint,
 };
 
-/// The [steps](work_limit) that all rewrites of a statement may take: a fixed number, and some per term of the statement.
-const STEPS: u64 = 20_000_000;
-const STEPS_PER_TERM: u64 = 100;
-
-/// What a statement belongs to.
-#[derive(Clone, Copy)]
-enum Owner<'a> {
-    /// A permanent trigger, index or table. All sessions share its tree.
-    Schema,
-    /// A temporary trigger. Its tree outlives changes of the schema, so nothing is copied from there.
-    TemporaryTrigger(&'a Schemas),
-    SessionContext {
-        schemas: &'a Schemas,
-        optimizes: bool,
-        foreign_keys: bool,
+/// Stage 1: edits to the text of a client's statement, where the engine could not parse it or would store it wrongly.
+pub(super) const TEXT: &[Rule<Text<'static>>] = &[
+    Rule {
+        name: "create_table_text",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            it.table = create_table_text::kept(it.sql)?;
+            Ok(())
+        },
     },
-}
+    // For CREATE TABLE, `create_table_text` has made the same edit.
+    Rule {
+        name: "references_not_null",
+        kind: Workaround,
+        applies: |_| true,
+        apply: |it| {
+            it.alter = references_not_null::in_alter(it.sql);
+            Ok(())
+        },
+    },
+];
 
-/// Gives a statement of the main schema the tree that means to the engine what it means to SQLite. `scope` is what is in sight
-/// around it: the schema, and in a trigger NEW and OLD.
-pub(super) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<StatementInfo> {
-    rewrite_for(Owner::Schema, stmt, scope)
-}
-
-/// The same for any statement.
-fn rewrite_for(owner: Owner<'_>, stmt: &mut Stmt, scope: &Scope<'_>) -> Result<StatementInfo> {
-    let target = match owner {
-        Owner::Schema => scope.schema,
-        Owner::TemporaryTrigger(schemas) | Owner::SessionContext { schemas, .. } => {
-            schemas.of_target(stmt)
+/// Stage 2: recovery from errors of the engine's parser. It also runs for the engine's own statements.
+pub(super) const PARSE: &[Rule<Parse<'static>>] = &[Rule {
+    name: "expression_depth",
+    kind: Compatibility,
+    applies: |it| it.result.as_ref().is_err_and(balance_and_or::is_too_high),
+    apply: |it| {
+        if let Some(parsed) = balance_and_or::parse_too_high(it.sql) {
+            it.result = Ok(parsed);
         }
-    };
-    view_dml::rewrite(stmt, target)?;
-    let measured = expansion::check(stmt, scope.schema)?;
-    if let Owner::SessionContext {
-        schemas,
-        foreign_keys,
-        ..
-    } = owner
-    {
-        expansion::check_actions(stmt, schemas, foreign_keys)?;
-    }
-    let steps = STEPS + STEPS_PER_TERM * measured.terms;
-    work_limit::limited(steps, || apply(owner, stmt, scope, target, measured))
-}
+        Ok(())
+    },
+}];
 
-/// Runs the rewrites in their order. `target` is the schema of the table that the statement changes.
-fn apply(
-    owner: Owner<'_>,
-    stmt: &mut Stmt,
-    scope: &Scope<'_>,
-    target: &Schema,
-    measured: Measured,
-) -> Result<StatementInfo> {
-    let optimizes = match owner {
-        Owner::Schema => true,
-        Owner::TemporaryTrigger(_) => false,
-        Owner::SessionContext { optimizes, .. } => optimizes,
-    };
-    let mut survey = Features::of(stmt, scope)?;
-    // Before views are subqueries, too.
-    if (survey.starred || survey.quoted) && survey.subqueries {
-        visit::statement(stmt, scope, &mut subquery_column_names::Called)?;
-    }
-    if (survey.views || survey.in_table) && !matches!(owner, Owner::TemporaryTrigger(_)) {
-        expand_views::rewrite(stmt, scope)?;
-        survey = Features::of(stmt, scope)?;
-    }
-    if survey.unnamed {
-        visit::statement(
-            stmt,
-            scope,
-            &mut expression_column_names::Unnamed::default(),
-        )?;
-    }
-    if survey.in_table {
-        visit::statement(stmt, scope, &mut expand_in_table::InTable)?;
-    }
-    if survey.quoted && matches!(owner, Owner::TemporaryTrigger(_)) {
-        visit::statement(stmt, scope, &mut double_quoted_strings::WithoutTables)?;
-    } else if survey.quoted {
-        visit::statement(stmt, scope, &mut double_quoted_strings::QuotedText)?;
-    }
-    if survey.cases {
-        visit::statement(stmt, scope, &mut case_affinity::Cases)?;
-    }
-    if survey.aliased {
-        visit::statement(stmt, scope, &mut result_alias_in_subquery::Aliased)?;
-    }
-    if survey.later {
-        on_forward_reference::rewrite(stmt, scope)?;
-    }
-    if survey.fails {
-        short_circuit::rewrite(stmt, scope)?;
-    }
-    if upsert_subquery::may_concern(stmt) {
-        upsert_replace_constraint::rewrite(stmt, target)?;
-        upsert_subquery::rewrite(stmt, scope, matches!(owner, Owner::Schema))?;
-    }
-    replace_index_entry::rewrite(stmt, target)?;
-    stored_columns::check(stmt)?;
-    statements::deleted_row(stmt, target)?;
-    statements::reindexed(stmt, scope.schema)?;
-    without_rowid::check_target(stmt, target)?;
-    if survey.rowid {
-        visit::statement(stmt, scope, &mut without_rowid::NoRowid)?;
-    }
-    // Before queries are put together: it is the text that says what a column is.
-    let declared = (survey.indirect || survey.extremes)
-        .then(|| declared_types::types(stmt, scope))
-        .flatten();
-    // The text of a definition is made of its tree, and stays as it was written.
-    let defines = matches!(
-        stmt,
-        Stmt::CreateTable { .. } | Stmt::CreateIndex { .. } | Stmt::AlterTable(_)
-    );
-    if survey.rowid && !defines {
-        visit::statement(stmt, scope, &mut rowid_auto_index::RowidAlias)?;
-    }
-    if survey.joins_blobs && !defines {
-        visit::statement(
-            stmt,
-            scope,
-            &mut blob_concat::JoinedBlobs::new(scope.schema)?,
-        )?;
-    }
-    if survey.extremes {
-        visit::statement(stmt, scope, &mut min_max_bare_columns::Extremes)?;
-    }
-    if survey.sorted_by {
-        visit::statement(stmt, scope, &mut order_by_names::SortedBy::default())?;
-    }
-    if survey.having {
-        visit::statement(stmt, scope, &mut having_subquery::Having)?;
-    }
-    if survey.subqueries && optimizes {
-        optimizer::rewrite(stmt, scope, measured)?;
-    }
-    // A view may have brought the condition.
-    if optimizes && (survey.sorted || survey.subqueries) {
-        visit::statement(stmt, scope, &mut prefer_filter_index::Sought)?;
-    }
-    if survey.carried {
-        cte_scope::rewrite(stmt, scope)?;
-    }
-    if survey.has_with {
-        subquery_column_names::keep_case(stmt, scope);
-        measured.check_rewritten(stmt, scope.schema)?;
-    }
-    without_rowid::order(stmt, scope.schema);
-    Ok(StatementInfo {
-        declared,
-        keeps_rowid: without_rowid::is_target(stmt, target),
-        triggers: None,
-        definition: None,
-        acts: false,
-        tree: None,
-        counter: autoincrement::counter(stmt, target),
-        changes_counters: autoincrement::changes_counters(stmt),
-    })
-}
+/// Stage 3: adjustments to the engine's in-memory schema for a client's statement, and the checks that query the
+/// database. No reference to the schema is held during this stage, because each change would then copy it.
+pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
+    Rule {
+        name: "temp_schema_write",
+        kind: Check,
+        applies: |_| true,
+        apply: |it| statements::check_schema_table(it.stmt),
+    },
+    // Before every rule that resolves a name: a temporary object hides a permanent one.
+    Rule {
+        name: "temporary_objects",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            it.session
+                .temporary
+                .refresh(&it.session.connection, it.stmt)?;
+            it.on_temporary = it.session.temporary.is_target(it.stmt);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "drop_column",
+        kind: Check,
+        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
+        apply: |it| drop_column::check(it.stmt, it.session),
+    },
+    // Before `stored_asts`, so that a rejected statement leaves the triggers as they are.
+    Rule {
+        name: "unsupported_alter",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
+        apply: |it| statements::altered(it.stmt, &it.session.connection),
+    },
+    // Before the rules that change the schema for this statement: it removes internal triggers that it does not
+    // expect, and they mark their result as already rewritten.
+    Rule {
+        name: "stored_asts",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| stored_ast::before(it.session, it.stmt),
+    },
+    Rule {
+        name: "temporary_partial_index",
+        kind: ForeignKeys,
+        applies: |it| matches!(it.stmt, Stmt::CreateIndex { .. }),
+        apply: |it| partial_indexes::on_temporary_table(&it.session.connection, it.stmt),
+    },
+    Rule {
+        name: "parent_key_hazards",
+        kind: ForeignKeys,
+        applies: |_| true,
+        apply: |it| hazards::prepare(it.session, it.stmt),
+    },
+    // Adds the stand-in tables that `view_dml` inserts into.
+    Rule {
+        name: "instead_of_triggers",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| instead_of_triggers::prepare(it.session, it.stmt),
+    },
+    Rule {
+        name: "missing_table",
+        kind: Check,
+        applies: |_| true,
+        apply: |it| statements::table(it.stmt, &it.session.connection),
+    },
+    Rule {
+        name: "added_reference",
+        kind: Check,
+        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
+        apply: |it| statements::added_reference(it.stmt, &it.session.connection),
+    },
+    // For temporary tables, `temporary_corrections` adds the same triggers.
+    Rule {
+        name: "replace_triggers",
+        kind: ForeignKeys,
+        applies: |it| !it.on_temporary,
+        apply: |it| parent_affinity::before_replace(it.session, it.stmt),
+    },
+    // After the other changes of the schema: it remembers the address of the schema that it leaves.
+    Rule {
+        name: "defer_foreign_keys",
+        kind: ForeignKeys,
+        applies: |_| true,
+        apply: |it| defer_pragma::see_to(it.session),
+    },
+    Rule {
+        name: "foreign_key_mismatch",
+        kind: ForeignKeys,
+        applies: |_| true,
+        apply: |it| mismatch::check(it.session, it.stmt),
+    },
+];
 
-/// Rewrites a client's own statement.
-pub(super) fn for_client(
-    stmt: &mut Stmt,
-    client: &SessionContext,
-    schemas: &Schemas,
-) -> Result<StatementInfo> {
-    let schema = schemas.visible();
-    let optimizes = client.optimizes() && !temporary::hides_tables(schema);
-    let owner = Owner::SessionContext {
-        schemas,
-        optimizes,
-        foreign_keys: client.connection.foreign_keys_enabled(),
-    };
-    let scope = Scope::of(schema);
-    let findings = rewrite_for(owner, stmt, &scope)?;
-    if client.is_on(settings::CASE_SENSITIVE_LIKE) {
-        visit::statement(stmt, &scope, &mut case_sensitive_like::CaseSensitive)?;
-    }
-    if optimizes {
-        join_order_for_limit::rewrite(stmt, schema)?;
-        top_n_sort::rewrite(stmt, schema)?;
-    }
-    Ok(findings)
-}
+/// Stage 4: rules that need a client's statement as it was written, before views and subqueries are rewritten.
+pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
+    Rule {
+        name: "replace_reinsert",
+        kind: Workaround,
+        applies: |_| true,
+        apply: |it| replace_reinsert::check(it.target, it.stmt),
+    },
+    Rule {
+        name: "recursive_triggers",
+        kind: Workaround,
+        applies: |it| it.session.is_on(settings::RECURSIVE_TRIGGERS),
+        apply: |it| replace_reinsert::check_recursion(it.target, it.stmt),
+    },
+    Rule {
+        name: "temporary_corrections",
+        kind: ForeignKeys,
+        applies: |_| true,
+        apply: |it| temporary_schema::prepare(it.session, it.stmt, it.schemas),
+    },
+    Rule {
+        name: "deferred_actions",
+        kind: ForeignKeys,
+        applies: |_| true,
+        apply: |it| {
+            it.info.acts = replace_reinsert::acts_on_deferred(it.target, it.stmt);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "self_referencing",
+        kind: Optimization,
+        applies: |it| !it.on_temporary,
+        apply: |it| {
+            it.info.tree = self_referencing::of(it.stmt, it.target);
+            Ok(())
+        },
+    },
+    // Replaces the statement with a placeholder. Before `schema_text`, which must not also treat it as a schema
+    // change; `definitions` recognizes the placeholder and checks the text instead.
+    Rule {
+        name: "instead_of_ddl",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            it.info.triggers = instead_of_ddl::take(it.stmt, it.sent, it.target, it.on_temporary)?;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "definitions",
+        kind: Check,
+        applies: |_| true,
+        apply: |it| definitions::check(it.stmt, it.sent),
+    },
+    Rule {
+        name: "temporary_quoted_keys",
+        kind: ForeignKeys,
+        applies: |it| temporary::creates(it.stmt),
+        apply: |it| super::check_temporary_keys(it.stmt),
+    },
+    Rule {
+        name: "schema_text",
+        kind: Compatibility,
+        applies: |it| it.is_run,
+        apply: |it| {
+            let definition = Definition::of(it.stmt, it.parsed, it.session, it.target);
+            if definition.as_ref().is_some_and(Definition::is_in_steps) {
+                *it.stmt = instead_of_ddl::nothing();
+            }
+            it.info.definition = definition.map(Arc::new);
+            Ok(())
+        },
+    },
+    // After `definitions` and `schema_text`, which must see the keyword that this removes.
+    Rule {
+        name: "autoincrement",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::CreateTable { .. }),
+        apply: |it| autoincrement::take(it.stmt).map(drop),
+    },
+    // After `definitions`, which checks the body as it was written.
+    Rule {
+        name: "temporary_trigger_body",
+        kind: Compatibility,
+        applies: |it| temporary::creates_trigger(it.stmt, it.on_temporary),
+        apply: |it| stages::for_temporary_trigger(it.stmt, it.schemas),
+    },
+];
 
-/// Rewrites the body of a temporary trigger when it is created or reloaded.
-pub(super) fn temporary_trigger(stmt: &mut Stmt, schemas: &Schemas) -> Result {
-    expansion::check(stmt, schemas.visible())?;
-    let schema = schemas.of_target(stmt);
-    let Stmt::CreateTrigger {
-        tbl_name,
-        event,
-        when_clause,
-        commands,
-        ..
-    } = stmt
-    else {
-        return Ok(());
-    };
-    let mut scope = Scope::of(schemas.visible());
-    scope.sources = triggers::scope(schema, tbl_name.name.as_str(), event).sources;
-    let rewrite =
-        |stmt: &mut Stmt| rewrite_for(Owner::TemporaryTrigger(schemas), stmt, &scope).map(drop);
-    // A part that cannot be rewritten stays as it is written, as in a permanent trigger.
-    for command in commands {
-        if let Some(rewritten) = triggers::as_statement(command.clone(), rewrite) {
-            *command = rewritten;
+/// Stage 5: size checks. They precede every rule that copies a part of the statement, and their result determines the
+/// [work limit](crate::ast::work_limit) of the next stage.
+pub(super) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
+    // First, so that the query which it builds on the view is measured and rewritten like any other.
+    Rule {
+        name: "view_dml",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| view_dml::rewrite(it.stmt, it.target),
+    },
+    Rule {
+        name: "expansion_limit",
+        kind: Check,
+        applies: |_| true,
+        apply: |it| {
+            it.measured = expansion::check(it.stmt, it.scope.schema)?;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "trigger_expansion_limit",
+        kind: Check,
+        applies: |it| matches!(it.owner, Owner::Session { .. }),
+        apply: |it| {
+            let Owner::Session {
+                session, schemas, ..
+            } = it.owner
+            else {
+                return Ok(());
+            };
+            let foreign_keys = session.connection.foreign_keys_enabled();
+            expansion::check_actions(it.stmt, schemas, foreign_keys)
+        },
+    },
+];
+
+/// Stage 6: rewrites of the AST. The statement's [`Features`] determine which of them apply.
+pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
+    HAVING_WITHOUT_AGGREGATE,
+    // Before `expand_views`: the columns of a view are named differently from those of a subquery.
+    Rule {
+        name: "subquery_column_names",
+        kind: Compatibility,
+        applies: |it| (it.features.starred || it.features.quoted) && it.features.subqueries,
+        apply: |it| it.visit(subquery_column_names::Called),
+    },
+    // Before the remaining rules, so that they reach the queries of views.
+    Rule {
+        name: "expand_views",
+        kind: Compatibility,
+        applies: |it| (it.features.views || it.features.in_table) && !it.is_in_temporary_trigger(),
+        apply: |it| {
+            expand_views::rewrite(it.stmt, it.scope)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    // Again, for the queries of views.
+    HAVING_WITHOUT_AGGREGATE,
+    // Before the rules that change expressions: a column may be named after the text of its expression.
+    Rule {
+        name: "expression_column_names",
+        kind: Workaround,
+        applies: |it| it.features.unnamed,
+        apply: |it| it.visit(expression_column_names::Unnamed::default()),
+    },
+    // `expand_views` has done this already, except in a temporary trigger.
+    Rule {
+        name: "expand_in_table",
+        kind: Compatibility,
+        applies: |it| it.features.in_table,
+        apply: |it| it.visit(expand_in_table::InTable),
+    },
+    // Before the rules that move expressions: whether a word is a name or a string depends on where it was written.
+    Rule {
+        name: "double_quoted_strings",
+        kind: Compatibility,
+        applies: |it| it.features.quoted,
+        apply: |it| match it.is_in_temporary_trigger() {
+            true => it.visit(double_quoted_strings::WithoutTables),
+            false => it.visit(double_quoted_strings::QuotedText),
+        },
+    },
+    Rule {
+        name: "case_affinity",
+        kind: Workaround,
+        applies: |it| it.features.cases,
+        apply: |it| it.visit(case_affinity::Cases),
+    },
+    // Before `on_forward_reference`, which must see the tables behind an alias in ON, and before
+    // `min_max_bare_columns`, which changes the aliased expression.
+    Rule {
+        name: "result_alias_in_subquery",
+        kind: Compatibility,
+        applies: |it| it.features.aliased,
+        apply: |it| it.visit(result_alias_in_subquery::Aliased),
+    },
+    Rule {
+        name: "on_forward_reference",
+        kind: Compatibility,
+        applies: |it| it.features.later,
+        apply: |it| on_forward_reference::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "short_circuit",
+        kind: Compatibility,
+        applies: |it| it.features.fails,
+        apply: |it| short_circuit::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "upsert_replace_constraint",
+        kind: Workaround,
+        applies: |it| upsert_subquery::may_concern(it.stmt),
+        apply: |it| upsert_replace_constraint::rewrite(it.stmt, it.target),
+    },
+    // Turns subqueries into string literals, which later rules cannot look into.
+    Rule {
+        name: "upsert_subquery",
+        kind: Compatibility,
+        applies: |it| upsert_subquery::may_concern(it.stmt),
+        apply: |it| upsert_subquery::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
+    },
+    Rule {
+        name: "replace_index_entry",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
+        apply: |it| replace_index_entry::rewrite(it.stmt, it.target),
+    },
+    Rule {
+        name: "add_stored_column",
+        kind: Check,
+        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
+        apply: |it| stored_columns::check(it.stmt),
+    },
+    Rule {
+        name: "returning_generated_column",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::Delete { .. }),
+        apply: |it| statements::deleted_row(it.stmt, it.target),
+    },
+    Rule {
+        name: "reindex_generated_column",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::Reindex { .. }),
+        apply: |it| statements::reindexed(it.stmt, it.scope.schema),
+    },
+    Rule {
+        name: "without_rowid_assignment",
+        kind: Check,
+        applies: |_| true,
+        apply: |it| without_rowid::check_target(it.stmt, it.target),
+    },
+    // Before `rowid_auto_index`: it qualifies a rowid that would otherwise be ambiguous.
+    Rule {
+        name: "without_rowid_reference",
+        kind: Check,
+        applies: |it| it.features.rowid,
+        apply: |it| it.visit(without_rowid::NoRowid),
+    },
+    // Before `min_max_bare_columns` and the optimizer: the statement as written determines where a column comes from.
+    Rule {
+        name: "declared_types",
+        kind: Compatibility,
+        applies: |it| it.features.indirect || it.features.extremes,
+        apply: |it| {
+            it.info.declared = declared_types::types(it.stmt, it.scope);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "rowid_auto_index",
+        kind: Workaround,
+        applies: |it| it.features.rowid && !it.is_definition(),
+        apply: |it| it.visit(rowid_auto_index::RowidAlias),
+    },
+    Rule {
+        name: "blob_concat",
+        kind: Workaround,
+        applies: |it| it.features.joins_blobs && !it.is_definition(),
+        apply: |it| it.visit(blob_concat::JoinedBlobs::new(it.scope.schema)?),
+    },
+    Rule {
+        name: "min_max_bare_columns",
+        kind: Compatibility,
+        applies: |it| it.features.extremes,
+        apply: |it| it.visit(min_max_bare_columns::Extremes),
+    },
+    // Before `having_subquery`, which moves HAVING into another query, where its names resolve differently.
+    Rule {
+        name: "order_by_names",
+        kind: Compatibility,
+        applies: |it| it.features.sorted_by,
+        apply: |it| it.visit(order_by_names::SortedBy::default()),
+    },
+    Rule {
+        name: "having_subquery",
+        kind: Workaround,
+        applies: |it| it.features.having,
+        apply: |it| it.visit(having_subquery::Having),
+    },
+    // After the rules that settle what names and expressions mean, because it moves them between queries.
+    Rule {
+        name: "optimizer",
+        kind: Optimization,
+        applies: |it| it.features.subqueries && it.optimizes(),
+        apply: |it| optimizer::rewrite(it.stmt, it.scope, it.measured, it.trace),
+    },
+    // After the optimizer: a flattened view may have brought the condition.
+    Rule {
+        name: "prefer_filter_index",
+        kind: Optimization,
+        applies: |it| it.optimizes() && (it.features.sorted || it.features.subqueries),
+        apply: |it| it.visit(prefer_filter_index::Sought),
+    },
+    // After the optimizer, which inlines most common table expressions.
+    Rule {
+        name: "cte_scope",
+        kind: Workaround,
+        applies: |it| it.features.carried,
+        apply: |it| cte_scope::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "cte_column_case",
+        kind: Workaround,
+        applies: |it| it.features.has_with,
+        apply: |it| {
+            subquery_column_names::keep_case(it.stmt, it.scope);
+            Ok(())
+        },
+    },
+    // After `cte_scope`, which copies common table expressions. The engine expands those that remain.
+    Rule {
+        name: "cte_expansion_limit",
+        kind: Check,
+        applies: |it| it.features.has_with,
+        apply: |it| it.measured.check_rewritten(it.stmt, it.scope.schema),
+    },
+    // After the optimizer: flattening may have left a query of a single table.
+    Rule {
+        name: "without_rowid_order",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            without_rowid::order(it.stmt, it.scope.schema);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "without_rowid_last_rowid",
+        kind: Compatibility,
+        applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
+        apply: |it| {
+            it.info.keeps_rowid = without_rowid::is_target(it.stmt, it.target);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "sqlite_sequence_names",
+        kind: Workaround,
+        applies: |_| true,
+        apply: |it| {
+            it.info.counter = autoincrement::counter(it.stmt, it.target);
+            it.info.changes_counters = autoincrement::changes_counters(it.stmt);
+            Ok(())
+        },
+    },
+];
+
+const HAVING_WITHOUT_AGGREGATE: Rule<Rewrite<'static>> = Rule {
+    name: "having_without_aggregate",
+    kind: Check,
+    applies: |it| it.features.has_having,
+    apply: |it| it.visit(statements::HavingWithoutAggregate),
+};
+
+/// Stage 7: rewrites for a client's own statement only. They depend on the session's settings, or on the statement
+/// being the outermost query.
+pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
+    Rule {
+        name: "case_sensitive_like",
+        kind: Compatibility,
+        applies: |it| it.is_on(settings::CASE_SENSITIVE_LIKE),
+        apply: |it| it.visit(case_sensitive_like::CaseSensitive),
+    },
+    Rule {
+        name: "join_order_for_limit",
+        kind: Optimization,
+        applies: |it| it.optimizes(),
+        apply: |it| join_order_for_limit::rewrite(it.stmt, it.scope.schema),
+    },
+    // Last: it adds a term to ORDER BY, and uses the `+` by which `prefer_filter_index` has ruled out an index.
+    Rule {
+        name: "top_n_sort",
+        kind: Optimization,
+        applies: |it| it.optimizes(),
+        apply: |it| top_n_sort::rewrite(it.stmt, it.scope.schema),
+    },
+];
+
+/// Returns all rules in the order in which they run, followed by those of the optimizer. Each is listed once.
+pub(crate) fn rules() -> Vec<RuleInfo> {
+    let listed = TEXT
+        .iter()
+        .map(Rule::info)
+        .chain(PARSE.iter().map(Rule::info))
+        .chain(PREPARATION.iter().map(Rule::info))
+        .chain(ANALYSIS.iter().map(Rule::info))
+        .chain(
+            [EXPANSION, REWRITE, SESSION]
+                .into_iter()
+                .flatten()
+                .map(Rule::info),
+        )
+        .chain(optimizer::rules());
+    let mut rules = Vec::new();
+    for rule in listed {
+        if !rules.contains(&rule) {
+            rules.push(rule);
         }
     }
-    if let Some(condition) = when_clause
-        && let Some(rewritten) = triggers::when((**condition).clone(), rewrite)
-    {
-        **condition = rewritten;
-    }
-    Ok(())
+    rules
 }

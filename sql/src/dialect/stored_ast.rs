@@ -20,14 +20,13 @@ use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
 use turso_parser::ast::{CreateTableBody, Name, QualifiedName, SortedColumn, Stmt};
 
-use super::trigger_bodies;
+use super::{stages, trigger_bodies};
 use crate::ast::scope::{NOTHING, Scope};
 use crate::ast::triggers;
 use crate::ast::visit::{self, Result};
-use crate::checks::statements;
 use crate::compat::double_quoted_strings::QuotedText;
 use crate::context::SessionContext;
-use crate::foreign_keys::{hazards, parent_affinity, partial_indexes};
+use crate::foreign_keys::parent_affinity;
 
 pub(crate) use rename_column::RenamedColumn;
 pub(crate) use rename_table::rename_table;
@@ -52,7 +51,7 @@ pub(crate) fn fits(sql: &str, name: &QualifiedName, body: &CreateTableBody) -> b
 
 /// The table that a CREATE TABLE makes.
 pub(crate) fn understood_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
-    super::rewrite(&mut stmt, &Scope::of(&NOTHING))?;
+    stages::for_schema(&mut stmt, &Scope::of(&NOTHING))?;
     match &stmt {
         Stmt::CreateTable { tbl_name, body, .. } => {
             BTreeTable::from_create_table_ast(tbl_name, body, root_page, false)
@@ -119,17 +118,12 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
 }
 
 /// Before a statement is compiled.
-pub(crate) fn before(client: &SessionContext, stmt: &mut Stmt) -> Result {
+pub(crate) fn before(client: &SessionContext, stmt: &Stmt) -> Result {
     match stmt {
-        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client)?,
-        Stmt::AlterTable(alter) => {
-            statements::altered(alter, &client.connection)?;
-            before_change(client)?;
-        }
-        Stmt::CreateIndex { .. } => partial_indexes::on_temporary_table(&client.connection, stmt)?,
-        _ => {}
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client),
+        Stmt::AlterTable(_) => before_change(client),
+        _ => Ok(()),
     }
-    hazards::prepare(client, stmt)
 }
 
 /// Exchanges what is to be another in the schema that a connection has. Answers whether anything was.
@@ -214,7 +208,7 @@ fn understood_index(kept: &Index, schema: &Schema) -> Option<Index> {
         where_clause: kept.where_clause.clone(),
     };
     let mut stmt = written.clone();
-    super::rewrite(&mut stmt, &Scope::of(schema)).ok()?;
+    stages::for_schema(&mut stmt, &Scope::of(schema)).ok()?;
     if stmt == written {
         return None;
     }

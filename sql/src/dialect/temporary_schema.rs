@@ -16,7 +16,7 @@ use limbo_core::{
 use turso_parser::ast::{AlterTable, AlterTableBody, Name, QualifiedName, Stmt};
 
 use super::temporary_reload::Reload;
-use super::{SessionContext, pipeline, stored_ast};
+use super::{SessionContext, stages, stored_ast};
 use crate::ast::visit::Result;
 use crate::compat::instead_of_triggers;
 use crate::context::corrections::{Corrections, KeyId, Trees};
@@ -315,7 +315,7 @@ impl Corrections {
         let mut stmt = crate::parser::definition(sql).ok_or_else(|| lost(name))?;
         match self.trees {
             Trees::Rewritten | Trees::ExactlyNamed => {
-                pipeline::temporary_trigger(&mut stmt, schemas)?;
+                stages::for_temporary_trigger(&mut stmt, schemas)?;
             }
             Trees::Written => {}
             Trees::WithStrings => stored_ast::with_texts(&mut stmt, schemas.visible())?,

@@ -41,7 +41,7 @@ pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
 pub(crate) fn understood(trigger: &Trigger, schema: &Schema) -> Option<Trigger> {
     let written = as_written(trigger)?;
     let scope = scope(schema, &trigger.table_name, &trigger.event);
-    let rewrite = |stmt: &mut Stmt| super::rewrite(stmt, &scope).map(drop);
+    let rewrite = |stmt: &mut Stmt| super::stages::for_schema(stmt, &scope);
     let commands = written.commands.iter().cloned();
     let commands: Option<Vec<_>> = commands.map(|one| as_statement(one, rewrite)).collect();
     let when_clause = written.when_clause.clone().map(|one| when(one, rewrite));

@@ -23,6 +23,8 @@ pub(crate) mod subquery_to_lateral;
 pub(crate) mod top_n_sort;
 pub(crate) mod value_ranges;
 
+use std::collections::HashSet;
+
 use limbo_core::LimboError;
 use turso_parser::ast::Stmt;
 
@@ -30,18 +32,200 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result};
 use crate::ast::work_limit;
 use crate::checks::expansion::Measured;
+use crate::rule::RuleKind::Optimization;
+use crate::rule::{self, Rule, RuleInfo, Snapshot, Stage, Trace};
+use affinity::Tables;
+use flatten_subqueries::Flatten;
+use push_down_predicates::PushDown;
 
-/// The [steps](work_limit) that these rewrites may take: a fixed number, and some per term of the statement.
+/// The [steps](work_limit) that the optimizer may take: a fixed number, plus a number per term of the statement.
 const STEPS: u64 = 2_000_000;
 const STEPS_PER_TERM: u64 = 20;
 
-/// Puts the queries of a statement together. The statement stays as it is if it has nothing to gain, if a name is not certain, or
-/// if the result would be too large.
-pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, measured: Measured) -> Result {
+/// The optimizer's rules, in the order in which they run.
+const RULES: &[Rule<Optimizer<'static>>] = &[
+    // First: the other rules move expressions between queries, so every name must be unambiguous.
+    Rule {
+        name: "qualify_names",
+        kind: Optimization,
+        applies: |_| true,
+        apply: |it| {
+            qualify_names::name(it.stmt, it.scope.schema)?;
+            it.is_qualified = true;
+            Ok(())
+        },
+    },
+    // Before the remaining rules, which then see the tables of a subquery as part of the join.
+    Rule {
+        name: "flatten_subqueries",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| visit::statement(it.stmt, it.scope, &mut it.flatten),
+    },
+    // Each distributed join has new subqueries to flatten.
+    Rule {
+        name: "push_join_into_union",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let schema = it.scope.schema;
+            let mut tables = Tables::of(it.stmt, schema)?;
+            let mut named = 0;
+            while push_join_into_union::rewrite(it.stmt, &tables, schema, &mut named)? {
+                visit::statement(it.stmt, it.scope, &mut it.flatten)?;
+                tables = Tables::of(it.stmt, schema)?;
+            }
+            it.tables = Some(tables);
+            it.changes += named;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "eliminate_left_join",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
+            let mut rule = eliminate_left_join::UnusedJoin::new(tables, it.scope.schema);
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
+            Ok(())
+        },
+    },
+    // After flattening, for the subqueries that remain. Includes `push_down_limit` and `subquery_to_lateral`, which
+    // run in the same traversal.
+    Rule {
+        name: "push_down_predicates",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
+            let mut rule = PushDown::new(tables, it.scope.schema);
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
+            Ok(())
+        },
+    },
+    // This rule and the next follow predicate pushdown, because the conditions of a query determine whether they pay
+    // off.
+    Rule {
+        name: "in_to_exists",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
+            let mut rule = in_to_exists::InQuery::new(tables, it.scope.schema);
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "keep_correlated_subquery",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
+            let mut rule = keep_correlated_subquery::LookedUp::new(tables, it.scope.schema);
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
+            Ok(())
+        },
+    },
+    // After the rules that change the tables and conditions of a join.
+    Rule {
+        name: "join_order",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
+            let mut rule = join_order::JoinOrder::new(PushDown::new(tables, it.scope.schema));
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
+            it.met_once = rule.met_once;
+            Ok(())
+        },
+    },
+    // After `join_order`, which finds the subqueries that run at most once anyway.
+    Rule {
+        name: "materialize_subqueries",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let in_with = matches!(it.stmt, Stmt::Insert { with: Some(_), .. });
+            let met_once = std::mem::take(&mut it.met_once);
+            let mut rule = materialize_subqueries::Once::new(it.scope.schema, met_once, in_with);
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
+            Ok(())
+        },
+    },
+];
+
+/// A copy of a statement while it is optimized.
+struct Optimizer<'a> {
+    stmt: &'a mut Stmt,
+    scope: &'a Scope<'a>,
+    /// Whether `qualify_names` has run. All other rules require it.
+    is_qualified: bool,
+    /// Shared by two rules, so that they have one limit on the growth of the statement.
+    flatten: Flatten<'a>,
+    /// The tables that remain after flattening.
+    tables: Option<Tables>,
+    /// The tables and subqueries that a join reaches at most once.
+    met_once: HashSet<String>,
+    /// The number of improvements, except those that `flatten` counts.
+    changes: usize,
+}
+
+impl Stage for Optimizer<'static> {
+    type Input<'a> = Optimizer<'a>;
+
+    fn snapshot(input: &Optimizer<'_>) -> Snapshot {
+        Snapshot::of(&input.stmt)
+    }
+}
+
+/// Returns the statement's tables, and collects them first if no earlier rule has.
+fn tables<'t>(
+    known: &'t mut Option<Tables>,
+    stmt: &mut Stmt,
+    scope: &Scope<'_>,
+) -> Result<&'t Tables> {
+    Ok(match known {
+        Some(tables) => tables,
+        unknown => unknown.insert(Tables::of(stmt, scope.schema)?),
+    })
+}
+
+/// Returns the optimizer's rules in order.
+pub(crate) fn rules() -> impl Iterator<Item = RuleInfo> {
+    RULES.iter().map(Rule::info)
+}
+
+/// Optimizes a statement. It remains unchanged if no rule improves it, if a name is ambiguous, or if the result would
+/// be too large.
+pub(crate) fn rewrite(
+    stmt: &mut Stmt,
+    scope: &Scope<'_>,
+    measured: Measured,
+    trace: Option<&Trace>,
+) -> Result {
     let mut changed = stmt.clone();
+    let position = trace.map(Trace::position);
     let steps = STEPS + STEPS_PER_TERM * measured.terms;
     let gains = work_limit::limited(steps, || {
-        let gains = put(&mut changed, scope)? > 0;
+        let mut input = Optimizer {
+            stmt: &mut changed,
+            scope,
+            is_qualified: false,
+            flatten: Flatten::new(scope.schema),
+            tables: None,
+            met_once: HashSet::new(),
+            changes: 0,
+        };
+        rule::run(RULES, &mut input, trace)?;
+        let gains = input.changes + input.flatten.done > 0;
         if gains {
             measured.check_rewritten(&changed, scope.schema)?;
         }
@@ -50,36 +234,11 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, measured: Measured) ->
     match gains {
         Ok(true) => *stmt = changed,
         Err(LimboError::Interrupt) => return Err(LimboError::Interrupt),
-        Ok(false) | Err(_) => {}
+        Ok(false) | Err(_) => {
+            if let Some((trace, position)) = trace.zip(position) {
+                trace.rewind(position);
+            }
+        }
     }
     Ok(())
-}
-
-/// How many things it has changed is the result.
-fn put(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<usize> {
-    let schema = scope.schema;
-    qualify_names::name(stmt, schema)?;
-    let mut flatten = flatten_subqueries::Flatten::new(schema);
-    visit::statement(stmt, scope, &mut flatten)?;
-    let mut tables = affinity::Tables::of(stmt, schema)?;
-    let mut named = 0;
-    while push_join_into_union::rewrite(stmt, &tables, schema, &mut named)? {
-        visit::statement(stmt, scope, &mut flatten)?;
-        tables = affinity::Tables::of(stmt, schema)?;
-    }
-    let mut unused = eliminate_left_join::UnusedJoin::new(&tables, schema);
-    visit::statement(stmt, scope, &mut unused)?;
-    let mut push_down = push_down_predicates::PushDown::new(&tables, schema);
-    visit::statement(stmt, scope, &mut push_down)?;
-    let mut in_query = in_to_exists::InQuery::new(&tables, schema);
-    visit::statement(stmt, scope, &mut in_query)?;
-    let mut looked_up = keep_correlated_subquery::LookedUp::new(&tables, schema);
-    visit::statement(stmt, scope, &mut looked_up)?;
-    let done = flatten.done + unused.done + push_down.done + in_query.done + looked_up.done;
-    let mut order = join_order::JoinOrder::new(push_down);
-    visit::statement(stmt, scope, &mut order)?;
-    let in_with = matches!(stmt, Stmt::Insert { with: Some(_), .. });
-    let mut once = materialize_subqueries::Once::new(schema, order.met_once, in_with);
-    visit::statement(stmt, scope, &mut once)?;
-    Ok(done + named + order.done + once.done)
 }

@@ -22,25 +22,25 @@ use crate::ast::visit::Result;
 /// How deep brackets and CASE may be nested in a text that is read here.
 const MAX_DEPTH: usize = 1000;
 
-/// Parses the first statement, like the engine, and takes long chains.
+/// Parses the first statement like the engine, but also accepts long chains.
 pub(crate) fn parse(sql: &str) -> Result<(Option<Cmd>, usize)> {
     match SqliteDialect.parse(sql) {
-        Err(error) if is_too_high(&error) => {
-            let Some(low) = Changed::low(sql) else {
-                return Err(error);
-            };
-            let (cmd, end) = match SqliteDialect.parse(&low.text) {
-                Err(still) if is_too_high(&still) => {
-                    let parsed = deep_expressions::parse(&low.text);
-                    parsed.map(|(cmd, end)| (Some(cmd), end))
-                }
-                parsed => parsed.ok(),
-            }
-            .ok_or(error)?;
-            Ok((cmd, low.origin(end)))
-        }
+        Err(error) if is_too_high(&error) => parse_too_high(sql).ok_or(error),
         parsed => parsed,
     }
+}
+
+/// Parses a statement that the engine's parser has rejected for its depth.
+pub(crate) fn parse_too_high(sql: &str) -> Option<(Option<Cmd>, usize)> {
+    let low = Changed::low(sql)?;
+    let (cmd, end) = match SqliteDialect.parse(&low.text) {
+        Err(still) if is_too_high(&still) => {
+            let parsed = deep_expressions::parse(&low.text);
+            parsed.map(|(cmd, end)| (Some(cmd), end))
+        }
+        parsed => parsed.ok(),
+    }?;
+    Some((cmd, low.origin(end)))
 }
 
 pub(crate) fn is_too_high(error: &LimboError) -> bool {
@@ -49,7 +49,7 @@ pub(crate) fn is_too_high(error: &LimboError) -> bool {
 }
 
 /// A text that is made from another, and means the same.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct Changed {
     pub(crate) text: String,
     /// Ends of parts, here and in the text that it was made from.

@@ -10,6 +10,7 @@ mod cascades;
 mod drop_table;
 mod limits;
 pub(crate) mod migrate_without_rowid;
+mod rule_trace;
 mod savepoints;
 mod self_referencing;
 mod settings;
@@ -149,6 +150,11 @@ impl Session {
     fn compile(&self, sql: &str, kind: Kind, marks: Marks) -> Result<Option<Statement>, Error> {
         let parse = || self.connection.consume_stmt(sql);
         let (prepared, findings) = self.client.with_context(sql.as_ptr().addr(), parse);
+        // The dialect recognizes the statement by the address of its text. A copy would silently skip every rule.
+        debug_assert!(
+            findings.is_some() || !matches!(prepared, Ok(Some(_))),
+            "the rule pipeline did not run for {sql}"
+        );
         if kind == Kind::Other {
             dialect::show_foreign_keys(&self.client)?;
         }

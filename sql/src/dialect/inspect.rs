@@ -1,0 +1,48 @@
+//! Inspection of the pipeline: the rewritten statement, and the rules that fired.
+
+use std::sync::Arc;
+
+use turso_parser::ast::Cmd;
+
+use super::{Dialect, pipeline, with_quotes};
+use crate::context::SessionContext;
+use crate::error::{Error, code};
+use crate::guard;
+use crate::rule::Trace;
+
+impl SessionContext {
+    /// Returns the SQL that the engine compiles for the first statement of `sql`, or `None` if there is no statement.
+    pub(crate) fn rewrite(self: &Arc<Self>, sql: &str) -> Result<Option<String>, Error> {
+        let place = guard::inspect(sql)?.place;
+        let sql = sql.get(place).unwrap_or_default();
+        let quoted = with_quotes(sql)?;
+        let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
+        let parse = || limbo_core::Dialect::parse(&Dialect, sql);
+        let (parsed, _) = self.with_context(sql.as_ptr().addr(), parse);
+        let (Some(Cmd::Stmt(stmt) | Cmd::Explain(stmt) | Cmd::ExplainQueryPlan { stmt, .. }), _) =
+            parsed?
+        else {
+            return Ok(None);
+        };
+        Ok(Some(stmt.to_string()))
+    }
+
+    /// Starts to record which rules fire, and switches exactly the rules in `disabled` off.
+    pub(crate) fn trace_rules(&self, disabled: &[&str]) -> Result<(), Error> {
+        let rules = pipeline::rules();
+        let names = disabled.iter().map(|name| {
+            let rule = rules.iter().find(|rule| rule.name == *name);
+            rule.map(|rule| rule.name)
+                .ok_or_else(|| Error::statement(code::MISUSE, format!("no such rule: {name}")))
+        });
+        let names = names.collect::<Result<_, _>>()?;
+        self.trace.get_or_init(Trace::default).reset(names);
+        self.recompile_statements();
+        Ok(())
+    }
+
+    /// Returns the names of the rules that have fired since the last call, in order.
+    pub(crate) fn take_fired_rules(&self) -> Vec<&'static str> {
+        self.trace.get().map(Trace::take_fired).unwrap_or_default()
+    }
+}

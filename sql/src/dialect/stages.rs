@@ -1,0 +1,328 @@
+//! The stages of the [pipeline](super::pipeline): what the rules of each can see, and the drivers that run them.
+//!
+//! A client's statement passes through all stages. The ASTs of triggers, indexes and tables pass only through
+//! [`EXPANSION`] and [`REWRITE`].
+
+use std::sync::Arc;
+
+use limbo_core::schema::Schema;
+use limbo_core::{Dialect as _, PrepareContext, SqliteDialect};
+use turso_parser::ast::{Cmd, Stmt};
+
+use super::features::Features;
+use super::pipeline::{ANALYSIS, EXPANSION, PARSE, PREPARATION, REWRITE, SESSION, TEXT};
+use super::statement_info::{self, StatementInfo};
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Result, Visitor};
+use crate::ast::{triggers, work_limit};
+use crate::checks::expansion::{self, Measured};
+use crate::context::SessionContext;
+use crate::context::temporary::{self, Schemas};
+use crate::parser::balance_and_or::Changed;
+use crate::rule::{self, Snapshot, Stage, Trace};
+use crate::schema::create_table_text::Kept;
+
+/// The [steps](work_limit) that all rewrites of a statement may take: a fixed number, plus a number per term.
+const STEPS: u64 = 20_000_000;
+const STEPS_PER_TERM: u64 = 100;
+
+/// The first statement of a text, and the offset of its end.
+type Parsed = (Option<Cmd>, usize);
+
+/// The text of a client's statement, before it is parsed.
+#[derive(Debug)]
+pub(super) struct Text<'a> {
+    /// The text as the client sent it. Further statements may follow.
+    pub(super) sql: &'a str,
+    /// The replacement for a CREATE TABLE.
+    pub(super) table: Option<Kept>,
+    /// The replacement for an ALTER TABLE.
+    pub(super) alter: Option<Changed>,
+}
+
+/// The result of the engine's parser.
+#[derive(Debug)]
+pub(super) struct Parse<'a> {
+    pub(super) sql: &'a str,
+    pub(super) result: Result<Parsed>,
+}
+
+/// A client's statement while the session's schema can still be changed.
+pub(super) struct Preparation<'a> {
+    pub(super) stmt: &'a mut Stmt,
+    pub(super) session: &'a Arc<SessionContext>,
+    /// Whether the table or view that the statement changes is temporary.
+    pub(super) on_temporary: bool,
+}
+
+/// A client's statement as it was written, with the schemas that it is compiled against.
+pub(super) struct Analysis<'a> {
+    pub(super) stmt: &'a mut Stmt,
+    pub(super) session: &'a SessionContext,
+    /// The statement's text as the client sent it.
+    pub(super) sent: &'a str,
+    /// The text that was parsed.
+    pub(super) parsed: &'a str,
+    /// False under EXPLAIN.
+    pub(super) is_run: bool,
+    pub(super) on_temporary: bool,
+    pub(super) schemas: &'a Schemas,
+    /// The schema of the table that the statement changes.
+    pub(super) target: &'a Schema,
+    pub(super) info: &'a mut StatementInfo,
+}
+
+/// Any statement while its AST is rewritten.
+pub(super) struct Rewrite<'a> {
+    pub(super) stmt: &'a mut Stmt,
+    pub(super) owner: Owner<'a>,
+    /// What is in scope around the statement: the schema, and NEW and OLD in a trigger.
+    pub(super) scope: &'a Scope<'a>,
+    /// The schema of the table that the statement changes.
+    pub(super) target: &'a Schema,
+    /// Set by the rule `expansion_limit`.
+    pub(super) measured: Measured,
+    /// Set after [`EXPANSION`], and again once views are expanded.
+    pub(super) features: Features,
+    pub(super) info: &'a mut StatementInfo,
+    pub(super) trace: Option<&'a Trace>,
+}
+
+/// What a statement belongs to.
+#[derive(Clone, Copy)]
+pub(super) enum Owner<'a> {
+    /// A permanent trigger, index or table. All sessions share its AST, so no session's trace affects it.
+    Schema,
+    /// A temporary trigger. Its AST outlives schema changes, so nothing may be copied into it from the schema.
+    TemporaryTrigger(&'a Schemas),
+    /// A client's own statement.
+    Session {
+        session: &'a SessionContext,
+        schemas: &'a Schemas,
+        optimizes: bool,
+    },
+}
+
+impl Rewrite<'_> {
+    /// Runs a visitor over the statement.
+    pub(super) fn visit(&mut self, mut visitor: impl Visitor) -> Result {
+        visit::statement(self.stmt, self.scope, &mut visitor)
+    }
+
+    pub(super) fn optimizes(&self) -> bool {
+        match self.owner {
+            Owner::Schema => true,
+            Owner::TemporaryTrigger(_) => false,
+            Owner::Session { optimizes, .. } => optimizes,
+        }
+    }
+
+    pub(super) fn is_in_temporary_trigger(&self) -> bool {
+        matches!(self.owner, Owner::TemporaryTrigger(_))
+    }
+
+    /// Returns whether the client has switched a setting on. It is off for statements of the schema.
+    pub(super) fn is_on(&self, setting: &str) -> bool {
+        matches!(self.owner, Owner::Session { session, .. } if session.is_on(setting))
+    }
+
+    /// Returns whether the statement's stored text is generated from its AST, which must then remain as written.
+    pub(super) fn is_definition(&self) -> bool {
+        matches!(
+            self.stmt,
+            Stmt::CreateTable { .. } | Stmt::CreateIndex { .. } | Stmt::AlterTable(_)
+        )
+    }
+}
+
+impl Stage for Text<'static> {
+    type Input<'a> = Text<'a>;
+
+    fn snapshot(input: &Text<'_>) -> Snapshot {
+        Snapshot::of(input)
+    }
+}
+
+impl Stage for Parse<'static> {
+    type Input<'a> = Parse<'a>;
+
+    fn snapshot(input: &Parse<'_>) -> Snapshot {
+        Snapshot::of(input.result.is_ok())
+    }
+}
+
+impl Stage for Preparation<'static> {
+    type Input<'a> = Preparation<'a>;
+
+    fn snapshot(input: &Preparation<'_>) -> Snapshot {
+        Snapshot::of((&input.stmt, input.on_temporary))
+            .with_schema(Some(input.session.connection.current_schema()))
+            .with_schema(input.session.temporary.schema())
+    }
+}
+
+impl Stage for Analysis<'static> {
+    type Input<'a> = Analysis<'a>;
+
+    fn snapshot(input: &Analysis<'_>) -> Snapshot {
+        // This changes when the engine reloads its temporary schema.
+        let context = PrepareContext::from_connection(&input.session.connection);
+        Snapshot::of((&input.stmt, &input.info, context))
+    }
+}
+
+impl Stage for Rewrite<'static> {
+    type Input<'a> = Rewrite<'a>;
+
+    fn snapshot(input: &Rewrite<'_>) -> Snapshot {
+        Snapshot::of((&input.stmt, &input.info))
+    }
+}
+
+/// Parses the first statement of a client's text, runs all rules, and [reports](statement_info::report) the result.
+pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Parsed> {
+    let trace = session.trace.get();
+    let mut text = Text {
+        sql,
+        table: None,
+        alter: None,
+    };
+    rule::run(TEXT, &mut text, trace)?;
+    let (mut cmd, end, parsed) = match (&text.table, &text.alter) {
+        (Some(table), _) => (parse(&table.text, trace)?.0, table.next, &*table.text),
+        (None, Some(alter)) => {
+            let (cmd, end) = parse(&alter.text, trace)?;
+            (cmd, alter.origin(end), &alter.text[..end])
+        }
+        (None, None) => {
+            let (cmd, end) = parse(sql, trace)?;
+            (cmd, end, &sql[..end])
+        }
+    };
+    let is_run = matches!(cmd, Some(Cmd::Stmt(_)));
+    let Some(Cmd::Stmt(stmt) | Cmd::Explain(stmt) | Cmd::ExplainQueryPlan { stmt, .. }) = &mut cmd
+    else {
+        return Ok((cmd, end));
+    };
+
+    let mut preparation = Preparation {
+        stmt,
+        session,
+        on_temporary: false,
+    };
+    rule::run(PREPARATION, &mut preparation, trace)?;
+    let on_temporary = preparation.on_temporary;
+
+    let schemas = session
+        .temporary
+        .over(session.connection.current_schema())?;
+    let mut info = StatementInfo::default();
+    let mut analysis = Analysis {
+        target: schemas.of_target(stmt),
+        stmt,
+        session,
+        sent: &sql[..end],
+        parsed,
+        is_run,
+        on_temporary,
+        schemas: &schemas,
+        info: &mut info,
+    };
+    rule::run(ANALYSIS, &mut analysis, trace)?;
+
+    let owner = Owner::Session {
+        session,
+        schemas: &schemas,
+        optimizes: session.optimizes() && !temporary::hides_tables(schemas.visible()),
+    };
+    let scope = Scope::of(schemas.visible());
+    work_limit::interruptible(|| rewrite(owner, stmt, &scope, &mut info, trace))?;
+    statement_info::report(info);
+    Ok((cmd, end))
+}
+
+/// Parses the first statement of `sql`.
+pub(super) fn parse(sql: &str, trace: Option<&Trace>) -> Result<Parsed> {
+    let result = SqliteDialect.parse(sql);
+    let mut parse = Parse { sql, result };
+    rule::run(PARSE, &mut parse, trace)?;
+    parse.result
+}
+
+/// Rewrites a statement of the main schema: a table, an index, or a command of a trigger.
+pub(super) fn for_schema(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    rewrite(
+        Owner::Schema,
+        stmt,
+        scope,
+        &mut StatementInfo::default(),
+        None,
+    )
+}
+
+/// Rewrites the body of a temporary trigger when it is created or reloaded.
+pub(super) fn for_temporary_trigger(stmt: &mut Stmt, schemas: &Schemas) -> Result {
+    expansion::check(stmt, schemas.visible())?;
+    let schema = schemas.of_target(stmt);
+    let Stmt::CreateTrigger {
+        tbl_name,
+        event,
+        when_clause,
+        commands,
+        ..
+    } = stmt
+    else {
+        return Ok(());
+    };
+    let mut scope = Scope::of(schemas.visible());
+    scope.sources = triggers::scope(schema, tbl_name.name.as_str(), event).sources;
+    let owner = Owner::TemporaryTrigger(schemas);
+    let rewrite =
+        |stmt: &mut Stmt| rewrite(owner, stmt, &scope, &mut StatementInfo::default(), None);
+    // A part that cannot be rewritten remains as written, as in a permanent trigger.
+    for command in commands {
+        if let Some(rewritten) = triggers::as_statement(command.clone(), rewrite) {
+            *command = rewritten;
+        }
+    }
+    if let Some(condition) = when_clause
+        && let Some(rewritten) = triggers::when((**condition).clone(), rewrite)
+    {
+        **condition = rewritten;
+    }
+    Ok(())
+}
+
+fn rewrite(
+    owner: Owner<'_>,
+    stmt: &mut Stmt,
+    scope: &Scope<'_>,
+    info: &mut StatementInfo,
+    trace: Option<&Trace>,
+) -> Result {
+    let target = match owner {
+        Owner::Schema => scope.schema,
+        Owner::TemporaryTrigger(schemas) | Owner::Session { schemas, .. } => {
+            schemas.of_target(stmt)
+        }
+    };
+    let mut input = Rewrite {
+        stmt,
+        owner,
+        scope,
+        target,
+        measured: Measured::default(),
+        features: Features::default(),
+        info,
+        trace,
+    };
+    rule::run(EXPANSION, &mut input, trace)?;
+    work_limit::limited(STEPS + STEPS_PER_TERM * input.measured.terms, || {
+        input.features = Features::of(input.stmt, scope)?;
+        rule::run(REWRITE, &mut input, trace)
+    })?;
+    if matches!(owner, Owner::Session { .. }) {
+        rule::run(SESSION, &mut input, trace)?;
+    }
+    Ok(())
+}

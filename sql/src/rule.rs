@@ -1,0 +1,155 @@
+//! The rule interface, and the driver that runs a list of rules.
+//!
+//! A [`Rule`] is a named check or rewrite. The rules and their order are in `dialect/pipeline.rs`; the optimizer is one
+//! of them and has a list of its own. Tests can switch a rule off and see which rules fired through a [`Trace`]. A
+//! session without a trace pays for one atomic load per statement.
+
+use std::fmt;
+use std::sync::{Arc, Weak};
+
+use limbo_core::LimboError;
+use limbo_core::schema::Schema;
+use parking_lot::Mutex;
+
+type Result = std::result::Result<(), LimboError>;
+
+/// The reason why a rule exists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RuleKind {
+    /// Rejects a statement that SQLite rejects and the engine would accept, or that is too large to compile.
+    Check,
+    /// Provides a feature of SQLite that the engine lacks.
+    Compatibility,
+    /// Enforces foreign keys where the engine does not, or miscounts violations.
+    ForeignKeys,
+    /// Avoids a feature that the engine implements incorrectly.
+    Workaround,
+    /// Makes a statement faster. The result is the same without the rule.
+    Optimization,
+}
+
+/// The name and kind of a rule; see [`Rewriter::rules`](crate::Rewriter::rules).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RuleInfo {
+    /// The name of the rule. Names are not stable across releases.
+    pub name: &'static str,
+    /// The reason why the rule exists.
+    pub kind: RuleKind,
+}
+
+/// A stage of the pipeline. It determines what its rules can read and change.
+pub(crate) trait Stage {
+    /// The statement, and what is known about it at this stage.
+    type Input<'a>;
+
+    /// Captures everything that a rule of this stage can change. Only called for a [`Trace`].
+    fn snapshot(input: &Self::Input<'_>) -> Snapshot;
+}
+
+/// A named check or rewrite.
+pub(crate) struct Rule<S: Stage> {
+    pub(crate) name: &'static str,
+    pub(crate) kind: RuleKind,
+    /// A cheap test of whether the rule can have any effect.
+    pub(crate) applies: fn(&S::Input<'_>) -> bool,
+    /// Rewrites the input, or rejects the statement.
+    pub(crate) apply: fn(&mut S::Input<'_>) -> Result,
+}
+
+impl<S: Stage> Rule<S> {
+    pub(crate) fn info(&self) -> RuleInfo {
+        RuleInfo {
+            name: self.name,
+            kind: self.kind,
+        }
+    }
+}
+
+/// Runs `rules` in order, and stops at the first error.
+#[inline]
+pub(crate) fn run<S: Stage>(
+    rules: &[Rule<S>],
+    input: &mut S::Input<'_>,
+    trace: Option<&Trace>,
+) -> Result {
+    for rule in rules {
+        if (rule.applies)(input) {
+            match trace {
+                None => (rule.apply)(input)?,
+                Some(trace) => trace.apply(rule, input)?,
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The state of a stage's input. A rule has fired if it failed, or if the snapshots before and after it differ.
+pub(crate) struct Snapshot {
+    state: String,
+    schemas: Vec<Weak<Schema>>,
+}
+
+impl Snapshot {
+    pub(crate) fn of(state: impl fmt::Debug) -> Self {
+        Self {
+            state: format!("{state:?}"),
+            schemas: Vec::new(),
+        }
+    }
+
+    /// Adds the identity of a schema. While the weak reference exists, a change moves the schema to a new address.
+    pub(crate) fn with_schema(mut self, schema: Option<Arc<Schema>>) -> Self {
+        self.schemas.extend(schema.as_ref().map(Arc::downgrade));
+        self
+    }
+
+    fn equals(&self, other: &Self) -> bool {
+        let schemas = self.schemas.iter().map(Weak::as_ptr);
+        self.state == other.state && schemas.eq(other.schemas.iter().map(Weak::as_ptr))
+    }
+}
+
+/// The rules that are switched off for a session, and those that have fired.
+#[derive(Debug, Default)]
+pub(crate) struct Trace {
+    disabled: Mutex<Vec<&'static str>>,
+    fired: Mutex<Vec<&'static str>>,
+}
+
+impl Trace {
+    /// Switches exactly these rules off, and clears the list of fired rules.
+    pub(crate) fn reset(&self, disabled: Vec<&'static str>) {
+        *self.disabled.lock() = disabled;
+        self.fired.lock().clear();
+    }
+
+    /// Returns the rules that have fired since the last call, in order.
+    pub(crate) fn take_fired(&self) -> Vec<&'static str> {
+        std::mem::take(&mut *self.fired.lock())
+    }
+
+    /// Returns the current position in the list of fired rules, for [`rewind`](Self::rewind).
+    pub(crate) fn position(&self) -> usize {
+        self.fired.lock().len()
+    }
+
+    /// Forgets the rules that have fired since `position`, because their result is discarded.
+    pub(crate) fn rewind(&self, position: usize) {
+        self.fired.lock().truncate(position);
+    }
+
+    #[cold]
+    fn apply<S: Stage>(&self, rule: &Rule<S>, input: &mut S::Input<'_>) -> Result {
+        if self.disabled.lock().contains(&rule.name) {
+            return Ok(());
+        }
+        let before = S::snapshot(input);
+        let result = (rule.apply)(input);
+        if result.is_err() || !S::snapshot(input).equals(&before) {
+            self.fired.lock().push(rule.name);
+        }
+        result
+    }
+}
