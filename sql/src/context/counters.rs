@@ -1,9 +1,9 @@
 //! The session's own values of `last_insert_rowid()` and `total_changes()`.
 
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use limbo_core::Connection;
+use parking_lot::Mutex;
 
 /// The last rowid of a session, where the engine has another.
 #[derive(Debug, Default)]
@@ -16,14 +16,10 @@ struct Hidden {
 }
 
 impl LastRowid {
-    fn hidden(&self) -> std::sync::MutexGuard<'_, Option<Hidden>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The session's last rowid.
     pub(crate) fn get(&self, connection: &Connection) -> i64 {
         let engine = connection.last_insert_rowid();
-        match *self.hidden() {
+        match *self.0.lock() {
             Some(hidden) if hidden.engine == engine => hidden.real,
             _ => engine,
         }
@@ -32,17 +28,17 @@ impl LastRowid {
     /// The engine's last rowid is that of a table without rowid; `real` was the last before.
     pub(crate) fn hide(&self, connection: &Connection, real: i64) {
         let engine = connection.last_insert_rowid();
-        *self.hidden() = (engine != real).then_some(Hidden { engine, real });
+        *self.0.lock() = (engine != real).then_some(Hidden { engine, real });
     }
 
     /// The engine's last rowid is right again.
     pub(crate) fn show(&self) {
-        *self.hidden() = None;
+        *self.0.lock() = None;
     }
 
     /// Whether the engine's last rowid is not the session's.
     pub(crate) fn is_hidden(&self) -> bool {
-        self.hidden().is_some()
+        self.0.lock().is_some()
     }
 }
 

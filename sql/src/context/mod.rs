@@ -16,10 +16,11 @@ pub(crate) mod top_n_keys;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError};
+use parking_lot::{Mutex, MutexGuard};
 use turso_parser::ast::Stmt;
 
 use crate::rule::Trace;
@@ -112,7 +113,7 @@ impl SessionContext {
 
     /// What the client has set.
     pub(crate) fn settings(&self) -> MutexGuard<'_, Settings> {
-        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.settings.lock()
     }
 
     pub(crate) fn set(&self, change: Change) {
@@ -162,7 +163,7 @@ impl SessionContext {
 
     /// Whether the trees of this schema are known to be exchanged; see [`kept`](crate::dialect::stored_ast).
     pub(crate) fn understands(&self, schema: &Arc<Schema>) -> bool {
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if Weak::as_ptr(&last) == Arc::as_ptr(schema) {
             return true;
         }

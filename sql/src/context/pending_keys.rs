@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 use std::num::NonZero;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use limbo_core::{Connection, LimboError, Statement, Value};
+use parking_lot::Mutex;
 
 use super::Result;
 
@@ -25,7 +26,7 @@ pub(crate) struct Keys {
 
 impl PendingKeys {
     pub(crate) fn note(&self, query: &str, key: &[Value]) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.0.lock();
         if keys.noted.len() < MOST_KEYS {
             keys.noted.insert((query.to_owned(), key.to_vec()));
         } else {
@@ -35,13 +36,13 @@ impl PendingKeys {
 
     /// Something was done for which the engine may have counted wrong, and of which nothing is noted.
     pub(crate) fn doubt(&self) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.0.lock();
         keys.are_too_many = true;
     }
 
     /// The transaction is over.
     pub(crate) fn forget(&self) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.0.lock();
         if !keys.noted.is_empty() || keys.are_too_many {
             *keys = Keys::default();
         }
@@ -49,12 +50,12 @@ impl PendingKeys {
 
     /// Takes what was noted so far, so that what a statement notes stands by itself.
     pub(crate) fn set_aside(&self) -> Keys {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.0.lock())
     }
 
     /// Adds it again.
     pub(crate) fn put_back(&self, aside: Keys) {
-        let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys = self.0.lock();
         keys.are_too_many |= aside.are_too_many;
         keys.noted.extend(aside.noted);
     }
@@ -88,13 +89,13 @@ impl PendingKeys {
         is_asked: impl Fn(&str) -> bool,
     ) -> Result<Option<bool>> {
         let keys = {
-            let mut keys = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut keys = self.0.lock();
             std::mem::take(&mut *keys)
         };
         let found = is_any_found(connection, &keys.noted, is_asked, false);
         let are_too_many = keys.are_too_many;
         // The transaction may go on, and try again.
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = keys;
+        *self.0.lock() = keys;
         let found = found?;
         Ok(found.filter(|found| *found || !are_too_many))
     }

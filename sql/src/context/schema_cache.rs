@@ -2,9 +2,10 @@
 
 use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use limbo_core::schema::Schema;
+use parking_lot::Mutex;
 
 /// Remembers a schema that something was done for.
 #[derive(Default)]
@@ -13,7 +14,7 @@ pub(crate) struct LastSchema(Mutex<Weak<Schema>>);
 impl LastSchema {
     /// Whether the schema is another than the last time.
     pub(crate) fn is_replaced_by(&self, schema: &Arc<Schema>) -> bool {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.0.lock();
         let is_new = Weak::as_ptr(&seen) != Arc::as_ptr(schema);
         if is_new {
             // As long as somebody remembers where it stands, no other can stand there.
@@ -24,7 +25,7 @@ impl LastSchema {
 
     /// Has the next one be another.
     pub(crate) fn forget(&self) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Weak::new();
+        *self.0.lock() = Weak::new();
     }
 }
 
@@ -38,10 +39,6 @@ pub(crate) struct RewrittenSchemas {
 }
 
 impl RewrittenSchemas {
-    fn schemas(&self) -> MutexGuard<'_, Vec<Weak<Schema>>> {
-        self.schemas.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn write_small_names(&self, small: bool) {
         self.small_names.store(small, Ordering::Relaxed);
     }
@@ -51,14 +48,14 @@ impl RewrittenSchemas {
     }
 
     pub(crate) fn has(&self, schema: &Arc<Schema>) -> bool {
-        let known = self.schemas();
+        let known = self.schemas.lock();
         known
             .iter()
             .any(|known| Weak::as_ptr(known) == Arc::as_ptr(schema))
     }
 
     pub(crate) fn add(&self, schema: &Arc<Schema>) {
-        let mut known = self.schemas();
+        let mut known = self.schemas.lock();
         // As long as somebody remembers where one stands, no other can stand there.
         known.retain(|known| known.strong_count() > 0);
         known.push(Arc::downgrade(schema));
@@ -77,7 +74,7 @@ impl SchemaCache {
         schema: &Arc<Schema>,
         compute: impl FnOnce(&Schema) -> T,
     ) -> Arc<T> {
-        let mut cached = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.0.lock();
         if Weak::as_ptr(&cached.0) == Arc::as_ptr(schema)
             && let Some(Ok(value)) = cached.1.clone().map(Arc::downcast)
         {

@@ -6,11 +6,12 @@
 //! names. The engine's own temporary schema gets its [`temporary_schema`] by a reload.
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use limbo_core::alloc::TryClone;
 use limbo_core::schema::{Schema, Table, View};
 use limbo_core::{LimboError, NamespaceId, PrepareContext, Value};
+use parking_lot::{Mutex, MutexGuard};
 use turso_parser::ast::{AlterTable, Name, QualifiedName, Stmt, Update};
 
 use super::{Result, corrections};
@@ -52,11 +53,11 @@ pub(crate) struct Schemas {
 
 impl Temporary {
     pub(crate) fn cache(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock()
     }
 
     pub(crate) fn loaded(&self) -> MutexGuard<'_, corrections::Loaded> {
-        self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
+        self.loaded.lock()
     }
 
     /// The temporary schema as of the last [`refresh`](Self::refresh), unless it is empty.

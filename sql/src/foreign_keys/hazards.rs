@@ -1,8 +1,7 @@
 //! Keeps the engine away from what it gets wrong when a statement removes a parent key: [partial indexes](partial_indexes) and
 //! [names with quotes](quoted_names).
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use limbo_core::schema::{Column, ForeignKey, Schema};
 use turso_parser::ast::{AlterTable, AlterTableBody, RefAct, Stmt};
@@ -20,13 +19,6 @@ fn hazards(client: &SessionContext, schema: &Arc<Schema>) -> Arc<(Vec<Misleading
     })
 }
 
-fn triggered(client: &SessionContext) -> MutexGuard<'_, BTreeSet<String>> {
-    client
-        .triggered
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-}
-
 fn note_triggers(client: &SessionContext, stmt: &Stmt) {
     match stmt {
         Stmt::CreateTrigger {
@@ -38,13 +30,16 @@ fn note_triggers(client: &SessionContext, stmt: &Stmt) {
             || trigger_name.namespace.is_some()
             || schema_rows::has_temporary_schema(&client.connection) =>
         {
-            triggered(client).insert(tbl_name.name.as_str().to_lowercase());
+            client
+                .triggered
+                .lock()
+                .insert(tbl_name.name.as_str().to_lowercase());
         }
         Stmt::AlterTable(AlterTable {
             name,
             body: AlterTableBody::RenameTo(new),
         }) => {
-            let mut triggered = super::hazards::triggered(client);
+            let mut triggered = client.triggered.lock();
             if triggered.contains(&name.name.as_str().to_lowercase()) {
                 triggered.insert(new.as_str().to_lowercase());
             }
@@ -68,7 +63,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
     drop(schema);
     let is_unknown = reached
         .iter()
-        .any(|it| triggered(client).contains(&it.table));
+        .any(|it| client.triggered.lock().contains(&it.table));
     for key in keys {
         if is_unknown || key.parent.loses_keys(&reached) {
             return key.refuse();
