@@ -14,6 +14,7 @@ mod functions;
 mod syntax;
 mod tables;
 
+use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::LimboError;
 use turso_parser::ast::{CreateTableBody, QualifiedName, SortedColumn, Stmt};
 
@@ -112,8 +113,7 @@ fn is_in_temp(name: &QualifiedName) -> bool {
 }
 
 fn has_parameter(sql: &str) -> bool {
-    schema_text::tokens(sql)
-        .any(|token| matches!(token.text, "?" | ":" | "@") || token.text.starts_with('$'))
+    Scanner::new(sql).any(|token| token.text.starts_with(['?', ':', '@', '$']))
 }
 
 /// NULLS FIRST and NULLS LAST are only valid in ORDER BY.

@@ -12,6 +12,7 @@
 use std::num::NonZero;
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, StepResult, Value};
 use turso_parser::ast::{
     Cmd, Expr, FunctionTail, InsertBody, Literal, Name, OneSelect, ResultColumn, Select,
@@ -127,8 +128,7 @@ fn call(mut query: Select, scope: &Scope<'_>) -> Result<Expr> {
         arguments: Vec::new(),
     };
     visit::select(&mut query, scope, &mut given)?;
-    let text = query.to_string().replace('\'', "''");
-    let text = Expr::Literal(Literal::String(format!("'{text}'")));
+    let text = Expr::Literal(Literal::String(literal::text(&query.to_string())));
     let arguments = std::iter::once(text).chain(given.arguments);
     Ok(Expr::FunctionCall {
         name: Name::exact(FUNCTION.to_owned()),

@@ -3,12 +3,12 @@
 use std::num::NonZero;
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Value};
 
 use crate::ast::visit::Result;
 use crate::compat::instead_of_ddl::{Change, ViewTriggers, find};
 use crate::context::SessionContext;
-use crate::parser::schema_text;
 use crate::schema::schema_rows;
 use crate::transaction::Nested;
 
@@ -61,7 +61,7 @@ impl ViewTriggers {
                 for (kind, name) in triggers.chain([("view", view)]) {
                     connection.execute(format!(
                         "DROP {kind} {database}.{}",
-                        schema_text::quoted(name)
+                        literal::identifier(name)
                     ))?;
                     schema_rows::remove(connection, kind, name, self.is_temporary)?;
                 }

@@ -1,6 +1,6 @@
 //! The stored text of a definition after a schema change: the original text with minimal edits.
 
-use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use ferrolite_sql_text::literal;
 use limbo_core::SqliteDialect;
 use limbo_core::schema::Schema;
@@ -39,10 +39,9 @@ pub(super) fn with_texts(written: &str, schema: &Schema) -> Option<String> {
 /// Returns `written` with the string literals that `engines` has in place of double-quoted words. Returns `None` if the
 /// two differ in more than single tokens.
 pub(super) fn with_texts_of(written: &str, engine_text: &str) -> Option<String> {
-    let is_other = |old: &schema_text::Token<'_>, new: &schema_text::Token<'_>| {
-        old.text != new.text && new.text.starts_with('\'')
-    };
-    let word = |_: &schema_text::Token<'_>, new: &schema_text::Token<'_>| new.text.to_owned();
+    let is_other =
+        |old: &Lexeme<'_>, new: &Lexeme<'_>| old.text != new.text && new.text.starts_with('\'');
+    let word = |_: &Lexeme<'_>, new: &Lexeme<'_>| new.text.to_owned();
     let (before, after) = (normalized(written)?, normalized(engine_text)?);
     schema_text::carried(written, &before, &after, is_other, word)
 }
@@ -87,10 +86,10 @@ pub(super) fn altered(
 
 fn edited(written: &str, engine_text: &str, sql: &str, change: &AlterTableBody) -> Option<String> {
     let quoted = |name: &Name| literal::identifier(name.as_str());
-    let renamed = |name: &Name, word: &dyn Fn(&schema_text::Token<'_>) -> String| {
+    let renamed = |name: &Name, word: &dyn Fn(&Lexeme<'_>) -> String| {
         let (before, after) = (normalized(written)?, normalized(engine_text)?);
         // The engine writes some names in lower case, and does not quote them consistently.
-        let is_other = |old: &schema_text::Token<'_>, new: &schema_text::Token<'_>| {
+        let is_other = |old: &Lexeme<'_>, new: &Lexeme<'_>| {
             let (old, new) = (old.value(), new.value());
             !old.eq_ignore_ascii_case(&new) || old != new && new == name.as_str()
         };

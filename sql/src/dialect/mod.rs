@@ -25,6 +25,7 @@ mod trigger_bodies;
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Schema};
 use limbo_core::{Connection, Func, LimboError, NamespaceId, SqliteDialect, Statement, Value};
 use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
@@ -156,7 +157,7 @@ impl Dialect {
         body: &CreateTableBody,
     ) -> Result<String> {
         let mut body = body.clone();
-        if schema_text::tokens(input).any(|word| word.is("autoincrement")) {
+        if Scanner::new(input).any(|word| word.is("autoincrement")) {
             autoincrement::put_back(&mut body);
         }
         limbo_core::Dialect::format_table_sql(&SqliteDialect, input, name, &body)

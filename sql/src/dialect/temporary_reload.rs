@@ -6,6 +6,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::schema::BTreeTable;
 use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::Insn;
@@ -115,9 +116,8 @@ impl Reload {
 }
 
 fn row(kind: &str, name: &str, table: &str, root_page: i64, sql: Option<&str>) -> String {
-    let literal = |text: &str| format!("'{}'", text.replace('\'', "''"));
-    let sql = sql.map_or_else(|| "NULL".to_owned(), literal);
-    let [name, table] = [name, table].map(literal);
+    let sql = sql.map_or_else(|| "NULL".to_owned(), literal::text);
+    let [name, table] = [name, table].map(literal::text);
     format!("('{kind}', {name}, {table}, {root_page}, {sql})")
 }
 

@@ -10,11 +10,11 @@
 //! … FROM t WHERE lower(name) = lower(ifnull(NEW.name, 'a')) AND id > 9 …
 //! ```
 
+use ferrolite_sql_text::literal;
 use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
 use turso_parser::ast::{Expr, InsertBody, Name, Stmt, TriggerCmd};
 
-use super::parent_affinity::quoted;
 use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
@@ -34,7 +34,11 @@ pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Re
         return Ok(Vec::new());
     };
     let unique = |columns: Vec<String>, same: Vec<String>| Unique {
-        there: format!("FROM {} WHERE {}", quoted(table), same.join(" AND ")),
+        there: format!(
+            "FROM {} WHERE {}",
+            literal::identifier(table),
+            same.join(" AND ")
+        ),
         columns,
     };
     let mut keys = Vec::new();
@@ -42,7 +46,7 @@ pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Re
         .get_rowid_alias_column()
         .and_then(|(_, column)| column.name.as_deref());
     let rowid = alias
-        .map(quoted)
+        .map(literal::identifier)
         .or_else(|| names_rowid.then(|| "rowid".to_owned()));
     if let Some(rowid) = rowid {
         let same = format!("{rowid} = NEW.{rowid}");
@@ -50,7 +54,9 @@ pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Re
     }
     for index in schema.get_indices(MAIN, table).filter(|it| it.unique) {
         let columns = index.columns.iter().filter(|column| column.expr.is_none());
-        let columns = columns.map(|column| quoted(&column.name)).collect();
+        let columns = columns
+            .map(|column| literal::identifier(&column.name))
+            .collect();
         keys.push(unique(columns, same(&known, index)?));
     }
     Ok(keys)
@@ -61,7 +67,10 @@ fn same(table: &BTreeTable, index: &Index) -> Result<Vec<String>> {
     let mut same = Vec::new();
     for column in &index.columns {
         let (there, new) = match &column.expr {
-            None => (quoted(&column.name), given(table, &column.name)),
+            None => (
+                literal::identifier(&column.name),
+                given(table, &column.name),
+            ),
             Some(expr) => (expr.to_string(), of_new(table, expr)?),
         };
         same.push(format!("{there} = {new}{}", collation(table, column)));
@@ -78,13 +87,16 @@ fn collation(table: &BTreeTable, column: &IndexColumn) -> String {
     let is_own = own.is_some_and(|(_, own)| own.collation() == column.collation);
     match is_own && column.expr.is_none() {
         true => String::new(),
-        false => format!(" COLLATE {}", quoted(&column.collation.to_string())),
+        false => format!(
+            " COLLATE {}",
+            literal::identifier(&column.collation.to_string())
+        ),
     }
 }
 
 /// What NEW is going to have in a column. Where NULL must not be, REPLACE takes the default.
 fn given(table: &BTreeTable, column: &str) -> String {
-    let new = format!("NEW.{}", quoted(column));
+    let new = format!("NEW.{}", literal::identifier(column));
     let own = table.get_column(column).map(|(_, own)| own);
     let own = own.filter(|own| own.notnull() && !own.is_rowid_alias());
     match own.and_then(|own| own.default.as_ref()) {

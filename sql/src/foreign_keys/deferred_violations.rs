@@ -17,13 +17,14 @@
 //! parent it counts one less, though it has not counted one more. There all children that are without a parent for a moment are noted,
 //! by their rowids.
 
+use ferrolite_sql_text::literal;
 use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::RefAct;
 
 use super::conflicting_rows::Unique;
 use super::orphan_queries;
-use super::parent_affinity::{self, PREFIX, quoted};
+use super::parent_affinity::{self, PREFIX};
 use crate::ast::visit::Result;
 use crate::context::temporary;
 use crate::functions::foreign_keys::{ENFORCED, FUNCTION};
@@ -132,7 +133,7 @@ impl<'k> Noted<'k> {
         Ok(Self {
             key,
             note,
-            query: query.replace('\'', "''"),
+            query: literal::text(&query),
             by_key,
         })
     }
@@ -145,7 +146,12 @@ impl<'k> Noted<'k> {
         unique: &[Unique],
         triggers: &mut Vec<Trigger>,
     ) -> Result {
-        let columns = || self.key.parent_cols.iter().map(|column| quoted(column));
+        let columns = || {
+            self.key
+                .parent_cols
+                .iter()
+                .map(|column| literal::identifier(column))
+        };
         for (
             nth,
             Unique {
@@ -186,11 +192,14 @@ impl<'k> Noted<'k> {
             query,
             by_key,
         } = self;
-        let child = quoted(&key.child_table.name);
-        let parents = key.parent_cols.iter().map(|column| old(&quoted(column)));
+        let child = literal::identifier(&key.child_table.name);
+        let parents = key
+            .parent_cols
+            .iter()
+            .map(|column| old(&literal::identifier(column)));
         let parents: Vec<String> = parents.collect();
         let same = key.fk.child_columns.iter().zip(&parents);
-        let same = same.map(|(child, old)| format!("{} = {old}", quoted(child)));
+        let same = same.map(|(child, old)| format!("{} = {old}", literal::identifier(child)));
         let (noted, end) = match by_key {
             true => (parents.join(", "), " LIMIT 1"),
             false => ("rowid".to_owned(), ""),
@@ -198,9 +207,9 @@ impl<'k> Noted<'k> {
         let name = name_of(key, name);
         let sql = format!(
             "CREATE TRIGGER {} BEFORE {event} ON {} WHEN {ENFORCED}() AND ({when}) BEGIN \
-             SELECT {note}('{query}', rowid, {noted}) FROM {child} WHERE {}{end}; END",
-            quoted(&name),
-            quoted(parent),
+             SELECT {note}({query}, rowid, {noted}) FROM {child} WHERE {}{end}; END",
+            literal::identifier(&name),
+            literal::identifier(parent),
             same.collect::<Vec<_>>().join(" AND "),
         );
         parent_affinity::parsed(&name, sql)
@@ -216,14 +225,15 @@ fn name_of(key: &ResolvedFkRef, what: &str) -> String {
 pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
     let list = |name: &str, columns: &mut dyn Iterator<Item = &String>| {
         let same = columns.zip(1..);
-        let same = same.map(|(column, nth)| format!("{name}.{} = ?{nth}", quoted(column)));
+        let same =
+            same.map(|(column, nth)| format!("{name}.{} = ?{nth}", literal::identifier(column)));
         same.collect::<Vec<_>>().join(" AND ")
     };
     format!(
         "SELECT 1 FROM {database}.{} AS child WHERE {} AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {}) LIMIT 1",
-        quoted(&key.child_table.name),
+        literal::identifier(&key.child_table.name),
         list("child", &mut key.fk.child_columns.iter()),
-        quoted(&key.fk.parent_table),
+        literal::identifier(&key.fk.parent_table),
         list("parent", &mut key.parent_cols.iter()),
     )
 }
@@ -241,11 +251,19 @@ pub(crate) fn note_children(
     note: &str,
     triggers: &mut Vec<Trigger>,
 ) -> Result {
-    let (child, parent) = (&key.child_table, quoted(&key.fk.parent_table));
-    let query = of_child(schema, key)?.replace('\'', "''");
-    let columns = || key.fk.child_columns.iter().map(|column| quoted(column));
+    let (child, parent) = (&key.child_table, literal::identifier(&key.fk.parent_table));
+    let query = literal::text(&of_child(schema, key)?);
+    let columns = || {
+        key.fk
+            .child_columns
+            .iter()
+            .map(|column| literal::identifier(column))
+    };
     let given = columns().map(|column| format!("NEW.{column} IS NOT NULL"));
-    let parents = key.parent_cols.iter().map(|column| quoted(column));
+    let parents = key
+        .parent_cols
+        .iter()
+        .map(|column| literal::identifier(column));
     let same = parents.zip(columns());
     let same = same.map(|(parent, child)| format!("{parent} = NEW.{child}"));
     let when = format!(
@@ -255,16 +273,16 @@ pub(crate) fn note_children(
     );
     // With another rowid it would not be found.
     let alias = child.columns().iter().filter(|it| it.is_rowid_alias());
-    let alias = alias.filter_map(|column| Some(quoted(column.name.as_deref()?)));
+    let alias = alias.filter_map(|column| Some(literal::identifier(column.name.as_deref()?)));
     let changed: Vec<String> = columns().chain(alias).collect();
     let update = format!("UPDATE OF {}, rowid", changed.join(", "));
     for (event, what) in [("INSERT", "inserted"), (update.as_str(), "changed")] {
         let name = name_of(key, what);
         let sql = format!(
             "CREATE TRIGGER {} AFTER {event} ON {} WHEN {ENFORCED}() AND {when} BEGIN \
-             SELECT {note}('{query}', NEW.rowid, NEW.rowid); END",
-            quoted(&name),
-            quoted(&child.name),
+             SELECT {note}({query}, NEW.rowid, NEW.rowid); END",
+            literal::identifier(&name),
+            literal::identifier(&child.name),
         );
         triggers.push(parent_affinity::parsed(&name, sql)?);
     }
@@ -280,7 +298,11 @@ pub(crate) fn note_parents(
     triggers: &mut Vec<Trigger>,
 ) -> Result {
     let parent = &key.fk.parent_table;
-    let columns = || key.parent_cols.iter().map(|column| quoted(column));
+    let columns = || {
+        key.parent_cols
+            .iter()
+            .map(|column| literal::identifier(column))
+    };
     let changed = columns().map(|column| format!("OLD.{column} IS NOT NEW.{column}"));
     let changed = changed.collect::<Vec<_>>().join(" OR ");
     // The engine and SQLite take the rowid for another column than the one that is it.

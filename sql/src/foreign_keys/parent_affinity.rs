@@ -17,6 +17,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::schema::{Column, ForeignKey, ResolvedFkRef, Schema, Trigger};
 use limbo_core::{Connection, Dialect as _, LimboError, NamespaceId, SqliteDialect};
 use turso_parser::ast::{Cmd, RefAct, Stmt};
@@ -27,8 +28,6 @@ use super::{deferred_violations, replace_orphans};
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
 use crate::functions::foreign_keys::ENFORCED;
-
-pub(crate) use crate::parser::schema_text::quoted;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -215,8 +214,8 @@ impl Key {
             let parents = parent.get_column(column);
             let parents = parents.map_or(INTEGER, |(_, column)| column.affinity().aff_mask());
             Pair {
-                child: quoted(child),
-                parent: quoted(column),
+                child: literal::identifier(child),
+                parent: literal::identifier(column),
                 compared: Compared::of(own, parents),
             }
         });
@@ -229,8 +228,8 @@ impl Key {
         (!is_alike).then(|| Self {
             is_generated: columns.any(|column| column.is_some_and(Column::is_generated)),
             name: format!("{PREFIX}{}_{}", key.child_table.name, key.fk.decl_order),
-            child: quoted(&key.child_table.name),
-            parent: quoted(&key.fk.parent_table),
+            child: literal::identifier(&key.child_table.name),
+            parent: literal::identifier(&key.fk.parent_table),
             pairs,
         })
     }
@@ -271,7 +270,7 @@ impl Key {
         let sql = format!(
             "CREATE TRIGGER {} BEFORE {event} ON {parent} WHEN {ENFORCED}() AND ({when}) BEGIN \
              {command} WHERE {same}{texts_only} AND NOT ({found}); END",
-            quoted(&name)
+            literal::identifier(&name)
         );
         parsed(&name, sql)
     }

@@ -17,13 +17,14 @@
 
 use std::collections::BTreeSet;
 
+use ferrolite_sql_text::literal;
 use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::{RefAct, TriggerCmd};
 
 use super::conflicting_rows::Unique;
 use super::deferred_violations::{self, Noted};
-use super::parent_affinity::{self, PREFIX, quoted};
+use super::parent_affinity::{self, PREFIX};
 use super::replace_reinsert::Replacing;
 use crate::ast::visit::Result;
 use crate::functions::foreign_keys::{ENFORCED, LOOK_UP, NOTE};
@@ -64,8 +65,8 @@ pub(crate) fn triggers(
         let name = format!("{PREFIX}{table}_left");
         let sql = format!(
             "CREATE TRIGGER {} AFTER INSERT ON {} WHEN {ENFORCED}() AND {LOOK_UP}(NEW.rowid) BEGIN SELECT 1; END",
-            quoted(&name),
-            quoted(table)
+            literal::identifier(&name),
+            literal::identifier(table)
         );
         noting.insert(0, parent_affinity::parsed(&name, sql)?);
     }

@@ -8,8 +8,9 @@
 //! The engine's parser takes a NOT there for that of NOT DEFERRABLE, which is what holds anyway. It reads the schema with the same parser,
 //! so the text is kept with these words.
 
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
+
 use super::balance_and_or::Changed;
-use super::schema_text::{self, Token};
 
 const SPELLED_OUT: &str = " NOT DEFERRABLE";
 
@@ -20,7 +21,7 @@ pub(crate) fn spelled_out(text: String) -> String {
 
 /// The same for an ALTER TABLE, if it needs it.
 pub(crate) fn in_alter(sql: &str) -> Option<Changed> {
-    let begins = schema_text::tokens(sql).next()?.is("alter");
+    let begins = Scanner::new(sql).next()?.is("alter");
     begins.then(|| changed(sql)).flatten()
 }
 
@@ -40,7 +41,7 @@ fn changed(sql: &str) -> Option<Changed> {
 /// Where the words are missing.
 fn places(sql: &str) -> Vec<usize> {
     let mut places = Vec::new();
-    let mut tokens = schema_text::tokens(sql).peekable();
+    let mut tokens = Scanner::new(sql).peekable();
     while let Some(token) = tokens.next() {
         if token.is("references")
             && let Some(end) = end_of_clause(&mut tokens)
@@ -55,7 +56,7 @@ fn places(sql: &str) -> Vec<usize> {
 
 /// Reads on to the end of what REFERENCES says, but for DEFERRABLE.
 fn end_of_clause<'t>(
-    tokens: &mut std::iter::Peekable<impl Iterator<Item = Token<'t>>>,
+    tokens: &mut std::iter::Peekable<impl Iterator<Item = Lexeme<'t>>>,
 ) -> Option<usize> {
     let mut end = tokens.next()?.end();
     if tokens.next_if(|token| token.is("(")).is_some() {

@@ -8,115 +8,16 @@
 //! That is what is created, and what was written from the name on: with its blanks, comments and quotes. Programs look for
 //! words of theirs in it. Parts of a text are found by its tokens, for the parser does not say where a name stands.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
+use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Column};
 use turso_parser::ast::Name;
 
-/// A word, a quoted name or text, or one character of anything else.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Token<'t> {
-    pub(crate) text: &'t str,
-    pub(crate) start: usize,
-}
-
-impl<'t> Token<'t> {
-    pub(crate) fn end(&self) -> usize {
-        self.start + self.text.len()
-    }
-
-    /// Whether it is this keyword or character.
-    pub(crate) fn is(&self, word: &str) -> bool {
-        self.text.eq_ignore_ascii_case(word)
-    }
-
-    fn is_any(&self, words: &[&str]) -> bool {
-        words.iter().any(|word| self.is(word))
-    }
-
-    /// Whether it stands in quotes or brackets.
-    pub(crate) fn is_quoted(&self) -> bool {
-        begins_with_quote(self.text)
-    }
-
-    /// What it says, without quotes.
-    pub(crate) fn value(&self) -> Cow<'t, str> {
-        let inner = |text: &'t str| text.get(1..text.len() - 1).unwrap_or_default();
-        let quote = match self.text.chars().next() {
-            Some('[') => return inner(self.text).into(),
-            Some(quote @ ('"' | '\'' | '`')) => quote,
-            _ => return self.text.into(),
-        };
-        let (inner, twice) = (inner(self.text), format!("{quote}{quote}"));
-        if inner.contains(&twice) {
-            inner.replace(&twice, &quote.to_string()).into()
-        } else {
-            inner.into()
-        }
-    }
-}
-
-/// What is in a text besides blanks and comments.
-pub(crate) fn tokens(text: &str) -> impl Iterator<Item = Token<'_>> + Clone {
-    let mut at = 0;
-    std::iter::from_fn(move || {
-        at = skip_blank(text, at);
-        let start = at;
-        let rest = text.get(start..)?;
-        let len = len_of_token(rest)?;
-        at += len;
-        let text = rest.get(..len)?;
-        Some(Token { text, start })
-    })
-}
-
-fn skip_blank(text: &str, mut at: usize) -> usize {
-    while let Some(rest) = text.get(at..) {
-        let found = rest.trim_start_matches([' ', '\t', '\n', '\r', '\u{c}']);
-        let left = if let Some(comment) = found.strip_prefix("--") {
-            comment.split_once('\n').map_or("", |(_, rest)| rest)
-        } else if let Some(comment) = found.strip_prefix("/*") {
-            comment.split_once("*/").map_or("", |(_, rest)| rest)
-        } else {
-            return text.len() - found.len();
-        };
-        at = text.len() - left.len();
-    }
-    at
-}
-
-fn len_of_token(text: &str) -> Option<usize> {
-    let first = text.chars().next()?;
-    let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii();
-    Some(match first {
-        '"' | '\'' | '`' => {
-            let mut end = 1;
-            loop {
-                let Some(found) = text.get(end..)?.find(first) else {
-                    return Some(text.len());
-                };
-                end += found + 1;
-                if !text.get(end..)?.starts_with(first) {
-                    break end;
-                }
-                end += 1;
-            }
-        }
-        '[' => text.find(']').map_or(text.len(), |end| end + 1),
-        first if is_in_word(first) => text.find(|c: char| !is_in_word(c)).unwrap_or(text.len()),
-        other => other.len_utf8(),
-    })
-}
-
 /// Whether a text contains a name or word, in any spelling.
 pub(crate) fn mentions(sql: &str, name: &str) -> bool {
-    tokens(sql).any(|token| token.value().eq_ignore_ascii_case(name))
-}
-
-/// A name in double quotes.
-pub(crate) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
+    Scanner::new(sql).any(|token| token.value().eq_ignore_ascii_case(name))
 }
 
 /// Whether a name begins with a quote character. In some places the engine unquotes such a name again, or panics.
@@ -126,7 +27,7 @@ pub(crate) fn begins_with_quote(name: &str) -> bool {
 
 /// The name that a CREATE statement of the schema gives.
 pub(crate) fn name(sql: &str) -> Option<String> {
-    let mut tokens = tokens(sql).skip(1).peekable();
+    let mut tokens = Scanner::new(sql).skip(1).peekable();
     tokens.next_if(|token| token.is("unique"));
     tokens.next_if(|token| token.is_any(&["table", "index", "view", "trigger"]))?;
     let name = tokens.next()?;
@@ -137,7 +38,7 @@ pub(crate) fn name(sql: &str) -> Option<String> {
 
 /// A definition of the schema in which the table that it makes, or stands on, has another name.
 pub(crate) fn with_table(sql: &str, table: &str) -> Option<String> {
-    let mut tokens = tokens(sql).skip(1);
+    let mut tokens = Scanner::new(sql).skip(1);
     let kind = tokens.find(|token| !token.is("unique"))?;
     let mut name = tokens.next()?;
     if !kind.is("table") {
@@ -145,12 +46,12 @@ pub(crate) fn with_table(sql: &str, table: &str) -> Option<String> {
         name = tokens.next()?;
     }
     let (before, behind) = (sql.get(..name.start)?, sql.get(name.end()..)?);
-    Some(format!("{before}{}{behind}", quoted(table)))
+    Some(format!("{before}{}{behind}", literal::identifier(table)))
 }
 
 /// What SQLite keeps of a CREATE statement. None of others, nor where a query says what the table is.
 pub(crate) fn kept(sql: &str) -> Option<String> {
-    let all: Vec<Token<'_>> = tokens(sql).collect();
+    let all: Vec<Lexeme<'_>> = Scanner::new(sql).collect();
     let mut tokens = all.iter().peekable();
     tokens.next_if(|token| token.is("create"))?;
     tokens.next_if(|token| token.is_any(&["temp", "temporary"]));
@@ -185,7 +86,7 @@ pub(crate) fn kept(sql: &str) -> Option<String> {
 }
 
 /// The bracket that closes the one that was just read.
-fn closing<'a, 't>(tokens: &mut impl Iterator<Item = &'a Token<'t>>) -> Option<&'a Token<'t>> {
+fn closing<'a, 't>(tokens: &mut impl Iterator<Item = &'a Lexeme<'t>>) -> Option<&'a Lexeme<'t>> {
     let mut open = 1_usize;
     tokens.find(|token| {
         match token.text {
@@ -201,7 +102,7 @@ fn closing<'a, 't>(tokens: &mut impl Iterator<Item = &'a Token<'t>>) -> Option<&
 pub(crate) struct Columns<'t> {
     text: &'t str,
     /// Each column's name.
-    names: Vec<Token<'t>>,
+    names: Vec<Lexeme<'t>>,
     /// The comma or bracket before each, and the one behind the last.
     separators: Vec<usize>,
 }
@@ -211,7 +112,7 @@ const CONSTRAINTS: &[&str] = &["check", "constraint", "foreign", "primary", "uni
 
 impl<'t> Columns<'t> {
     pub(crate) fn of(text: &'t str) -> Option<Self> {
-        let mut tokens = tokens(text).skip_while(|token| !token.is("("));
+        let mut tokens = Scanner::new(text).skip_while(|token| !token.is("("));
         let mut found = Self {
             text,
             names: Vec::new(),
@@ -250,7 +151,7 @@ impl<'t> Columns<'t> {
 
     /// The text without a column.
     pub(crate) fn without(&self, name: &str) -> Option<String> {
-        let is_it = |token: &Token<'_>| token.value().eq_ignore_ascii_case(name);
+        let is_it = |token: &Lexeme<'_>| token.value().eq_ignore_ascii_case(name);
         let nth = self.names.iter().position(is_it)?;
         let (from, to) = match self.names.get(nth + 1) {
             Some(next) => (self.names.get(nth)?.start, next.start),
@@ -264,14 +165,14 @@ impl<'t> Columns<'t> {
         let start = self.names.get(nth)?.start;
         let text = self.text.get(start..*self.separators.get(nth + 1)?)?;
         // Without a comment at its end.
-        text.get(..tokens(text).last()?.end())
+        text.get(..Scanner::new(text).last()?.end())
     }
 
     /// The type of a column that has brackets, as it was written.
     pub(crate) fn type_with_brackets(&self, nth: usize) -> Option<&'t str> {
         let name = self.names.get(nth)?;
         let behind = self.text.get(name.end()..*self.separators.get(nth + 1)?)?;
-        let all: Vec<Token<'_>> = tokens(behind).collect();
+        let all: Vec<Lexeme<'_>> = Scanner::new(behind).collect();
         let first = all.first()?;
         let mut rest = all.iter();
         rest.find(|token| token.is("("))?;
@@ -284,7 +185,7 @@ pub(crate) fn of_query(name: &str, engines: &str) -> Option<String> {
     let columns = Columns::of(engines)?;
     let ident = |name: &str| Name::exact(name.to_owned()).as_ident();
     let len = |name: &str| name.len() + name.matches('"').count() + 2;
-    let names = columns.names.iter().map(Token::value);
+    let names = columns.names.iter().map(Lexeme::value);
     // Only a short one stands in one line.
     let is_short = names.map(|name| len(&name) + 5).sum::<usize>() + len(name) < 50;
     let (first, next, end) = match is_short {
@@ -327,7 +228,7 @@ pub(crate) fn keep_types(table: &mut BTreeTable, text: &str) {
 
 /// The definition of the column that an ALTER TABLE adds.
 pub(crate) fn added_column(sql: &str) -> Option<&str> {
-    let mut tokens = tokens(sql).skip(2).peekable();
+    let mut tokens = Scanner::new(sql).skip(2).peekable();
     // The table, with its schema or without.
     tokens.next()?;
     if tokens.next_if(|token| token.is(".")).is_some() {
@@ -346,16 +247,16 @@ pub(crate) fn carried(
     written: &str,
     before: &str,
     after: &str,
-    is_other: impl Fn(&Token<'_>, &Token<'_>) -> bool,
-    word: impl Fn(&Token<'_>, &Token<'_>) -> String,
+    is_other: impl Fn(&Lexeme<'_>, &Lexeme<'_>) -> bool,
+    word: impl Fn(&Lexeme<'_>, &Lexeme<'_>) -> String,
 ) -> Option<String> {
     let alike = |text: &str, wanted: &str| -> usize {
-        tokens(text)
+        Scanner::new(text)
             .filter(|token| token.value().eq_ignore_ascii_case(wanted))
             .count()
     };
     let mut changes = BTreeMap::new();
-    let (mut old, mut new) = (tokens(before), tokens(after));
+    let (mut old, mut new) = (Scanner::new(before), Scanner::new(after));
     loop {
         let (old, new) = match (old.next(), new.next()) {
             (Some(old), Some(new)) => (old, new),
@@ -371,7 +272,8 @@ pub(crate) fn carried(
             return None;
         }
         let nth = alike(before.get(..old.start)?, &value);
-        let mut same = tokens(written).filter(|token| token.value().eq_ignore_ascii_case(&value));
+        let mut same =
+            Scanner::new(written).filter(|token| token.value().eq_ignore_ascii_case(&value));
         let replaced = same.nth(nth)?;
         changes.insert(replaced.start, (replaced.end(), word(&replaced, &new)));
     }

@@ -6,7 +6,10 @@
 
 mod rowid_type;
 
-use std::ops::Range;
+use std::ops::{Deref, Range};
+
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
+use ferrolite_sql_text::literal;
 
 use super::{stored_columns, without_rowid};
 use crate::ast::visit::Result;
@@ -26,7 +29,7 @@ pub(crate) struct Kept {
 /// What SQLite says of a table that cannot be.
 pub(crate) fn kept(sql: &str) -> Result<Option<Kept>> {
     // Few statements need more than this look.
-    let mut words = Words::of(sql);
+    let mut words = Scanner::new(sql);
     let begins = words.next().is_some_and(|word| word.is("create"));
     let changing = ["without", "stored", "references", "primary"];
     if !begins || !changing.iter().any(|word| has_word(sql, word)) {
@@ -54,7 +57,7 @@ pub(crate) fn kept_as(sql: &str, name: Option<&str>) -> Result<Option<String>> {
     };
     let mut edits = edits(&table)?;
     if let Some(name) = name {
-        let name = format!("\"{}\"", name.replace('"', "\"\""));
+        let name = literal::identifier(name);
         edits.replace(table.name.start..table.name.end(), name);
     }
     Ok(Some(references_not_null::spelled_out(edits.apply(sql))))
@@ -73,126 +76,21 @@ fn has_word(sql: &str, word: &str) -> bool {
     windows.any(|window| window.eq_ignore_ascii_case(word.as_bytes()))
 }
 
-/// A word, a quoted name or text, or a sign.
+/// A token of a CREATE TABLE, with its nesting depth.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Word<'t> {
-    /// As it is written, with its quotes.
-    pub(crate) text: &'t str,
-    pub(crate) start: usize,
-    /// How many brackets are open around it, counted from the list that it belongs to. Brackets count as outside.
+    lexeme: Lexeme<'t>,
+    /// The number of open parentheses around it, counted from the list that it belongs to. A parenthesis counts as
+    /// outside of the pair that it opens or closes.
     depth: usize,
 }
 
-impl<'t> Word<'t> {
-    pub(crate) fn end(&self) -> usize {
-        self.start + self.text.len()
+impl<'t> Deref for Word<'t> {
+    type Target = Lexeme<'t>;
+
+    fn deref(&self) -> &Lexeme<'t> {
+        &self.lexeme
     }
-
-    /// Whether it is this word, without quotes.
-    pub(crate) fn is(&self, word: &str) -> bool {
-        self.text.eq_ignore_ascii_case(word)
-    }
-
-    /// The name that it stands for.
-    pub(crate) fn name(&self) -> String {
-        let quote = self
-            .text
-            .chars()
-            .next()
-            .filter(|first| QUOTES.contains(first));
-        let Some(open) = quote else {
-            return self.text.to_owned();
-        };
-        let close = if open == '[' { ']' } else { open };
-        let inner = self.text.strip_prefix(open).unwrap_or(self.text);
-        let inner = inner.strip_suffix(close).unwrap_or(inner);
-        if open == '[' {
-            return inner.to_owned();
-        }
-        inner.replace(&format!("{close}{close}"), &close.to_string())
-    }
-}
-
-const QUOTES: [char; 4] = ['"', '\'', '`', '['];
-
-/// The words of a text, with where they stand.
-struct Words<'t> {
-    text: &'t str,
-    at: usize,
-}
-
-impl<'t> Words<'t> {
-    fn of(text: &'t str) -> Self {
-        Self { text, at: 0 }
-    }
-
-    fn rest(&self) -> &'t str {
-        self.text.get(self.at..).unwrap_or_default()
-    }
-
-    fn skip_blanks(&mut self) {
-        loop {
-            let rest = self.rest();
-            let blanks =
-                rest.trim_start_matches(|c: char| c.is_ascii_whitespace() || c == '\u{feff}');
-            let skipped = if blanks.len() < rest.len() {
-                rest.len() - blanks.len()
-            } else if rest.starts_with("--") {
-                rest.find('\n').unwrap_or(rest.len())
-            } else if let Some(comment) = rest.strip_prefix("/*") {
-                comment.find("*/").map_or(rest.len(), |end| end + 4)
-            } else {
-                return;
-            };
-            self.at += skipped;
-        }
-    }
-}
-
-impl<'t> Iterator for Words<'t> {
-    type Item = Word<'t>;
-
-    fn next(&mut self) -> Option<Word<'t>> {
-        self.skip_blanks();
-        let rest = self.rest();
-        let first = rest.chars().next()?;
-        let length = if QUOTES.contains(&first) {
-            quoted_length(rest, first)
-        } else if is_part_of_name(first) {
-            rest.find(|c| !is_part_of_name(c)).unwrap_or(rest.len())
-        } else {
-            first.len_utf8()
-        };
-        let word = Word {
-            text: rest.get(..length)?,
-            start: self.at,
-            depth: 0,
-        };
-        self.at = word.end();
-        Some(word)
-    }
-}
-
-fn is_part_of_name(c: char) -> bool {
-    c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii()
-}
-
-fn quoted_length(text: &str, open: char) -> usize {
-    let close = if open == '[' { b']' } else { open as u8 };
-    let bytes = text.as_bytes();
-    let mut at = 1;
-    while let Some(byte) = bytes.get(at) {
-        at += 1;
-        if *byte != close {
-            continue;
-        }
-        // A quote that stands twice is one of the name.
-        if open == '[' || bytes.get(at) != Some(&close) {
-            return at;
-        }
-        at += 1;
-    }
-    text.len()
 }
 
 /// A CREATE TABLE with its columns named.
@@ -200,7 +98,7 @@ fn quoted_length(text: &str, open: char) -> usize {
 pub(crate) struct WrittenTable<'t> {
     text: &'t str,
     /// The name, without that of a schema in front.
-    pub(crate) name: Word<'t>,
+    pub(crate) name: Lexeme<'t>,
     pub(crate) columns: Vec<Part<'t>>,
     pub(crate) constraints: Vec<Part<'t>>,
     /// What stands behind the brackets: STRICT, WITHOUT ROWID.
@@ -255,7 +153,7 @@ impl<'t> WrittenTable<'t> {
 
     /// Takes a text apart. None if it is something else, or makes a table of a query.
     pub(crate) fn of(text: &'t str) -> Option<Self> {
-        let mut words = Words::of(text);
+        let mut words = Scanner::new(text);
         let _create = words.next()?;
         let mut word = words.next()?;
         if word.is("temp") || word.is("temporary") {
@@ -300,11 +198,12 @@ fn is_constraint(part: &Part<'_>) -> bool {
 }
 
 /// The elements up to the bracket that closes the list, or to the end of the statement; and where it ends.
-fn parts<'t>(words: &mut Words<'t>, start: usize, open: usize) -> (Vec<Part<'t>>, usize) {
+fn parts<'t>(words: &mut Scanner<'t>, start: usize, open: usize) -> (Vec<Part<'t>>, usize) {
     let mut parts = vec![Part::default()];
     let mut end = start;
     let mut depth = open;
-    for mut word in words.by_ref() {
+    for lexeme in words.by_ref() {
+        let mut word = Word { lexeme, depth: 0 };
         if word.is(";") {
             return (parts, end);
         }

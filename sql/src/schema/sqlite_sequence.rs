@@ -8,6 +8,7 @@ use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ferrolite_sql_text::literal;
 use limbo_core::schema::{Schema, Sequence, autoincrement_sequence_name};
 use limbo_core::{Connection, LimboError, NamespaceId, Value};
 
@@ -96,13 +97,11 @@ pub(crate) fn give_up_counters(connection: &Arc<Connection>) -> Result<(), Error
 /// Drops the tables in which the engine counts for AUTOINCREMENT. Nothing reads them: the counters are in `sqlite_sequence`.
 pub(crate) fn drop_counters(connection: &Arc<Connection>) -> Result<(), LimboError> {
     let schema = connection.current_schema();
-    let names: Vec<String> = counters(&schema)
-        .map(|name| name.replace('"', "\"\""))
-        .collect();
+    let names: Vec<String> = counters(&schema).map(literal::identifier).collect();
     drop(schema);
     names
         .iter()
-        .try_for_each(|name| nested(connection, &format!("DROP TABLE \"{name}\""), &[]))
+        .try_for_each(|name| nested(connection, &format!("DROP TABLE {name}"), &[]))
 }
 
 /// Whether there are such tables.

@@ -115,7 +115,7 @@ fn name_key(part: &Part<'_>, primary: &Word<'_>, mark: &str, edits: &mut Edits) 
         .skip_while(|word| word.start >= primary.start);
     match (before.next(), before.next()) {
         (Some(name), Some(constraint)) if constraint.is("constraint") => {
-            let name = (name.start..name.end(), name.name());
+            let name = (name.start..name.end(), name.value());
             if !name.1.ends_with(MARK) {
                 let marked = Name::exact(format!("{} {mark}", name.1));
                 edits.replace(name.0, marked.as_ident());
@@ -133,7 +133,7 @@ fn key_columns<'w, 't>(
 ) -> Vec<&'w Part<'t>> {
     let is_called = |column: &&Part<'_>, name: &str| {
         let first = column.outer().next();
-        first.is_some_and(|first| first.name().eq_ignore_ascii_case(name))
+        first.is_some_and(|first| first.value().eq_ignore_ascii_case(name))
     };
     let columns = table.columns.iter();
     if let Some(column) = columns.clone().find(|column| std::ptr::eq(*column, part)) {
@@ -144,7 +144,7 @@ fn key_columns<'w, 't>(
         .filter_map(|name| {
             columns
                 .clone()
-                .find(|column| is_called(column, &name.name()))
+                .find(|column| is_called(column, &name.value()))
         })
         .collect()
 }
@@ -162,7 +162,7 @@ fn not_the_rowid(column: &Part<'_>, edits: &mut Edits) -> bool {
     let mut words = column.outer().skip(1);
     let is_whole = |next: &Word<'_>| AFTER_TYPE.iter().any(|word| next.is(word));
     if let Some(kind) = words.next()
-        && kind.name().eq_ignore_ascii_case("integer")
+        && kind.value().eq_ignore_ascii_case("integer")
         && words.next().is_none_or(is_whole)
     {
         edits.replace(kind.start..kind.end(), "INT");

@@ -1,5 +1,6 @@
 //! Syntax that the engine's parser accepts and SQLite's parser rejects. SQLite parses every view and trigger when it opens a file.
 
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use turso_parser::ast::{
     Distinctness, Expr, FrameBound, FromClause, FunctionTail, InsertBody, Name, OneSelect, Over,
     QualifiedName, Select, SelectTable, Set, Stmt, UpsertDo, Window, WindowDef,
@@ -9,7 +10,6 @@ use super::{refuse, without_nulls_order};
 use crate::ast::scope::{NOTHING, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{properties, triggers};
-use crate::parser::schema_text::{self, Token};
 
 /// SQLite's limits.
 const MAX_ARGUMENTS: usize = 1000;
@@ -21,12 +21,12 @@ fn near(token: &str) -> Result {
 
 /// Checks for syntax that leaves no trace in the tree.
 pub(super) fn tokens(sql: &str) -> Result {
-    let all: Vec<Token<'_>> = schema_text::tokens(sql).collect();
+    let all: Vec<Lexeme<'_>> = Scanner::new(sql).collect();
     let mut rest = all.as_slice();
     while let [first, following @ ..] = rest {
         let is_operator = first.is("union") || first.is("except") || first.is("intersect");
         let begins_query =
-            |next: &Token<'_>| next.is("all") || next.is("select") || next.is("values");
+            |next: &Lexeme<'_>| next.is("all") || next.is("select") || next.is("values");
         match following {
             [] if first.is(",") => return refuse("incomplete input"),
             [next, ..] if first.is(",") && matches!(next.text, "," | ")" | ";") => {
@@ -63,7 +63,7 @@ pub(super) fn tokens(sql: &str) -> Result {
 
 /// Checks for the engine's WITH clause after the columns of an index.
 pub(super) fn index_options(sql: &str) -> Result {
-    let mut pairs = schema_text::tokens(sql).zip(schema_text::tokens(sql).skip(1));
+    let mut pairs = Scanner::new(sql).zip(Scanner::new(sql).skip(1));
     match pairs.find(|(close, word)| close.is(")") && word.is("with")) {
         Some((_, word)) => near(word.text),
         None => Ok(()),
@@ -71,7 +71,7 @@ pub(super) fn index_options(sql: &str) -> Result {
 }
 
 /// Whether a word other than an exponent directly follows a number's decimal point, as in `1.a`.
-fn runs_into_word(number: &Token<'_>, dot: &Token<'_>, word: &Token<'_>) -> bool {
+fn runs_into_word(number: &Lexeme<'_>, dot: &Lexeme<'_>, word: &Lexeme<'_>) -> bool {
     let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     is_digits(number.text)
         && dot.is(".")

@@ -1,5 +1,6 @@
 //! SQLite's rules for the columns and constraints of a table.
 
+use ferrolite_sql_text::lexer::Scanner;
 use turso_parser::ast::{
     ColumnConstraint, ColumnDefinition, Expr, Literal, Name, NamedTableConstraint, SortOrder,
     SortedColumn, TableConstraint, TypeSize,
@@ -9,7 +10,6 @@ use super::expressions::{self, Place, Row};
 use super::{MAX_COLUMNS, refuse, without_nulls_order};
 use crate::ast::scope::{NOTHING, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::parser::schema_text;
 
 pub(super) struct Table<'a> {
     pub(super) name: &'a Name,
@@ -124,9 +124,7 @@ impl Table<'_> {
         match term {
             Expr::Collate(inner, _) => self.named(inner),
             Expr::Id(name) | Expr::Name(name) => self.find(name.as_str()),
-            Expr::Literal(Literal::String(name)) => {
-                self.find(&schema_text::tokens(name).next()?.value())
-            }
+            Expr::Literal(Literal::String(name)) => self.find(&Scanner::new(name).next()?.value()),
             _ => None,
         }
     }

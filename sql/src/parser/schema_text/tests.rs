@@ -64,7 +64,7 @@ fn a_query_makes_columns() {
 
 #[test]
 fn a_change_is_carried_over() {
-    let is_other = |old: &Token<'_>, new: &Token<'_>| old.text != new.text;
+    let is_other = |old: &Lexeme<'_>, new: &Lexeme<'_>| old.text != new.text;
     let changed = carried(
         "SELECT  T.a,'t' FROM [t]\"x\" -- t",
         "SELECT t.a, 't' FROM [t] AS \"x\"",
@@ -90,7 +90,7 @@ fn a_change_is_carried_over() {
 #[test]
 fn odd_texts_have_tokens_too() {
     for text in ["'", "\"a", "[", "/*", "--", "a''", "é'é", "''''"] {
-        for token in tokens(text) {
+        for token in Scanner::new(text) {
             let _ = token.value();
         }
         let _ = (kept(text), Columns::of(text).is_some(), added_column(text));

@@ -19,7 +19,7 @@ pub(super) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) {
     let mut words = column.outer().skip(1);
     let Some(kind) = words
         .next()
-        .filter(|it| it.name().eq_ignore_ascii_case("integer"))
+        .filter(|it| it.value().eq_ignore_ascii_case("integer"))
     else {
         return;
     };
@@ -40,13 +40,14 @@ pub(super) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) {
 
 /// The word without its quotes, separated from its neighbours.
 fn bare(table: &WrittenTable<'_>, word: &Word<'_>) -> String {
-    let gap = |neighbour: &str| match neighbour.starts_with(super::is_part_of_name) {
+    let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii();
+    let gap = |neighbour: &str| match neighbour.starts_with(is_in_word) {
         true => " ",
         false => "",
     };
     let before = table.text(word.start.saturating_sub(1)..word.start);
     let after = table.text(word.end()..word.end() + 1);
-    format!("{}{}{}", gap(before), word.name(), gap(after))
+    format!("{}{}{}", gap(before), word.value(), gap(after))
 }
 
 /// The column of a primary key that has only one.
@@ -64,6 +65,6 @@ fn only_key_column<'w, 't>(table: &'w WrittenTable<'t>) -> Option<&'w Part<'t>> 
     };
     columns.find(|column| {
         let first = column.outer().next();
-        first.is_some_and(|first| first.name().eq_ignore_ascii_case(&name.name()))
+        first.is_some_and(|first| first.value().eq_ignore_ascii_case(&name.value()))
     })
 }
