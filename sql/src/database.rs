@@ -321,7 +321,7 @@ impl Running {
     fn start(io: &Arc<EngineIo>) -> Result<Self, Error> {
         let engine = open_engine(Arc::clone(io) as Arc<dyn IO>, &io.path)?;
         let mut connection = connect(&engine)?;
-        if dialect::on_opening(&connection)? {
+        if dialect::on_open(&connection)? {
             connection = connect(&engine)?;
         }
         let understood = Arc::<RewrittenSchemas>::default();

@@ -3,7 +3,7 @@
 use turso_parser::ast::{Expr, Operator};
 
 /// Chains up to this length stay as they are.
-pub(crate) const FEW: usize = 32;
+pub(crate) const MAX_FLAT_TERMS: usize = 32;
 
 /// What an operator joins, also inside of brackets.
 pub(crate) fn terms(whole: Expr, operator: Operator) -> Vec<Expr> {
@@ -41,7 +41,7 @@ pub(crate) fn chain(terms: Vec<Expr>, operator: Operator) -> Option<Expr> {
     });
     let join = |left, right| Expr::Binary(Box::new(left), operator, Box::new(right));
     let mut terms: Vec<Expr> = bracketed.collect();
-    while terms.len() > FEW {
+    while terms.len() > MAX_FLAT_TERMS {
         let mut rest = terms.into_iter();
         let mut joined = Vec::with_capacity(rest.len().div_ceil(2));
         while let Some(left) = rest.next() {

@@ -54,7 +54,10 @@ pub(crate) fn case_converts_base(expr: &Expr) -> bool {
     let Some((_, earlier)) = when_then_pairs.split_last() else {
         return false;
     };
-    !is_column(base) && earlier.iter().any(|(when, _)| !is_given(when))
+    !is_column(base)
+        && earlier
+            .iter()
+            .any(|(when, _)| !is_literal_or_parameter(when))
 }
 
 pub(crate) fn is_column(expr: &Expr) -> bool {
@@ -64,6 +67,6 @@ pub(crate) fn is_column(expr: &Expr) -> bool {
     )
 }
 
-pub(crate) fn is_given(expr: &Expr) -> bool {
+pub(crate) fn is_literal_or_parameter(expr: &Expr) -> bool {
     matches!(expr, Expr::Literal(_) | Expr::Variable(_))
 }

@@ -278,7 +278,7 @@ pub(crate) fn bracketed(expr: Expr) -> Box<Expr> {
 }
 
 /// The tables of a FROM in a row, each with how it is joined to those on its left. The first is joined to nothing.
-pub(crate) fn in_a_row(from: FromClause) -> Vec<JoinedSelectTable> {
+pub(crate) fn flatten_joins(from: FromClause) -> Vec<JoinedSelectTable> {
     let first = JoinedSelectTable {
         operator: JoinOperator::Comma,
         table: from.select,

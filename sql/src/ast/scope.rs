@@ -23,7 +23,7 @@ use super::patterns;
 use crate::context::temporary;
 use source::Columns;
 
-pub(crate) use source::{Found, Origin, Output, Source};
+pub(crate) use source::{Origin, Output, ResolvedColumn, Source};
 
 /// The columns of a view that is nested deeper than this in other views are unknown.
 const MAX_VIEW_DEPTH: usize = 400;
@@ -35,7 +35,7 @@ pub(crate) const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
 pub(crate) const MAX_COLUMNS: usize = 2_000;
 
 /// The schema where there is none.
-pub(crate) static NOTHING: LazyLock<Schema> = LazyLock::new(Schema::new);
+pub(crate) static EMPTY_SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::new);
 
 /// Whether a name means the rowid where no column has it.
 pub(crate) fn is_rowid(name: &str) -> bool {
@@ -163,7 +163,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Adds a table that is not in the schema, or not yet.
-    pub(crate) fn add_made(&mut self, name: &str, columns: impl Iterator<Item = String>) {
+    pub(crate) fn add_derived(&mut self, name: &str, columns: impl Iterator<Item = String>) {
         let outputs = columns.map(Output::named);
         self.sources.push(Source {
             name: name.to_owned(),
@@ -327,7 +327,8 @@ impl<'a> Scope<'a> {
     fn output(&self, expr: &Expr, alias: Option<&As>) -> Output {
         let beside = patterns::beside(expr);
         let column = self.column(beside.unwrap_or(expr));
-        let is_beside = beside.is_some() || column.as_ref().is_some_and(Found::is_beside);
+        let is_bare_column =
+            beside.is_some() || column.as_ref().is_some_and(ResolvedColumn::is_bare_column);
         let name = match (alias, &column) {
             (Some(alias), _) if alias.is_explicit() => alias.name().as_str().to_owned(),
             (_, Some(found)) => found.name().to_owned(),
@@ -345,7 +346,7 @@ impl<'a> Scope<'a> {
         Output {
             name,
             origin,
-            is_beside,
+            is_bare_column,
             is_unknown: false,
         }
     }
@@ -364,7 +365,7 @@ impl<'a> Scope<'a> {
     }
 
     /// The column that an expression is, if it is nothing more.
-    pub(crate) fn column(&self, expr: &Expr) -> Option<Found<'_>> {
+    pub(crate) fn column(&self, expr: &Expr) -> Option<ResolvedColumn<'_>> {
         match expr {
             Expr::Id(column) | Expr::Name(column) => self.find(None, column.as_str()),
             Expr::Qualified(table, column) | Expr::DoublyQualified(_, table, column) => {
@@ -379,7 +380,7 @@ impl<'a> Scope<'a> {
     }
 
     /// The column that a name means.
-    pub(crate) fn find(&self, table: Option<&str>, column: &str) -> Option<Found<'_>> {
+    pub(crate) fn find(&self, table: Option<&str>, column: &str) -> Option<ResolvedColumn<'_>> {
         let is_asked = |source: &&Source| match table {
             Some(table) => source.name.eq_ignore_ascii_case(table),
             None => !source.is_row,
@@ -388,7 +389,7 @@ impl<'a> Scope<'a> {
         let is_open = || here.clone().any(|source| source.may_have(column));
         let found = here.clone().find_map(|source| {
             let column = Some(source.position(column)?);
-            Some(Found {
+            Some(ResolvedColumn {
                 depth: 0,
                 source,
                 column,
@@ -397,7 +398,7 @@ impl<'a> Scope<'a> {
         let rowid = || {
             let is_rowid = is_rowid(column);
             let mut here = here.clone().filter(|source| is_rowid && source.has_rowid());
-            here.next().map(|source| Found {
+            here.next().map(|source| ResolvedColumn {
                 depth: 0,
                 source,
                 column: None,
@@ -405,7 +406,7 @@ impl<'a> Scope<'a> {
         };
         found.or_else(rowid).or_else(|| {
             let found = self.outer.filter(|_| !is_open())?.find(table, column)?;
-            Some(Found {
+            Some(ResolvedColumn {
                 depth: found.depth + 1,
                 ..found
             })

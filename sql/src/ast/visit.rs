@@ -132,7 +132,7 @@ pub(crate) fn statement<R: Visitor>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite:
                     .map(|column| column.col_name.as_str().to_owned());
                 // A CHECK may also name the rowid.
                 let rowid = scope::ROWID.map(str::to_owned);
-                table.add_made(tbl_name.name.as_str(), names.chain(rowid));
+                table.add_derived(tbl_name.name.as_str(), names.chain(rowid));
                 for column in columns {
                     super::visit::column(column, &table, rewrite)?;
                 }
@@ -152,7 +152,7 @@ pub(crate) fn statement<R: Visitor>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite:
             let mut table = Scope::within(scope);
             table.add_target(name);
             let added = column.col_name.as_str().to_owned();
-            table.add_made(name.name.as_str(), std::iter::once(added));
+            table.add_derived(name.name.as_str(), std::iter::once(added));
             super::visit::column(column, &table, rewrite)
         }
         Stmt::CreateIndex {

@@ -11,54 +11,54 @@ use super::visit::Result;
 use crate::budget;
 
 #[derive(Clone, Copy)]
-struct Effort {
+struct WorkLimit {
     remaining: u64,
     is_interruptible: bool,
 }
 
 thread_local! {
-    static EFFORT: Cell<Effort> = const {
-        Cell::new(Effort { remaining: u64::MAX, is_interruptible: false })
+    static LIMIT: Cell<WorkLimit> = const {
+        Cell::new(WorkLimit { remaining: u64::MAX, is_interruptible: false })
     };
 }
 
 /// Restores the enclosing state, also after a panic.
-struct Restore(Effort);
+struct Restore(WorkLimit);
 
 impl Drop for Restore {
     fn drop(&mut self) {
-        EFFORT.set(self.0);
+        LIMIT.set(self.0);
     }
 }
 
 /// Runs `act` with walks that fail once the statement has to stop.
 pub(crate) fn interruptible<T>(act: impl FnOnce() -> T) -> T {
-    let _restore = Restore(EFFORT.replace(Effort {
+    let _restore = Restore(LIMIT.replace(WorkLimit {
         is_interruptible: true,
-        ..EFFORT.get()
+        ..LIMIT.get()
     }));
     act()
 }
 
 /// Runs `act` with walks that fail after `steps` steps in total. These do not count against an enclosing limit.
 pub(crate) fn limited<T>(steps: u64, act: impl FnOnce() -> T) -> T {
-    let _restore = Restore(EFFORT.replace(Effort {
+    let _restore = Restore(LIMIT.replace(WorkLimit {
         remaining: steps,
-        ..EFFORT.get()
+        ..LIMIT.get()
     }));
     act()
 }
 
 /// Counts one step.
 pub(crate) fn step() -> Result {
-    let mut effort = EFFORT.get();
+    let mut effort = LIMIT.get();
     let Some(remaining) = effort.remaining.checked_sub(1) else {
         return Err(LimboError::ParseError(
             "statement is too complex to compile".to_owned(),
         ));
     };
     effort.remaining = remaining;
-    EFFORT.set(effort);
+    LIMIT.set(effort);
     if effort.is_interruptible {
         return budget::check_interrupt();
     }

@@ -33,7 +33,7 @@ pub(crate) fn check(stmt: &Stmt, client: &Arc<SessionContext>) -> Result {
         let column = columns
             .iter()
             .position(|it| is_called(it.name.as_deref(), column));
-        column.map(|column| Dropped {
+        column.map(|column| FindColumnUse {
             table: Arc::clone(&table),
             column,
             found: false,
@@ -73,11 +73,11 @@ pub(crate) fn check(stmt: &Stmt, client: &Arc<SessionContext>) -> Result {
 }
 
 /// Refuses to drop a column that the CHECK of another column, or of the table, names. In double quotes it would become a string.
-fn check_constraints(dropped: &Dropped, column: &Name, schema: &Schema) -> Result {
+fn check_constraints(dropped: &FindColumnUse, column: &Name, schema: &Schema) -> Result {
     let Some(table) = dropped.table.btree() else {
         return Ok(());
     };
-    let mut named = Named {
+    let mut named = FindQuotedName {
         column,
         found: false,
     };
@@ -96,12 +96,12 @@ fn check_constraints(dropped: &Dropped, column: &Name, schema: &Schema) -> Resul
 }
 
 /// Looks for a column's name in double quotes. Other spellings fail when the table is loaded again.
-struct Named<'n> {
+struct FindQuotedName<'n> {
     column: &'n Name,
     found: bool,
 }
 
-impl Visitor for Named<'_> {
+impl Visitor for FindQuotedName<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
@@ -122,13 +122,13 @@ fn refuse(words: &str) -> Result {
 
 /// Looks for the column in what a view says.
 #[derive(Clone)]
-struct Dropped {
+struct FindColumnUse {
     table: Arc<Table>,
     column: usize,
     found: bool,
 }
 
-impl Visitor for Dropped {
+impl Visitor for FindColumnUse {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         // In double quotes it is a text from then on.
         if matches!(expr, Expr::Id(name) if name.quoted_with('"')) {

@@ -97,10 +97,10 @@ impl Size {
 }
 
 /// The common table expressions of one WITH.
-struct Defined<'a> {
+struct Ctes<'a> {
     /// Each with its size once it is known. While it is being measured the size is zero, which a recursive reference then takes.
     tables: Vec<(&'a CommonTableExpr, Cell<Option<Size>>)>,
-    outer: Place<'a>,
+    outer: Context<'a>,
 }
 
 /// The aliases of one result.
@@ -111,8 +111,8 @@ struct Aliases<'a> {
 
 /// What names can refer to at one place.
 #[derive(Default, Clone, Copy)]
-struct Place<'a> {
-    defined: Option<&'a Defined<'a>>,
+struct Context<'a> {
+    defined: Option<&'a Ctes<'a>>,
     aliases: Option<&'a Aliases<'a>>,
     /// The place is in a permanent view or trigger.
     main_only: bool,
@@ -144,7 +144,7 @@ pub(crate) struct Measured {
 /// Checks a statement before it is rewritten.
 pub(crate) fn check(stmt: &Stmt, schema: &Schema) -> Result<Measured> {
     let mut measure = Measure::new(schema);
-    let size = measure.statement(stmt, Place::default())?;
+    let size = measure.statement(stmt, Context::default())?;
     measure.admit(size, None)?;
     Ok(Measured {
         terms: size.terms,
@@ -160,7 +160,7 @@ impl Measured {
             original: Some(self.written),
             ..Measure::new(schema)
         };
-        let size = measure.statement(stmt, Place::default())?;
+        let size = measure.statement(stmt, Context::default())?;
         measure.admit(size, None)
     }
 }
@@ -172,7 +172,9 @@ pub(crate) fn check_actions(stmt: &Stmt, schemas: &Schemas, foreign_keys: bool) 
 
 /// Checks one view before it is expanded.
 pub(crate) fn check_view(schema: &Schema, name: &QualifiedName) -> Result {
-    Measure::new(schema).table(name, Place::default()).map(drop)
+    Measure::new(schema)
+        .table(name, Context::default())
+        .map(drop)
 }
 
 /// Checks the views of a file before the engine loads them, which expands their columns and common table expressions. `objects` are
@@ -192,7 +194,7 @@ pub(crate) fn check_stored_views<'a>(
     let mut measure = Measure::new(&schema);
     objects.iter().find_map(|(name, _)| {
         let qualified = QualifiedName::single(Name::exact((*name).to_owned()));
-        Some((*name, measure.table(&qualified, Place::default()).err()?))
+        Some((*name, measure.table(&qualified, Context::default()).err()?))
     })
 }
 
@@ -254,7 +256,7 @@ impl<'s> Measure<'s> {
         Ok(size)
     }
 
-    fn statement(&mut self, stmt: &Stmt, place: Place<'_>) -> Result<Size> {
+    fn statement(&mut self, stmt: &Stmt, place: Context<'_>) -> Result<Size> {
         match stmt {
             Stmt::Select(query)
             | Stmt::CreateTable {
@@ -340,7 +342,7 @@ impl<'s> Measure<'s> {
     /// Checks each view: the engine compiles them all when a column is renamed or dropped.
     fn all_views(&mut self) -> Result<Size> {
         for view in temporary::view_names(self.schema) {
-            match self.table(&view, Place::default()) {
+            match self.table(&view, Context::default()) {
                 Err(LimboError::ParseError(reason)) => {
                     return refuse(format!("error in view {}: {reason}", view.name.as_str()));
                 }

@@ -13,7 +13,7 @@ use crate::ast::scope::Scope;
 
 /// A column of a table in the schema, as a result has it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Shown {
+pub(crate) struct ColumnOrigin {
     /// Its table.
     pub(crate) table: String,
     /// Its type, if one is declared.
@@ -21,14 +21,14 @@ pub(crate) struct Shown {
 }
 
 /// Which columns of the schema a query's result shows.
-pub(crate) fn types(stmt: &Stmt, scope: &Scope<'_>) -> Option<Vec<Option<Shown>>> {
+pub(crate) fn types(stmt: &Stmt, scope: &Scope<'_>) -> Option<Vec<Option<ColumnOrigin>>> {
     let Stmt::Select(select) = stmt else {
         return None;
     };
     let outputs = scope.outputs(select);
     let shown = outputs.iter().map(|output| {
         let origin = output.origin.as_ref()?;
-        Some(Shown {
+        Some(ColumnOrigin {
             table: origin.table.get_name().to_owned(),
             declared: origin.declared().map(str::to_owned),
         })

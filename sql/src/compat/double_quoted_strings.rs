@@ -14,9 +14,9 @@ use turso_parser::ast::{Expr, Literal};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
 
-pub(crate) struct QuotedText;
+pub(crate) struct DoubleQuotedStrings;
 
-impl Visitor for QuotedText {
+impl Visitor for DoubleQuotedStrings {
     const ALIASES_IN_ON: bool = true;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -39,7 +39,7 @@ impl Visitor for WithoutTables {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         match scope.has_tables() {
             true => Ok(Descend::Yes),
-            false => QuotedText.expr(expr, scope),
+            false => DoubleQuotedStrings.expr(expr, scope),
         }
     }
 }

@@ -12,9 +12,9 @@ use turso_parser::ast::{
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
 
-pub(crate) struct InTable;
+pub(crate) struct ExpandInTable;
 
-impl Visitor for InTable {
+impl Visitor for ExpandInTable {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {

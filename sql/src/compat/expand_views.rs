@@ -19,7 +19,7 @@ use turso_parser::ast::{
     Stmt, Update,
 };
 
-use super::expand_in_table::{self, InTable};
+use super::expand_in_table::{self, ExpandInTable};
 use super::subquery_column_names;
 use crate::ast::from_clause::{froms, tables};
 use crate::ast::properties;
@@ -29,7 +29,7 @@ use crate::checks::expansion;
 use crate::context::temporary;
 
 #[derive(Default)]
-struct Views {
+struct ExpandViews {
     /// The views whose text is being read.
     inside: Vec<Arc<View>>,
 }
@@ -43,7 +43,7 @@ pub(crate) fn is_view(table: &SelectTable, schema: &Schema) -> bool {
 
 /// Replaces the views of a statement with their queries.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    let mut views = Views::default();
+    let mut views = ExpandViews::default();
     visit::statement(stmt, scope, &mut views)?;
     let Stmt::Update(Update {
         with,
@@ -71,7 +71,7 @@ pub(crate) fn check_view_size(
         ..QualifiedName::single(Name::exact(view.to_owned()))
     };
     let main = connection.current_schema();
-    match crate::context::running() {
+    match crate::context::current() {
         Some(client) => expansion::check_view(client.temporary.over(main)?.visible(), &name),
         None => expansion::check_view(&main, &name),
     }
@@ -83,7 +83,7 @@ pub(crate) fn columns_of_view(schema: &Schema, view: &str) -> Option<Vec<String>
     expansion::check_view(schema, &name).ok()?;
     let nothing = Scope::of(schema);
     let mut table = SelectTable::Table(name, None, None);
-    Views::default().expand(&mut table, &nothing).ok()?;
+    ExpandViews::default().expand(&mut table, &nothing).ok()?;
     let SelectTable::Select { select, .. } = table else {
         return None;
     };
@@ -91,7 +91,7 @@ pub(crate) fn columns_of_view(schema: &Schema, view: &str) -> Option<Vec<String>
     Some(outputs.iter().map(|output| output.name.clone()).collect())
 }
 
-impl Visitor for Views {
+impl Visitor for ExpandViews {
     const NEEDS_NAMES: bool = false;
     const NEEDS_DEFINED: bool = true;
 
@@ -105,11 +105,11 @@ impl Visitor for Views {
 
     /// The table after an IN may be a view too.
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        InTable.expr(expr, scope)
+        ExpandInTable.expr(expr, scope)
     }
 }
 
-impl Views {
+impl ExpandViews {
     fn expand_all(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> Result {
         let mut done = Ok(());
         tables(from, &mut |table| {
@@ -142,7 +142,7 @@ impl Views {
             visit::select(
                 &mut select,
                 &nothing,
-                &mut Qualified {
+                &mut QualifyTables {
                     is_taken,
                     main_only: true,
                 },
@@ -169,7 +169,7 @@ impl Views {
             visit::select(
                 &mut select,
                 &nothing,
-                &mut Qualified {
+                &mut QualifyTables {
                     is_taken,
                     main_only: false,
                 },
@@ -239,18 +239,18 @@ fn name_unnamed(view: &mut View, select: &Select) {
 }
 
 /// Qualifies the tables of the schema whose names mean something else where the query will stand.
-pub(crate) struct Qualified<F> {
+pub(crate) struct QualifyTables<F> {
     pub(crate) is_taken: F,
     /// The query reads the main schema only.
     pub(crate) main_only: bool,
 }
 
-impl<F: Fn(&str) -> bool> Visitor for Qualified<F> {
+impl<F: Fn(&str) -> bool> Visitor for QualifyTables<F> {
     const NEEDS_NAMES: bool = false;
     const NEEDS_DEFINED: bool = true;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        InTable.expr(expr, scope)
+        ExpandInTable.expr(expr, scope)
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
@@ -287,7 +287,8 @@ pub(crate) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<
             .iter()
             .all(|output| seen.insert(output.name.to_ascii_lowercase()))
     };
-    if matches!(select.body.select, OneSelect::Values(_)) || uses_own_names(select) && is_distinct()
+    if matches!(select.body.select, OneSelect::Values(_))
+        || uses_own_aliases(select) && is_distinct()
     {
         let inner = std::mem::replace(select, properties::alone(OneSelect::Values(Vec::new())));
         *select = expand_in_table::all_of(SelectTable::Select {
@@ -326,7 +327,7 @@ pub(crate) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<
 }
 
 /// Whether a query may refer to its result columns by name.
-fn uses_own_names(select: &Select) -> bool {
+fn uses_own_aliases(select: &Select) -> bool {
     let is_sorted_compound = !select.body.compounds.is_empty() && !select.order_by.is_empty();
     let OneSelect::Select {
         where_clause,

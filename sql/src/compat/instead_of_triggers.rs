@@ -135,7 +135,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
         Ok::<_, LimboError>(())
     })??;
     if changes {
-        client.has_understood(&client.connection.current_schema());
+        client.mark_rewritten(&client.connection.current_schema());
     }
     Ok(())
 }
@@ -195,7 +195,7 @@ fn stand_in(schema: &mut Schema, view: &View, event: Event) -> Result {
     for (nth, original) in originals.iter().enumerate() {
         converted.push_back(Arc::new(convert(schema, original, view, nth, &name)?));
     }
-    converted.push_back(Arc::new(keep_out(&name)));
+    converted.push_back(Arc::new(discard_trigger(&name)));
     schema.insert_table(MAIN, name.clone(), Arc::new(Table::BTree(Arc::new(table))));
     schema.take_triggers(MAIN, &name);
     schema.insert_triggers(MAIN, name, converted);
@@ -213,9 +213,9 @@ fn convert(
     let mut converted = trigger.clone();
     let mut scope = Scope::of(schema);
     for row in ["old", "new"] {
-        scope.add_made(row, columns(view).into_iter().map(str::to_owned));
+        scope.add_derived(row, columns(view).into_iter().map(str::to_owned));
     }
-    let mut rows = Rows;
+    let mut rows = MapOldAndNew;
     let commands = std::mem::take(&mut converted.commands).into_iter();
     let commands = commands.map(|command| {
         let converted = as_statement(command, |stmt| visit::statement(stmt, &scope, &mut rows));
@@ -226,12 +226,12 @@ fn convert(
         visit::expr(when, &scope, &mut rows)?;
     }
     if Event::of(trigger) == Event::Update {
-        let is_set_off = new(format!("t{nth}"));
+        let fires_trigger = new(format!("t{nth}"));
         converted.when_clause = Some(match converted.when_clause.take() {
-            None => is_set_off,
+            None => fires_trigger,
             Some(when) => {
                 let when = Expr::Parenthesized(vec![Box::new(when)]);
-                Expr::Binary(Box::new(is_set_off), Operator::And, Box::new(when))
+                Expr::Binary(Box::new(fires_trigger), Operator::And, Box::new(when))
             }
         });
     }
@@ -249,9 +249,9 @@ fn new(column: String) -> Expr {
 }
 
 /// Puts the columns of the table that stands for the view in place of those of OLD and NEW.
-struct Rows;
+struct MapOldAndNew;
 
-impl Visitor for Rows {
+impl Visitor for MapOldAndNew {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let Expr::Qualified(row, column) = expr else {
             return Ok(Descend::Yes);
@@ -276,7 +276,7 @@ impl Visitor for Rows {
 }
 
 /// The trigger that keeps rows out of a table that is none.
-fn keep_out(table: &str) -> Trigger {
+fn discard_trigger(table: &str) -> Trigger {
     let ignore = Expr::Raise(ResolveType::Ignore, None);
     Trigger::new(
         format!("end of {table}"),

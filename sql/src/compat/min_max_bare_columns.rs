@@ -18,11 +18,11 @@ use turso_parser::ast::{
 use super::split_aggregate;
 use crate::ast::patterns::extreme;
 use crate::ast::properties;
-use crate::ast::scope::{Found, Origin, Scope, Source};
+use crate::ast::scope::{Origin, ResolvedColumn, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::functions::{self, Collation, Extreme};
 
-pub(crate) struct Extremes;
+pub(crate) struct MinMaxBareColumns;
 
 /// A `max()` or `min()` that is an aggregate.
 struct Aggregate {
@@ -31,13 +31,15 @@ struct Aggregate {
     filter: Option<Box<Expr>>,
 }
 
-impl Visitor for Extremes {
+impl Visitor for MinMaxBareColumns {
     const CHANGES_COLUMNS: bool = true;
 
     /// Subqueries have been rewritten when the query around them is looked at.
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         convert(expr, |column| {
-            let found = scope.column(column).filter(Found::is_beside)?;
+            let found = scope
+                .column(column)
+                .filter(ResolvedColumn::is_bare_column)?;
             let Origin { table, column } = found.origin()?;
             functions::conversion(table.columns().get(column?)?)
         });
@@ -89,14 +91,14 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
         return Ok(());
     };
     show_each(columns, &scope);
-    let mut beside = Beside {
+    let mut beside = BareColumns {
         extreme: aggregate.extreme,
         key: aggregate.argument,
         filter: aggregate.filter,
         collation,
         grouped: Vec::new(),
         scope: &scope,
-        is_further_in: false,
+        is_in_subquery: false,
     };
     if let Some(GroupBy { exprs, .. }) = group_by {
         for term in exprs {
@@ -125,7 +127,7 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
             visit::expr(term, &scope, &mut beside)?;
         }
     }
-    if beside.is_further_in {
+    if beside.is_in_subquery {
         split_aggregate::split(one, order_by, &scope, |expr, scope| {
             beside.of_group(expr, scope)
         })?;
@@ -241,7 +243,7 @@ fn is_of_result(term: &Expr, columns: &[ResultColumn]) -> bool {
     }
 }
 
-impl Found<'_> {
+impl ResolvedColumn<'_> {
     /// How the column's texts compare; none if they do in a way that is not SQLite's.
     fn collation(&self) -> Option<Collation> {
         let Some(Origin { table, column }) = self.origin() else {
@@ -255,7 +257,7 @@ impl Found<'_> {
 }
 
 /// Puts the value of the row that has the extreme in place of a column.
-struct Beside<'s> {
+struct BareColumns<'s> {
     extreme: Extreme,
     key: Expr,
     /// Which rows count.
@@ -265,10 +267,10 @@ struct Beside<'s> {
     grouped: Vec<Expr>,
     scope: &'s Scope<'s>,
     /// A column stood in a query inside of this one.
-    is_further_in: bool,
+    is_in_subquery: bool,
 }
 
-impl Visitor for Beside<'_> {
+impl Visitor for BareColumns<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let is_here = std::ptr::eq(scope, self.scope);
         if is_here && self.grouped.contains(expr)
@@ -298,7 +300,7 @@ impl Visitor for Beside<'_> {
         }
         if !is_here {
             // The names of the key may mean something else there.
-            self.is_further_in = true;
+            self.is_in_subquery = true;
             return Ok(Descend::No);
         }
         let value = std::mem::replace(expr, Expr::Literal(Literal::Null));
@@ -359,7 +361,7 @@ fn convert(comparison: &mut Expr, conversion: impl Fn(&Expr) -> Option<&'static 
     }
 }
 
-impl Beside<'_> {
+impl BareColumns<'_> {
     fn call(&self, value: Expr) -> Expr {
         let mut packed = vec![self.key.clone(), value];
         if self.collation != Collation::Binary {
@@ -383,9 +385,9 @@ impl Beside<'_> {
     /// What an expression is where the groups are made, if it is about the rows of a group.
     fn of_group(&mut self, expr: &Expr, scope: &Scope<'_>) -> Result<Option<Expr>> {
         let is_here = std::ptr::eq(scope, self.scope);
-        let is_beside =
+        let is_bare_column =
             matches!(expr, Expr::FunctionCall { name, .. } if name.as_str() == functions::BESIDE);
-        if is_beside || is_aggregate(expr) {
+        if is_bare_column || is_aggregate(expr) {
             let is_own = is_here || self.owns(expr, scope)?;
             return Ok(is_own.then(|| expr.clone()));
         }
@@ -439,7 +441,7 @@ struct Columns<'b> {
 
 impl Visitor for Columns<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Some(Found { source, .. }) = scope.column(expr) {
+        if let Some(ResolvedColumn { source, .. }) = scope.column(expr) {
             let is_own = is_of(self.query, source);
             self.own |= is_own;
             self.others |= !is_own;

@@ -21,7 +21,7 @@ use crate::ast::scope::{Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 /// Whether some ON may name a later table. It is only asked what the names look like.
-pub(crate) fn may_concern(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool> {
+pub(crate) fn may_apply(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool> {
     let (mut earlier, mut later) = (from.joins.as_mut_slice(), Vec::new());
     while let Some((last, rest)) = earlier.split_last_mut() {
         if let Some(JoinConstraint::On(condition)) = &mut last.constraint
@@ -99,12 +99,12 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         target.add_target(tbl_name);
         move_conditions(from, where_clause, &target)?;
     }
-    visit::statement(stmt, scope, &mut LaterTable)
+    visit::statement(stmt, scope, &mut OnForwardReference)
 }
 
-struct LaterTable;
+struct OnForwardReference;
 
-impl Visitor for LaterTable {
+impl Visitor for OnForwardReference {
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         let mut scope = Scope::within(outer);
         if let Some(with) = &select.with {
@@ -185,7 +185,7 @@ fn width(table: &SelectTable) -> usize {
 }
 
 fn names_later(expr: &mut Expr, scope: &Scope<'_>, known: usize) -> Result<bool> {
-    let mut named = Named {
+    let mut named = FindLaterColumn {
         later: scope.sources.get(known..).unwrap_or_default(),
         found: false,
     };
@@ -193,12 +193,12 @@ fn names_later(expr: &mut Expr, scope: &Scope<'_>, known: usize) -> Result<bool>
     Ok(named.found)
 }
 
-struct Named<'s> {
+struct FindLaterColumn<'s> {
     later: &'s [Source],
     found: bool,
 }
 
-impl Visitor for Named<'_> {
+impl Visitor for FindLaterColumn<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let column = scope.column(expr);
         self.found |= column.is_some_and(|column| {

@@ -14,13 +14,13 @@ use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, properties};
 
 #[derive(Default)]
-pub(crate) struct SortedBy {
+pub(crate) struct OrderByNames {
     /// How many subqueries it has given a name.
     named: usize,
 }
 
 /// Whether a query gives a column a name, and has HAVING or sorts by an expression.
-pub(crate) fn may_concern(select: &Select) -> bool {
+pub(crate) fn may_apply(select: &Select) -> bool {
     let is_name =
         |expr: &Expr| matches!(expr, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_));
     let OneSelect::Select {
@@ -46,9 +46,9 @@ fn alias(column: &ResultColumn) -> Option<&Name> {
     }
 }
 
-impl Visitor for SortedBy {
+impl Visitor for OrderByNames {
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        if !may_concern(select) {
+        if !may_apply(select) {
             return Ok(());
         }
         let mut around = Scope::within(outer);

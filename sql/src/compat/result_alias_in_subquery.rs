@@ -17,7 +17,7 @@ use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-pub(crate) struct Aliased;
+pub(crate) struct ResultAliasInSubquery;
 
 /// Whether an ON of a query has a name that is also an alias of its result.
 pub(crate) fn may_be_in_on(select: &mut Select, scope: &Scope<'_>) -> Result<bool> {
@@ -65,11 +65,11 @@ impl Visitor for UsesAlias<'_> {
     }
 }
 
-impl Visitor for Aliased {
+impl Visitor for ResultAliasInSubquery {
     const ALIASES_IN_ON: bool = true;
 
     fn filter(&mut self, condition: &mut Expr, scope: &Scope<'_>) -> Result {
-        visit::expr(condition, scope, &mut Own(scope))
+        visit::expr(condition, scope, &mut InlineOwnAliases(scope))
     }
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -92,16 +92,16 @@ impl Visitor for Aliased {
 /// else there.
 fn put(expr: &mut Expr, named: &Expr, around: &Scope<'_>, to: &Scope<'_>) -> Result<bool> {
     let mut named = named.clone();
-    let mut moved = Moved {
+    let mut moved = MovedExpr {
         around,
         to,
-        keeps_its_sense: true,
+        keeps_meaning: true,
     };
     visit::expr(&mut named, around, &mut moved)?;
-    if moved.keeps_its_sense {
+    if moved.keeps_meaning {
         *expr = in_place(named);
     }
-    Ok(moved.keeps_its_sense)
+    Ok(moved.keeps_meaning)
 }
 
 /// What stands where a name was.
@@ -114,9 +114,9 @@ fn in_place(named: Expr) -> Expr {
 }
 
 /// Puts into a query's own condition what its names stand for.
-struct Own<'s>(&'s Scope<'s>);
+struct InlineOwnAliases<'s>(&'s Scope<'s>);
 
-impl Visitor for Own<'_> {
+impl Visitor for InlineOwnAliases<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         if let Expr::Id(name) | Expr::Name(name) = &*expr
             && std::ptr::eq(scope, self.0)
@@ -141,15 +141,15 @@ fn has_window(expr: &Expr) -> bool {
 }
 
 /// An expression that is to stand in a query further in.
-struct Moved<'s> {
+struct MovedExpr<'s> {
     around: &'s Scope<'s>,
     to: &'s Scope<'s>,
-    keeps_its_sense: bool,
+    keeps_meaning: bool,
 }
 
-impl Visitor for Moved<'_> {
+impl Visitor for MovedExpr<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        self.keeps_its_sense &= !is_aggregate(expr) && !has_window(expr);
+        self.keeps_meaning &= !is_aggregate(expr) && !has_window(expr);
         let Some(found) = scope.column(expr) else {
             return Ok(Descend::Yes);
         };
@@ -157,7 +157,7 @@ impl Visitor for Moved<'_> {
         if self.around.has(found.source) {
             let (table, column) = (found.source.name.as_str(), found.name());
             let there = self.to.find(Some(table), column);
-            self.keeps_its_sense &=
+            self.keeps_meaning &=
                 there.is_some_and(|there| std::ptr::eq(there.source, found.source));
             *expr = Expr::Qualified(
                 Name::exact(table.to_owned()),

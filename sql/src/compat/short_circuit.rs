@@ -62,12 +62,12 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         } => guard(condition, scope)?,
         _ => {}
     }
-    visit::statement(stmt, scope, &mut Guarded)
+    visit::statement(stmt, scope, &mut ShortCircuit)
 }
 
-struct Guarded;
+struct ShortCircuit;
 
-impl Visitor for Guarded {
+impl Visitor for ShortCircuit {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {

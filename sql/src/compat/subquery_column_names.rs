@@ -16,9 +16,9 @@ use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::visit::{Result, Visitor};
 use crate::ast::{from_clause, properties};
 
-pub(crate) struct Called;
+pub(crate) struct SubqueryColumnNames;
 
-pub(crate) fn may_concern(select: &Select) -> bool {
+pub(crate) fn may_apply(select: &Select) -> bool {
     let OneSelect::Select { columns, .. } = &select.body.select else {
         return false;
     };
@@ -27,7 +27,7 @@ pub(crate) fn may_concern(select: &Select) -> bool {
         .any(|column| matches!(column, ResultColumn::Star | ResultColumn::TableStar(_)))
 }
 
-impl Visitor for Called {
+impl Visitor for SubqueryColumnNames {
     const NEEDS_NAMES: bool = false;
     const NEEDS_DEFINED: bool = true;
 

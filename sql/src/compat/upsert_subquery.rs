@@ -19,16 +19,16 @@ use turso_parser::ast::{
     SelectBody, Stmt, Upsert, UpsertDo, Variable,
 };
 
-use super::expand_views::Qualified;
+use super::expand_views::QualifyTables;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
 use crate::context;
-use crate::functions::subquery::{FUNCTION, IS_ASKING};
+use crate::functions::subquery::{FUNCTION, IS_RUNNING};
 use crate::transaction::part;
 
 /// Whether a statement changes rows by an upsert.
-pub(crate) fn may_concern(stmt: &Stmt) -> bool {
+pub(crate) fn may_apply(stmt: &Stmt) -> bool {
     matches!(
         stmt,
         Stmt::Insert {
@@ -69,13 +69,13 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
                     visit::expr(
                         expr,
                         &row,
-                        &mut Qualified {
+                        &mut QualifyTables {
                             is_taken,
                             main_only,
                         },
                     )?;
                 }
-                visit::expr(expr, &row, &mut Queries)?;
+                visit::expr(expr, &row, &mut ReplaceSubqueries)?;
             }
         }
         next = further.as_deref_mut();
@@ -83,9 +83,9 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
     Ok(())
 }
 
-struct Queries;
+struct ReplaceSubqueries;
 
-impl Visitor for Queries {
+impl Visitor for ReplaceSubqueries {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         match expr {
             Expr::Subquery(query) => {
@@ -123,7 +123,7 @@ fn select(expr: Expr) -> Select {
 }
 
 fn call(mut query: Select, scope: &Scope<'_>) -> Result<Expr> {
-    let mut given = Given {
+    let mut given = Parameterize {
         around: scope,
         arguments: Vec::new(),
     };
@@ -144,12 +144,12 @@ fn call(mut query: Select, scope: &Scope<'_>) -> Result<Expr> {
 }
 
 /// What is given to the query: columns that are in sight around it, and the statement's parameters.
-struct Given<'s> {
+struct Parameterize<'s> {
     around: &'s Scope<'s>,
     arguments: Vec<Expr>,
 }
 
-impl Visitor for Given<'_> {
+impl Visitor for Parameterize<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let is_given = match expr {
             Expr::Variable(_) => true,
@@ -174,16 +174,16 @@ impl Visitor for Given<'_> {
 }
 
 /// Ends the query also when the engine panics.
-struct Asking;
+struct RunningGuard;
 
-impl Drop for Asking {
+impl Drop for RunningGuard {
     fn drop(&mut self) {
-        IS_ASKING.set(false);
+        IS_RUNNING.set(false);
     }
 }
 
 /// Runs the query for the function. None if it is another that is called.
-pub(crate) fn answer(
+pub(crate) fn execute(
     connection: &Connection,
     name: &str,
     arguments: &[Value],
@@ -196,7 +196,7 @@ fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
     let Some((Value::Text(query), given)) = arguments.split_first() else {
         return Err(unknown());
     };
-    let client = context::running().filter(|client| std::ptr::eq(&*client.connection, connection));
+    let client = context::current().filter(|client| std::ptr::eq(&*client.connection, connection));
     let client = client.ok_or_else(unknown)?;
     // Programs could call it, too. A query by itself can do no harm; one in a query in a query might never end.
     let (parsed, _) = SqliteDialect.parse(query.as_str())?;
@@ -206,10 +206,10 @@ fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
     let schemas = client.temporary.over(connection.current_schema())?;
     let measured = expansion::check(&stmt, schemas.visible())?;
     measured.check_rewritten(&stmt, schemas.visible())?;
-    if IS_ASKING.replace(true) {
+    if IS_RUNNING.replace(true) {
         return Err(unknown());
     }
-    let _asking = Asking;
+    let _asking = RunningGuard;
     let _nested = crate::transaction::Nested::part(connection);
     let mut statement =
         crate::functions::guard_functions(part(&client.connection, query.as_str())?)?;

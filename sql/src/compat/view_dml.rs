@@ -115,17 +115,17 @@ impl Target {
                 return Err(refusal(format!("no such column: {}", name.as_str())));
             }
         }
-        let is_set_off = |trigger: &Arc<Trigger>| match &trigger.event {
+        let fires_trigger = |trigger: &Arc<Trigger>| match &trigger.event {
             TriggerEvent::UpdateOf(of) => of.iter().any(|name| set(name.as_str()).is_some()),
             _ => true,
         };
-        let set_off: Vec<bool> = self.triggers.iter().map(is_set_off).collect();
+        let set_off: Vec<bool> = self.triggers.iter().map(fires_trigger).collect();
         if !set_off.contains(&true) {
             return Err(no_trigger(&self.view));
         }
         let set_off = set_off
             .into_iter()
-            .map(|is_set_off| number(i32::from(is_set_off)));
+            .map(|fires_trigger| number(i32::from(fires_trigger)));
         let mut shown: Vec<Expr> = set_off.collect();
         shown.extend(self.old());
         for column in columns {

@@ -11,7 +11,7 @@ pub(crate) struct Corrections {
     pub(crate) hidden_keys: Vec<KeyId>,
     pub(crate) defers_keys: bool,
     pub(crate) hidden_triggers: Vec<String>,
-    pub(crate) trees: Trees,
+    pub(crate) trees: TriggerForm,
     /// The names and texts of our own triggers.
     pub(crate) helpers: Vec<(String, String)>,
     pub(crate) has_stand_ins: bool,
@@ -19,7 +19,7 @@ pub(crate) struct Corrections {
 
 /// The form in which the engine gets the client's triggers.
 #[derive(Default, Clone, Copy, PartialEq)]
-pub(crate) enum Trees {
+pub(crate) enum TriggerForm {
     #[default]
     Rewritten,
     /// Rewritten, and named as in the schema table. DROP TABLE finds the rows of triggers by their exact names.

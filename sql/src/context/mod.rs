@@ -29,18 +29,18 @@ use pending_keys::PendingKeys;
 use schema_cache::{LastSchema, RewrittenSchemas, SchemaCache};
 use settings::{Change, Settings};
 use temporary::Temporary;
-use top_n_keys::First;
+use top_n_keys::TopNKeys;
 
 pub(crate) type Result<T = ()> = std::result::Result<T, LimboError>;
 
 thread_local! {
-    static ASKED: RefCell<Option<Asked>> = const { RefCell::new(None) };
+    static ACTIVE: RefCell<Option<Active>> = const { RefCell::new(None) };
 }
 
 /// A session, as far as the meaning of its statements depends on it.
 pub(crate) struct SessionContext {
     pub(crate) connection: Arc<Connection>,
-    understood: Arc<RewrittenSchemas>,
+    rewritten: Arc<RewrittenSchemas>,
     /// The last schema of which the session knows that it is one of them.
     last: Mutex<Weak<Schema>>,
     pub(crate) last_rowid: LastRowid,
@@ -57,35 +57,35 @@ pub(crate) struct SessionContext {
     /// a table may have any effect.
     pub(crate) triggered: Mutex<BTreeSet<String>>,
     /// Of the open transaction.
-    pub(crate) owed: PendingKeys,
+    pub(crate) pending_keys: PendingKeys,
     /// Of the row that a statement writes.
-    pub(crate) left: PendingKeys,
+    pub(crate) replace_orphans: PendingKeys,
     /// Set only by tests that switch rules off or record them.
     pub(crate) trace: OnceLock<Trace>,
 }
 
-struct Asked {
+struct Active {
     client: Arc<SessionContext>,
     /// Where the text stands in memory. It is only compared.
     text: usize,
     /// Of the run that begins.
-    first: First,
+    first: TopNKeys,
 }
 
 /// Ends the wish, also when the engine panics.
-struct Until(Option<Asked>);
+struct Restore(Option<Active>);
 
-impl Drop for Until {
+impl Drop for Restore {
     fn drop(&mut self) {
-        ASKED.set(self.0.take());
+        ACTIVE.set(self.0.take());
     }
 }
 
 impl SessionContext {
-    pub(crate) fn new(connection: Arc<Connection>, understood: Arc<RewrittenSchemas>) -> Arc<Self> {
+    pub(crate) fn new(connection: Arc<Connection>, rewritten: Arc<RewrittenSchemas>) -> Arc<Self> {
         Arc::new(Self {
             connection,
-            understood,
+            rewritten,
             last: Mutex::default(),
             last_rowid: LastRowid::default(),
             temporary: Temporary::default(),
@@ -96,15 +96,15 @@ impl SessionContext {
             mismatches: SchemaCache::default(),
             hazards: SchemaCache::default(),
             triggered: Mutex::default(),
-            owed: PendingKeys::default(),
-            left: PendingKeys::default(),
+            pending_keys: PendingKeys::default(),
+            replace_orphans: PendingKeys::default(),
             trace: OnceLock::new(),
         })
     }
 
     /// A name as it is written into the schema now.
     pub(crate) fn spelled(&self, name: &str) -> String {
-        if self.understood.has_small_names() {
+        if self.rewritten.has_small_names() {
             name.to_ascii_lowercase()
         } else {
             name.to_owned()
@@ -152,22 +152,22 @@ impl SessionContext {
 
     /// Does something during which the engine may parse the text at address `text` for this client.
     pub(crate) fn enter<T>(self: &Arc<Self>, text: usize, act: impl FnOnce() -> T) -> T {
-        let asked = Asked {
+        let active = Active {
             client: Arc::clone(self),
             text,
-            first: First::default(),
+            first: TopNKeys::default(),
         };
-        let _until = Until(ASKED.replace(Some(asked)));
+        let _restore = Restore(ACTIVE.replace(Some(active)));
         act()
     }
 
     /// Whether the trees of this schema are known to be exchanged; see [`kept`](crate::dialect::stored_ast).
-    pub(crate) fn understands(&self, schema: &Arc<Schema>) -> bool {
+    pub(crate) fn is_rewritten(&self, schema: &Arc<Schema>) -> bool {
         let mut last = self.last.lock();
         if Weak::as_ptr(&last) == Arc::as_ptr(schema) {
             return true;
         }
-        let is_known = self.understood.has(schema);
+        let is_known = self.rewritten.has(schema);
         if is_known {
             *last = Arc::downgrade(schema);
         }
@@ -175,25 +175,25 @@ impl SessionContext {
     }
 
     /// Says so, also to other sessions.
-    pub(crate) fn has_understood(&self, schema: &Arc<Schema>) {
-        self.understood.add(schema);
+    pub(crate) fn mark_rewritten(&self, schema: &Arc<Schema>) {
+        self.rewritten.add(schema);
     }
 }
 
 /// For whom this text is to be understood as SQLite does.
 pub(crate) fn client(text: &str) -> Option<Arc<SessionContext>> {
-    ASKED.with_borrow(|asked| {
-        let asked = asked.as_ref()?;
-        (asked.text == text.as_ptr().addr()).then(|| Arc::clone(&asked.client))
+    ACTIVE.with_borrow(|active| {
+        let active = active.as_ref()?;
+        (active.text == text.as_ptr().addr()).then(|| Arc::clone(&active.client))
     })
 }
 
 /// For whom the engine is at work on this thread.
-pub(crate) fn running() -> Option<Arc<SessionContext>> {
-    ASKED.with_borrow(|asked| Some(Arc::clone(&asked.as_ref()?.client)))
+pub(crate) fn current() -> Option<Arc<SessionContext>> {
+    ACTIVE.with_borrow(|active| Some(Arc::clone(&active.as_ref()?.client)))
 }
 
 /// Does something with what the query that runs has noted of its first rows. There is nothing once it has given one.
-pub(crate) fn with_first<T>(act: impl FnOnce(&mut First) -> T) -> Option<T> {
-    ASKED.with_borrow_mut(|asked| Some(act(&mut asked.as_mut()?.first)))
+pub(crate) fn with_top_n_keys<T>(act: impl FnOnce(&mut TopNKeys) -> T) -> Option<T> {
+    ACTIVE.with_borrow_mut(|active| Some(act(&mut active.as_mut()?.first)))
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::Result;
 
 /// Keys that are remembered one by one. Of more than these, all children are looked through.
-const MOST_KEYS: usize = 100_000;
+const MAX_KEYS: usize = 100_000;
 
 /// The keys of one transaction.
 #[derive(Default)]
@@ -21,29 +21,29 @@ pub(crate) struct PendingKeys(Mutex<Keys>);
 pub(crate) struct Keys {
     /// The query for a child without its parent, and the key that it is asked with.
     noted: BTreeSet<(String, Vec<Value>)>,
-    are_too_many: bool,
+    is_incomplete: bool,
 }
 
 impl PendingKeys {
     pub(crate) fn note(&self, query: &str, key: &[Value]) {
         let mut keys = self.0.lock();
-        if keys.noted.len() < MOST_KEYS {
+        if keys.noted.len() < MAX_KEYS {
             keys.noted.insert((query.to_owned(), key.to_vec()));
         } else {
-            keys.are_too_many = true;
+            keys.is_incomplete = true;
         }
     }
 
     /// Something was done for which the engine may have counted wrong, and of which nothing is noted.
-    pub(crate) fn doubt(&self) {
+    pub(crate) fn mark_incomplete(&self) {
         let mut keys = self.0.lock();
-        keys.are_too_many = true;
+        keys.is_incomplete = true;
     }
 
     /// The transaction is over.
     pub(crate) fn forget(&self) {
         let mut keys = self.0.lock();
-        if !keys.noted.is_empty() || keys.are_too_many {
+        if !keys.noted.is_empty() || keys.is_incomplete {
             *keys = Keys::default();
         }
     }
@@ -56,7 +56,7 @@ impl PendingKeys {
     /// Adds it again.
     pub(crate) fn put_back(&self, aside: Keys) {
         let mut keys = self.0.lock();
-        keys.are_too_many |= aside.are_too_many;
+        keys.is_incomplete |= aside.is_incomplete;
         keys.noted.extend(aside.noted);
     }
 
@@ -93,11 +93,11 @@ impl PendingKeys {
             std::mem::take(&mut *keys)
         };
         let found = is_any_found(connection, &keys.noted, is_asked, false);
-        let are_too_many = keys.are_too_many;
+        let is_incomplete = keys.is_incomplete;
         // The transaction may go on, and try again.
         *self.0.lock() = keys;
         let found = found?;
-        Ok(found.filter(|found| *found || !are_too_many))
+        Ok(found.filter(|found| *found || !is_incomplete))
     }
 }
 

@@ -6,17 +6,17 @@ use std::collections::BinaryHeap;
 use limbo_core::Value;
 
 /// If more rows are wanted, all are sorted.
-const MOST: usize = 10_000;
+const MAX_ROWS: usize = 10_000;
 
 /// If a key has more bytes, too.
-const LONGEST: usize = 1_000;
+const MAX_KEY_BYTES: usize = 1_000;
 
 /// The keys of rows that are sorted, as far as they are wanted.
 #[derive(Debug, Default)]
-pub(crate) struct First {
+pub(crate) struct TopNKeys {
     keys: BinaryHeap<Key>,
     /// No row is left out.
-    wants_all: bool,
+    is_disabled: bool,
     is_full: bool,
 }
 
@@ -50,8 +50,8 @@ impl PartialOrd for Key {
     }
 }
 
-impl First {
-    pub(crate) fn is_in_time(&self, value: &Value) -> bool {
+impl TopNKeys {
+    pub(crate) fn may_be_in_top_n(&self, value: &Value) -> bool {
         let last = self.keys.peek().filter(|_| self.is_full);
         last.is_none_or(|last| last.order(value) != Ordering::Less)
     }
@@ -62,9 +62,9 @@ impl First {
             Value::Blob(blob) => blob.len(),
             _ => 0,
         };
-        if self.wants_all || wanted > MOST || bytes > LONGEST {
+        if self.is_disabled || wanted > MAX_ROWS || bytes > MAX_KEY_BYTES {
             *self = Self {
-                wants_all: true,
+                is_disabled: true,
                 ..Self::default()
             };
             return;

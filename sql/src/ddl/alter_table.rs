@@ -320,7 +320,7 @@ impl Alteration {
             AlterTableBody::DropColumn(_) | AlterTableBody::RenameColumn { .. }
         );
         if is_of_column && let Some(text) = &row.sql {
-            wanted.sql = stored_text::with_texts(text, schema).or(wanted.sql);
+            wanted.sql = stored_text::with_string_literals(text, schema).or(wanted.sql);
         }
         if let AlterTableBody::RenameTo(new) = &self.change
             && client.is_on(settings::LEGACY_ALTER_TABLE)

@@ -177,7 +177,8 @@ pub(crate) fn is_set_aside(
 /// Returns the user's triggers that match the predicate.
 fn triggers(schema: &Schema, is_such: impl Fn(&Trigger) -> bool) -> Vec<Trigger> {
     let triggers = schema.triggers(MAIN);
-    let such = triggers.filter(|trigger| !parent_affinity::is_ours(trigger) && is_such(trigger));
+    let such =
+        triggers.filter(|trigger| !parent_affinity::is_internal(trigger) && is_such(trigger));
     such.map(|trigger| Trigger::clone(trigger)).collect()
 }
 

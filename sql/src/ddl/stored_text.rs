@@ -16,7 +16,7 @@ pub(super) fn of_new(written: &str, engine_text: &str, schema: &Schema) -> Strin
     let readable = || {
         let stmt = parsed(written)?;
         match stmt {
-            Stmt::CreateIndex { .. } => with_texts(written, schema),
+            Stmt::CreateIndex { .. } => with_string_literals(written, schema),
             _ => Some(written.to_owned()),
         }
     };
@@ -27,12 +27,12 @@ pub(super) fn of_new(written: &str, engine_text: &str, schema: &Schema) -> Strin
 ///
 /// SQLite rewrites the whole schema in this way before it changes a column. For an index the engine accepts no other
 /// form.
-pub(super) fn with_texts(written: &str, schema: &Schema) -> Option<String> {
+pub(super) fn with_string_literals(written: &str, schema: &Schema) -> Option<String> {
     if !written.contains('"') {
         return Some(written.to_owned());
     }
     let mut stmt = parsed(written)?;
-    dialect::with_texts(&mut stmt, schema).ok()?;
+    dialect::with_string_literals(&mut stmt, schema).ok()?;
     with_texts_of(written, &stmt.to_string())
 }
 
@@ -196,7 +196,7 @@ pub(crate) fn is_equivalent_renamed(
     is_renamed: impl Fn(&str, &str) -> bool,
 ) -> bool {
     let meaning = |text: &str| match parsed(text)? {
-        stmt @ Stmt::CreateTable { .. } => Some(dialect::understood_table(stmt, 1).ok()?.to_sql()),
+        stmt @ Stmt::CreateTable { .. } => Some(dialect::rewritten_table(stmt, 1).ok()?.to_sql()),
         stmt => Some(stmt.to_string()),
     };
     let (Some(one), Some(other)) = (meaning(one), meaning(other)) else {

@@ -16,41 +16,41 @@ use crate::workarounds::{blob_concat, expression_column_names, having_subquery};
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Features {
     /// A word in double quotes where a column or a value stands.
-    pub(super) quoted: bool,
+    pub(super) double_quoted: bool,
     /// A view in a FROM.
     pub(super) views: bool,
     /// An ON that may name a table further to the right.
-    pub(super) later: bool,
+    pub(super) forward_reference: bool,
     /// A function that fails for some values.
-    pub(super) fails: bool,
+    pub(super) fallible_call: bool,
     /// Columns whose declared types the engine may not know: there is a query inside of another.
     pub(super) indirect: bool,
     /// A name of the rowid.
     pub(super) rowid: bool,
     /// A `max()` or `min()` that may have columns beside it.
-    pub(super) extremes: bool,
+    pub(super) min_max: bool,
     /// A subquery in a FROM or behind an IN, one that works out a value, or a WITH.
     pub(super) subqueries: bool,
     /// A `*` in a result.
-    pub(super) starred: bool,
+    pub(super) star: bool,
     /// An `||` of what may be blobs.
-    pub(super) joins_blobs: bool,
+    pub(super) blob_concat: bool,
     /// Rows that a condition chooses, and that are sorted or grouped.
     pub(super) sorted: bool,
     /// A column of a result that may need a name.
-    pub(super) unnamed: bool,
+    pub(super) unnamed_column: bool,
     /// A table behind an IN.
     pub(super) in_table: bool,
     /// An ORDER BY with an expression where the result gives names.
-    pub(super) sorted_by: bool,
+    pub(super) order_by_names: bool,
     /// A query in an expression, or a `max()` or `min()`, and names that a result gives; or such a name in ON.
-    pub(super) aliased: bool,
+    pub(super) alias_reference: bool,
     /// Groups that a condition chooses, beside another query.
-    pub(super) having: bool,
+    pub(super) having_subquery: bool,
     /// A WITH, and a query in an expression.
-    pub(super) carried: bool,
+    pub(super) cte_and_subquery: bool,
     /// A CASE that compares its value with columns.
-    pub(super) cases: bool,
+    pub(super) case_affinity: bool,
     queries: usize,
     /// A WITH.
     pub(super) has_with: bool,
@@ -75,7 +75,7 @@ impl Features {
             from: Some(from), ..
         }) = stmt
         {
-            found.later = on_forward_reference::may_concern(from, scope)?;
+            found.forward_reference = on_forward_reference::may_apply(from, scope)?;
             from_clause::tables(from, &mut |table| {
                 found.views |= expand_views::is_view(table, scope.schema)
             });
@@ -90,45 +90,45 @@ impl Visitor for Features {
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         if let Expr::Id(name) | Expr::Name(name) = expr {
-            self.quoted |= name.quoted_with('"');
+            self.double_quoted |= name.quoted_with('"');
         }
         if let Expr::Id(name) | Expr::Qualified(_, name) = expr {
             self.rowid |= scope::is_rowid(name.as_str());
             self.indirect |= self.rowid;
         }
-        self.fails |= short_circuit::can_fail(expr);
-        self.joins_blobs |= blob_concat::may_concern(expr);
-        self.extremes |= patterns::extreme(expr).is_some();
-        self.cases |= patterns::case_converts_base(expr);
-        self.unnamed |= expression_column_names::may_concern(expr);
+        self.fallible_call |= short_circuit::can_fail(expr);
+        self.blob_concat |= blob_concat::may_apply(expr);
+        self.min_max |= patterns::extreme(expr).is_some();
+        self.case_affinity |= patterns::case_converts_base(expr);
+        self.unnamed_column |= expression_column_names::may_apply(expr);
         self.in_table |= matches!(expr, Expr::InTable { .. });
         self.subqueries |= self.in_table
             || matches!(expr, Expr::InSelect { .. })
-            || keep_correlated_subquery::may_concern(expr);
+            || keep_correlated_subquery::may_apply(expr);
         self.sorted |= prefer_filter_index::has_part(expr);
         self.has_queries |= matches!(
             expr,
             Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)
         );
-        self.carried = self.has_with && self.has_queries;
-        self.having = self.has_having && self.has_queries;
-        self.aliased |= self.has_aliases && (self.has_queries || self.extremes);
+        self.cte_and_subquery = self.has_with && self.has_queries;
+        self.having_subquery = self.has_having && self.has_queries;
+        self.alias_reference |= self.has_aliases && (self.has_queries || self.min_max);
         Ok(Descend::Yes)
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         self.indirect |= self.queries > 0;
         self.queries += 1;
-        self.has_having |= having_subquery::may_concern(select);
+        self.has_having |= having_subquery::may_apply(select);
         self.has_aliases |= scope::has_aliases(&select.body.select);
-        self.aliased |= result_alias_in_subquery::may_be_in_on(select, outer)?;
+        self.alias_reference |= result_alias_in_subquery::may_be_in_on(select, outer)?;
         self.has_with |= select.with.is_some();
-        self.starred |= subquery_column_names::may_concern(select);
+        self.star |= subquery_column_names::may_apply(select);
         self.subqueries |= self.has_with;
-        self.sorted_by |= order_by_names::may_concern(select);
-        self.sorted |= prefer_filter_index::may_concern(select);
+        self.order_by_names |= order_by_names::may_apply(select);
+        self.sorted |= prefer_filter_index::may_apply(select);
         for from in from_clause::froms(select) {
-            self.later |= on_forward_reference::may_concern(from, outer)?;
+            self.forward_reference |= on_forward_reference::may_apply(from, outer)?;
             from_clause::tables(from, &mut |table| {
                 self.views |= expand_views::is_view(table, outer.schema);
                 self.subqueries |= matches!(table, SelectTable::Select { .. });

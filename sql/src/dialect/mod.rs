@@ -41,7 +41,7 @@ use crate::{context, functions};
 
 pub(crate) use crate::ast::tables::has_rowid;
 pub(crate) use crate::checks::expansion::check_stored_views;
-pub(crate) use crate::compat::declared_types::Shown;
+pub(crate) use crate::compat::declared_types::ColumnOrigin;
 pub(crate) use crate::compat::expand_views::remember as remember_views;
 pub(crate) use crate::compat::instead_of_ddl::ViewTriggers;
 pub(crate) use crate::context::SessionContext;
@@ -56,7 +56,7 @@ pub(crate) use crate::foreign_keys::mismatch::{
     drop_own as drop_own_foreign_keys, has_mismatch, hide as hide_foreign_keys,
     show as show_foreign_keys,
 };
-pub(crate) use crate::foreign_keys::parent_affinity::{is_ours, may_miss_children};
+pub(crate) use crate::foreign_keys::parent_affinity::{is_internal, may_miss_children};
 pub(crate) use crate::foreign_keys::self_referencing::Orphans;
 pub(crate) use crate::functions::guard_functions;
 pub(crate) use crate::parser::bracket_identifiers::with_quotes;
@@ -64,8 +64,8 @@ pub(crate) use pipeline::rules;
 pub(crate) use recompile::step as step_guarded;
 pub(crate) use statement_info::StatementInfo;
 pub(crate) use stored_ast::{
-    RenamedColumn, after_change, before_change, on_opening, rename_table, understood_table,
-    with_texts,
+    RenamedColumn, after_change, before_change, on_open, rename_table, rewritten_table,
+    with_string_literals,
 };
 pub(crate) use temporary_schema::{
     before_emptying as before_emptying_temporary, reload as reload_temporary,
@@ -87,18 +87,20 @@ pub(crate) fn kept_table(sql: &str, name: Option<&str>) -> Result<String> {
 /// SQLite's own dialect for the engine. It stands between the two; see the [module](self).
 pub(crate) struct Dialect;
 
-/// The tables to which a client's statement may write, if by its foreign keys it [may have failed too early](replace_reinsert::may_mend).
-pub(crate) fn may_mend(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
+/// The tables to which a client's statement may write, if by its foreign keys it [may have failed too early](replace_reinsert::may_resolve_violation).
+pub(crate) fn may_resolve_violation(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
     match balance_and_or::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) => replace_reinsert::may_mend(&client.schema_of_target(&stmt), &stmt),
+        Cmd::Stmt(stmt) => {
+            replace_reinsert::may_resolve_violation(&client.schema_of_target(&stmt), &stmt)
+        }
         _ => None,
     }
 }
 
-/// The tables to which a client's statement may write, if it [may hurt](replace_reinsert::may_hurt) foreign keys there.
-pub(crate) fn may_hurt(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
+/// The tables to which a client's statement may write, if it [may hurt](replace_reinsert::may_violate) foreign keys there.
+pub(crate) fn may_violate(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
     match balance_and_or::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) => replace_reinsert::may_hurt(&client.schema_of_target(&stmt), &stmt),
+        Cmd::Stmt(stmt) => replace_reinsert::may_violate(&client.schema_of_target(&stmt), &stmt),
         _ => None,
     }
 }
@@ -141,7 +143,7 @@ fn check_temporary_keys(stmt: &Stmt) -> Result<()> {
         return Ok(());
     };
     // The engine reports a table that it cannot build.
-    understood_table(stmt.clone(), 1).map_or(Ok(()), |table| quoted_names::check_temporary(&table))
+    rewritten_table(stmt.clone(), 1).map_or(Ok(()), |table| quoted_names::check_temporary(&table))
 }
 
 /// Adjusts the program of a client's statement that has just been compiled.
@@ -150,7 +152,7 @@ pub(crate) fn finish(statement: Statement) -> Result<Statement> {
 }
 
 impl Dialect {
-    fn in_engines_words(
+    fn format_from_ast(
         &self,
         input: &str,
         name: &QualifiedName,
@@ -212,7 +214,7 @@ impl limbo_core::Dialect for Dialect {
         let kept = schema_text::kept(input).filter(|_| !is_without_rowid(body));
         let kept = kept.and_then(|text| create_table_text::kept_as(&text, None).ok()?);
         let kept = kept.filter(|text| stored_ast::fits(text, name, body));
-        kept.map_or_else(|| self.in_engines_words(input, name, body), Ok)
+        kept.map_or_else(|| self.format_from_ast(input, name, body), Ok)
     }
 
     fn format_rewritten_table_sql(&self, stmt: &Stmt) -> Result<String> {
@@ -241,7 +243,7 @@ impl limbo_core::Dialect for Dialect {
         name: &str,
         arguments: &[Value],
     ) -> Result<Value> {
-        match upsert_subquery::answer(connection, name, arguments) {
+        match upsert_subquery::execute(connection, name, arguments) {
             Some(value) => functions::checked(value?),
             None => functions::execute(connection, name, arguments),
         }

@@ -63,9 +63,9 @@ pub(super) const TEXT: &[Rule<Text<'static>>] = &[
 pub(super) const PARSE: &[Rule<Parse<'static>>] = &[Rule {
     name: "expression_depth",
     kind: Compatibility,
-    applies: |it| it.result.as_ref().is_err_and(balance_and_or::is_too_high),
+    applies: |it| it.result.as_ref().is_err_and(balance_and_or::is_too_deep),
     apply: |it| {
-        if let Some(parsed) = balance_and_or::parse_too_high(it.sql) {
+        if let Some(parsed) = balance_and_or::parse_too_deep(it.sql) {
             it.result = Ok(parsed);
         }
         Ok(())
@@ -158,7 +158,7 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         name: "defer_foreign_keys",
         kind: ForeignKeys,
         applies: |_| true,
-        apply: |it| defer_pragma::see_to(it.session),
+        apply: |it| defer_pragma::install(it.session),
     },
     Rule {
         name: "foreign_key_mismatch",
@@ -193,7 +193,7 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: ForeignKeys,
         applies: |_| true,
         apply: |it| {
-            it.info.acts = replace_reinsert::acts_on_deferred(it.target, it.stmt);
+            it.info.has_deferred_actions = replace_reinsert::acts_on_deferred(it.target, it.stmt);
             Ok(())
         },
     },
@@ -301,8 +301,8 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "subquery_column_names",
         kind: Compatibility,
-        applies: |it| (it.features.starred || it.features.quoted) && it.features.subqueries,
-        apply: |it| it.visit(subquery_column_names::Called),
+        applies: |it| (it.features.star || it.features.double_quoted) && it.features.subqueries,
+        apply: |it| it.visit(subquery_column_names::SubqueryColumnNames),
     },
     // Before the remaining rules, so that they reach the queries of views.
     Rule {
@@ -321,63 +321,63 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "expression_column_names",
         kind: Workaround,
-        applies: |it| it.features.unnamed,
-        apply: |it| it.visit(expression_column_names::Unnamed::default()),
+        applies: |it| it.features.unnamed_column,
+        apply: |it| it.visit(expression_column_names::ExpressionColumnNames::default()),
     },
     // `expand_views` has done this already, except in a temporary trigger.
     Rule {
         name: "expand_in_table",
         kind: Compatibility,
         applies: |it| it.features.in_table,
-        apply: |it| it.visit(expand_in_table::InTable),
+        apply: |it| it.visit(expand_in_table::ExpandInTable),
     },
     // Before the rules that move expressions: whether a word is a name or a string depends on where it was written.
     Rule {
         name: "double_quoted_strings",
         kind: Compatibility,
-        applies: |it| it.features.quoted,
+        applies: |it| it.features.double_quoted,
         apply: |it| match it.is_in_temporary_trigger() {
             true => it.visit(double_quoted_strings::WithoutTables),
-            false => it.visit(double_quoted_strings::QuotedText),
+            false => it.visit(double_quoted_strings::DoubleQuotedStrings),
         },
     },
     Rule {
         name: "case_affinity",
         kind: Workaround,
-        applies: |it| it.features.cases,
-        apply: |it| it.visit(case_affinity::Cases),
+        applies: |it| it.features.case_affinity,
+        apply: |it| it.visit(case_affinity::CaseAffinity),
     },
     // Before `on_forward_reference`, which must see the tables behind an alias in ON, and before
     // `min_max_bare_columns`, which changes the aliased expression.
     Rule {
         name: "result_alias_in_subquery",
         kind: Compatibility,
-        applies: |it| it.features.aliased,
-        apply: |it| it.visit(result_alias_in_subquery::Aliased),
+        applies: |it| it.features.alias_reference,
+        apply: |it| it.visit(result_alias_in_subquery::ResultAliasInSubquery),
     },
     Rule {
         name: "on_forward_reference",
         kind: Compatibility,
-        applies: |it| it.features.later,
+        applies: |it| it.features.forward_reference,
         apply: |it| on_forward_reference::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "short_circuit",
         kind: Compatibility,
-        applies: |it| it.features.fails,
+        applies: |it| it.features.fallible_call,
         apply: |it| short_circuit::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "upsert_replace_constraint",
         kind: Workaround,
-        applies: |it| upsert_subquery::may_concern(it.stmt),
+        applies: |it| upsert_subquery::may_apply(it.stmt),
         apply: |it| upsert_replace_constraint::rewrite(it.stmt, it.target),
     },
     // Turns subqueries into string literals, which later rules cannot look into.
     Rule {
         name: "upsert_subquery",
         kind: Compatibility,
-        applies: |it| upsert_subquery::may_concern(it.stmt),
+        applies: |it| upsert_subquery::may_apply(it.stmt),
         apply: |it| upsert_subquery::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
     },
     Rule {
@@ -421,7 +421,7 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "declared_types",
         kind: Compatibility,
-        applies: |it| it.features.indirect || it.features.extremes,
+        applies: |it| it.features.indirect || it.features.min_max,
         apply: |it| {
             it.info.declared = declared_types::types(it.stmt, it.scope);
             Ok(())
@@ -436,27 +436,27 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "blob_concat",
         kind: Workaround,
-        applies: |it| it.features.joins_blobs && !it.is_definition(),
-        apply: |it| it.visit(blob_concat::JoinedBlobs::new(it.scope.schema)?),
+        applies: |it| it.features.blob_concat && !it.is_definition(),
+        apply: |it| it.visit(blob_concat::BlobConcat::new(it.scope.schema)?),
     },
     Rule {
         name: "min_max_bare_columns",
         kind: Compatibility,
-        applies: |it| it.features.extremes,
-        apply: |it| it.visit(min_max_bare_columns::Extremes),
+        applies: |it| it.features.min_max,
+        apply: |it| it.visit(min_max_bare_columns::MinMaxBareColumns),
     },
     // Before `having_subquery`, which moves HAVING into another query, where its names resolve differently.
     Rule {
         name: "order_by_names",
         kind: Compatibility,
-        applies: |it| it.features.sorted_by,
-        apply: |it| it.visit(order_by_names::SortedBy::default()),
+        applies: |it| it.features.order_by_names,
+        apply: |it| it.visit(order_by_names::OrderByNames::default()),
     },
     Rule {
         name: "having_subquery",
         kind: Workaround,
-        applies: |it| it.features.having,
-        apply: |it| it.visit(having_subquery::Having),
+        applies: |it| it.features.having_subquery,
+        apply: |it| it.visit(having_subquery::HavingSubquery),
     },
     // After the rules that settle what names and expressions mean, because it moves them between queries.
     Rule {
@@ -470,13 +470,13 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "prefer_filter_index",
         kind: Optimization,
         applies: |it| it.optimizes() && (it.features.sorted || it.features.subqueries),
-        apply: |it| it.visit(prefer_filter_index::Sought),
+        apply: |it| it.visit(prefer_filter_index::PreferFilterIndex),
     },
     // After the optimizer, which inlines most common table expressions.
     Rule {
         name: "cte_scope",
         kind: Workaround,
-        applies: |it| it.features.carried,
+        applies: |it| it.features.cte_and_subquery,
         apply: |it| cte_scope::rewrite(it.stmt, it.scope),
     },
     Rule {

@@ -18,9 +18,9 @@ use crate::ast::{triggers, work_limit};
 use crate::checks::expansion::{self, Measured};
 use crate::context::SessionContext;
 use crate::context::temporary::{self, Schemas};
-use crate::parser::balance_and_or::Changed;
+use crate::parser::balance_and_or::EditedText;
 use crate::rule::{self, Snapshot, Stage, Trace};
-use crate::schema::create_table_text::Kept;
+use crate::schema::create_table_text::StoredText;
 
 /// The [steps](work_limit) that all rewrites of a statement may take: a fixed number, plus a number per term.
 const STEPS: u64 = 20_000_000;
@@ -35,9 +35,9 @@ pub(super) struct Text<'a> {
     /// The text as the client sent it. Further statements may follow.
     pub(super) sql: &'a str,
     /// The replacement for a CREATE TABLE.
-    pub(super) table: Option<Kept>,
+    pub(super) table: Option<StoredText>,
     /// The replacement for an ALTER TABLE.
-    pub(super) alter: Option<Changed>,
+    pub(super) alter: Option<EditedText>,
 }
 
 /// The result of the engine's parser.

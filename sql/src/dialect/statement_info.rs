@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use crate::compat::declared_types::Shown;
+use crate::compat::declared_types::ColumnOrigin;
 use crate::compat::instead_of_ddl::ViewTriggers;
-use crate::context::top_n_keys::First;
+use crate::context::top_n_keys::TopNKeys;
 use crate::context::{self, SessionContext};
 use crate::ddl::Definition;
 use crate::foreign_keys::self_referencing::Tree;
@@ -20,7 +20,7 @@ thread_local! {
 #[derive(Debug, Default)]
 pub(crate) struct StatementInfo {
     /// The columns of the schema that its result shows, where the engine does not know them.
-    pub(crate) declared: Option<Vec<Option<Shown>>>,
+    pub(crate) declared: Option<Vec<Option<ColumnOrigin>>>,
     /// It inserts into a table without rowid, so that the session's last rowid stays as it is.
     pub(crate) keeps_rowid: bool,
     /// A change that the session is to make itself. Then the statement is not for the engine.
@@ -28,7 +28,7 @@ pub(crate) struct StatementInfo {
     /// What it does to the schema.
     pub(crate) definition: Option<Arc<Definition>>,
     /// Foreign keys that are deferred may act because of it.
-    pub(crate) acts: bool,
+    pub(crate) has_deferred_actions: bool,
     /// It deletes rows that refer to others of their table.
     pub(crate) tree: Option<Arc<Tree>>,
     /// The counter that it leaves, if [its name is to be seen to](crate::schema::sqlite_sequence).
@@ -62,5 +62,5 @@ impl SessionContext {
 /// Stores the result of the pipeline for the session, and resets the state of the previous run.
 pub(super) fn report(info: StatementInfo) {
     REPORTED.set(Some(info));
-    context::with_first(|first| *first = First::default());
+    context::with_top_n_keys(|first| *first = TopNKeys::default());
 }

@@ -21,10 +21,10 @@ use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
 use turso_parser::ast::{CreateTableBody, Name, QualifiedName, SortedColumn, Stmt};
 
 use super::{stages, trigger_bodies};
-use crate::ast::scope::{NOTHING, Scope};
+use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::triggers;
 use crate::ast::visit::{self, Result};
-use crate::compat::double_quoted_strings::QuotedText;
+use crate::compat::double_quoted_strings::DoubleQuotedStrings;
 use crate::context::SessionContext;
 use crate::foreign_keys::parent_affinity;
 
@@ -36,7 +36,7 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 /// Reads a table's text. What it says can only be about itself.
 pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
     match SqliteDialect.parse_table_sql_ast(sql) {
-        Ok(stmt) => understood_table(stmt, root_page),
+        Ok(stmt) => rewritten_table(stmt, root_page),
         Err(_) => SqliteDialect.parse_table_sql(sql, root_page),
     }
 }
@@ -50,8 +50,8 @@ pub(crate) fn fits(sql: &str, name: &QualifiedName, body: &CreateTableBody) -> b
 }
 
 /// The table that a CREATE TABLE makes.
-pub(crate) fn understood_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
-    stages::for_schema(&mut stmt, &Scope::of(&NOTHING))?;
+pub(crate) fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
+    stages::for_schema(&mut stmt, &Scope::of(&EMPTY_SCHEMA))?;
     match &stmt {
         Stmt::CreateTable { tbl_name, body, .. } => {
             BTreeTable::from_create_table_ast(tbl_name, body, root_page, false)
@@ -61,10 +61,10 @@ pub(crate) fn understood_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTa
 }
 
 /// Gives a definition words that mean the same to everybody who reads it: those in double quotes that name nothing become texts.
-pub(crate) fn with_texts(stmt: &mut Stmt, schema: &Schema) -> Result {
+pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
     let scope = Scope::of(schema);
     match stmt {
-        Stmt::CreateView { select, .. } => visit::select(select, &scope, &mut QuotedText),
+        Stmt::CreateView { select, .. } => visit::select(select, &scope, &mut DoubleQuotedStrings),
         Stmt::CreateTrigger {
             tbl_name,
             event,
@@ -74,24 +74,25 @@ pub(crate) fn with_texts(stmt: &mut Stmt, schema: &Schema) -> Result {
         } => {
             let scope = triggers::scope(schema, tbl_name.name.as_str(), event);
             if let Some(when) = when_clause {
-                visit::expr(when, &scope, &mut QuotedText)?;
+                visit::expr(when, &scope, &mut DoubleQuotedStrings)?;
             }
             for command in commands {
-                let rewrite = |stmt: &mut Stmt| visit::statement(stmt, &scope, &mut QuotedText);
+                let rewrite =
+                    |stmt: &mut Stmt| visit::statement(stmt, &scope, &mut DoubleQuotedStrings);
                 if let Some(other) = triggers::as_statement(command.clone(), rewrite) {
                     *command = other;
                 }
             }
             Ok(())
         }
-        _ => visit::statement(stmt, &scope, &mut QuotedText),
+        _ => visit::statement(stmt, &scope, &mut DoubleQuotedStrings),
     }
 }
 
 /// To be called with the first connection of a database. Answers whether those made later have another schema.
-pub(crate) fn on_opening(connection: &Arc<Connection>) -> Result<bool> {
-    let is_exchanged = exchange(connection, understood_triggers, understood_indexes)?;
-    let is_changed = parent_affinity::see_to(connection)? || is_exchanged;
+pub(crate) fn on_open(connection: &Arc<Connection>) -> Result<bool> {
+    let is_exchanged = exchange(connection, rewritten_triggers, rewritten_indexes)?;
+    let is_changed = parent_affinity::install(connection)? || is_exchanged;
     if is_changed {
         connection.publish_schema_after_external_restore()?;
     }
@@ -107,13 +108,13 @@ pub(crate) fn before_change(client: &SessionContext) -> Result {
 /// To be called after a change of the schema, before it commits.
 pub(crate) fn after_change(client: &SessionContext) -> Result {
     let schema = client.connection.current_schema();
-    if client.understands(&schema) {
+    if client.is_rewritten(&schema) {
         return Ok(());
     }
     drop(schema);
-    exchange(&client.connection, understood_triggers, understood_indexes)?;
-    parent_affinity::see_to(&client.connection)?;
-    client.has_understood(&client.connection.current_schema());
+    exchange(&client.connection, rewritten_triggers, rewritten_indexes)?;
+    parent_affinity::install(&client.connection)?;
+    client.mark_rewritten(&client.connection.current_schema());
     Ok(())
 }
 
@@ -156,10 +157,8 @@ fn exchange(
 }
 
 /// Triggers that are to be others, with the names under which they are kept.
-fn understood_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
-    other_triggers(schema, |trigger| {
-        trigger_bodies::understood(trigger, schema)
-    })
+fn rewritten_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
+    other_triggers(schema, |trigger| trigger_bodies::rewritten(trigger, schema))
 }
 
 fn written_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
@@ -177,17 +176,17 @@ fn other_triggers(
     triggers.collect()
 }
 
-fn understood_indexes(schema: &Schema) -> Vec<Index> {
+fn rewritten_indexes(schema: &Schema) -> Vec<Index> {
     let indexes = schema.indexes(MAIN).filter(|index| {
         index.where_clause.is_some() || index.columns.iter().any(|column| column.expr.is_some())
     });
     indexes
-        .filter_map(|kept| understood_index(kept, schema))
+        .filter_map(|kept| rewritten_index(kept, schema))
         .collect()
 }
 
 /// The index with other trees, if it needs any. One that makes no sense stays as it is.
-fn understood_index(kept: &Index, schema: &Schema) -> Option<Index> {
+fn rewritten_index(kept: &Index, schema: &Schema) -> Option<Index> {
     let exprs = kept
         .columns
         .iter()
@@ -249,7 +248,7 @@ mod tests {
         ] {
             first.execute(sql).unwrap();
         }
-        assert!(on_opening(&first).unwrap());
+        assert!(on_open(&first).unwrap());
         let known = Arc::<RewrittenSchemas>::default();
         let sessions: Vec<_> = (0..3)
             .map(|_| SessionContext::new(connect(&engine).unwrap(), Arc::clone(&known)))
@@ -268,6 +267,6 @@ mod tests {
             trigger.when_clause.as_ref().unwrap().to_string(),
             "NEW.a = 'x'"
         );
-        assert!(!on_opening(&first).unwrap(), "there is nothing left to do");
+        assert!(!on_open(&first).unwrap(), "there is nothing left to do");
     }
 }

@@ -19,7 +19,7 @@ use super::temporary_reload::Reload;
 use super::{SessionContext, stages, stored_ast};
 use crate::ast::visit::Result;
 use crate::compat::instead_of_triggers;
-use crate::context::corrections::{Corrections, KeyId, Trees};
+use crate::context::corrections::{Corrections, KeyId, TriggerForm};
 use crate::context::settings;
 use crate::context::temporary::{COPY, Cache, ROOT, Schemas, Temporary, creates, defines};
 use crate::ddl;
@@ -55,7 +55,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
             ..Corrections::default()
         },
         Stmt::DropTable { .. } if is_reached() => Corrections {
-            trees: Trees::ExactlyNamed,
+            trees: TriggerForm::ExactlyNamed,
             ..Corrections::default()
         },
         Stmt::DropView { .. } | Stmt::DropTrigger { .. } => Corrections::default(),
@@ -72,7 +72,7 @@ pub(crate) fn before_emptying(client: &SessionContext, table: &str) -> Result {
     };
     let mut hidden = mismatched_keys(own, table);
     hidden.extend(keys(own, |child, key| {
-        child.name.eq_ignore_ascii_case(table) && mismatch::goes_with_table(own, table, key)
+        child.name.eq_ignore_ascii_case(table) && mismatch::is_dropped_with_table(own, table, key)
     }));
     let triggers = own.get_triggers_for_table(ROOT, table);
     let corrections = Corrections {
@@ -175,9 +175,9 @@ fn for_alter(
     Corrections {
         hidden_triggers: hidden.map(|trigger| trigger.name.clone()).collect(),
         trees: match &alter.body {
-            _ if own.triggers(ROOT).next().is_none() => Trees::Rewritten,
-            AlterTableBody::DropColumn(_) => Trees::WithStrings,
-            _ => Trees::Written,
+            _ if own.triggers(ROOT).next().is_none() => TriggerForm::Rewritten,
+            AlterTableBody::DropColumn(_) => TriggerForm::WithStrings,
+            _ => TriggerForm::Written,
         },
         // The engine refuses to drop a child key. If the table still declares one afterwards, the new text is refused.
         hidden_keys: match &alter.body {
@@ -314,14 +314,16 @@ impl Corrections {
     fn trigger(&self, name: &str, sql: &str, schemas: &Schemas) -> Result<Trigger> {
         let mut stmt = crate::parser::definition(sql).ok_or_else(|| lost(name))?;
         match self.trees {
-            Trees::Rewritten | Trees::ExactlyNamed => {
+            TriggerForm::Rewritten | TriggerForm::ExactlyNamed => {
                 stages::for_temporary_trigger(&mut stmt, schemas)?;
             }
-            Trees::Written => {}
-            Trees::WithStrings => stored_ast::with_texts(&mut stmt, schemas.visible())?,
+            TriggerForm::Written => {}
+            TriggerForm::WithStrings => {
+                stored_ast::with_string_literals(&mut stmt, schemas.visible())?
+            }
         }
         let mut trigger = parent_affinity::trigger_of(name, stmt, String::new())?;
-        if self.trees == Trees::ExactlyNamed {
+        if self.trees == TriggerForm::ExactlyNamed {
             name.clone_into(&mut trigger.name);
         }
         let own = schemas.temporary();

@@ -38,7 +38,7 @@ pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
 
 /// The trigger with trees that mean to the engine what its text means to SQLite. One that makes no sense stays as it is written, and
 /// fails when it is set off.
-pub(crate) fn understood(trigger: &Trigger, schema: &Schema) -> Option<Trigger> {
+pub(crate) fn rewritten(trigger: &Trigger, schema: &Schema) -> Option<Trigger> {
     let written = as_written(trigger)?;
     let scope = scope(schema, &trigger.table_name, &trigger.event);
     let rewrite = |stmt: &mut Stmt| super::stages::for_schema(stmt, &scope);

@@ -25,7 +25,7 @@ pub(crate) struct Unique {
     /// Its columns, in quotes.
     pub(crate) columns: Vec<String>,
     /// `FROM` and `WHERE` of a query for the row that has the same as NEW.
-    pub(crate) there: String,
+    pub(crate) lookup: String,
 }
 
 /// Those of a table.
@@ -34,7 +34,7 @@ pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Re
         return Ok(Vec::new());
     };
     let unique = |columns: Vec<String>, same: Vec<String>| Unique {
-        there: format!(
+        lookup: format!(
             "FROM {} WHERE {}",
             literal::identifier(table),
             same.join(" AND ")
@@ -66,14 +66,14 @@ pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Re
 fn same(table: &BTreeTable, index: &Index) -> Result<Vec<String>> {
     let mut same = Vec::new();
     for column in &index.columns {
-        let (there, new) = match &column.expr {
+        let (lookup, new) = match &column.expr {
             None => (
                 literal::identifier(&column.name),
                 given(table, &column.name),
             ),
             Some(expr) => (expr.to_string(), of_new(table, expr)?),
         };
-        same.push(format!("{there} = {new}{}", collation(table, column)));
+        same.push(format!("{lookup} = {new}{}", collation(table, column)));
     }
     // Whether NEW is in the index as well is not asked: who has the same without that is looked at in vain.
     if let Some(condition) = &index.where_clause {
@@ -126,7 +126,7 @@ fn of_new(table: &BTreeTable, expr: &Expr) -> Result<String> {
     }
 
     let mut expr = expr.clone();
-    let scope = Scope::of(&crate::ast::scope::NOTHING);
+    let scope = Scope::of(&crate::ast::scope::EMPTY_SCHEMA);
     visit::expr(&mut expr, &scope, &mut New(table))?;
     Ok(expr.to_string())
 }

@@ -19,7 +19,7 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 const MARK: usize = 1 << (usize::BITS - 1);
 
 /// Defers the foreign keys of a schema, if the client has asked for it.
-pub(crate) fn see_to(client: &SessionContext) -> Result {
+pub(crate) fn install(client: &SessionContext) -> Result {
     let connection = &client.connection;
     if !client.defers_keys() {
         return Ok(());

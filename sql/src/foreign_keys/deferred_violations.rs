@@ -27,7 +27,7 @@ use super::orphan_queries;
 use super::parent_affinity::{self, PREFIX};
 use crate::ast::visit::Result;
 use crate::context::temporary;
-use crate::functions::foreign_keys::{ENFORCED, FUNCTION};
+use crate::functions::foreign_keys::{ENFORCED, RECORD_DEFERRED};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -38,10 +38,10 @@ pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     for key in deferred(schema) {
         let is_indexed = is_found_by_index(schema, &key);
         if counts_wrong {
-            note_children(schema, &key, FUNCTION, &mut triggers)?;
+            note_children(schema, &key, RECORD_DEFERRED, &mut triggers)?;
         }
         if is_indexed || counts_wrong {
-            note_parents(schema, &key, is_indexed, FUNCTION, &mut triggers)?;
+            note_parents(schema, &key, is_indexed, RECORD_DEFERRED, &mut triggers)?;
         }
     }
     Ok(triggers)
@@ -61,7 +61,7 @@ pub(crate) fn triggers_of_replaced(
         if key.fk.on_delete != RefAct::NoAction || !is_indexed && !counts_wrong {
             continue;
         }
-        let noted = Noted::new(schema, &key, is_indexed, FUNCTION)?;
+        let noted = OrphanRecorder::new(schema, &key, is_indexed, RECORD_DEFERRED)?;
         noted.replaced(parent, event, unique, &mut triggers)?;
     }
     Ok(triggers)
@@ -103,13 +103,13 @@ pub(crate) fn is_found_by_index(schema: &Schema, key: &ResolvedFkRef) -> bool {
 
 /// The trigger that notes children of deleted rows by a key of their own table, which is not deferred.
 pub(crate) fn of_tree(schema: &Schema, key: &ResolvedFkRef) -> Result<Trigger> {
-    let noted = Noted::new(schema, key, true, FUNCTION)?;
+    let noted = OrphanRecorder::new(schema, key, true, RECORD_DEFERRED)?;
     let old = |column: &str| format!("OLD.{column}");
     noted.trigger("tree", "DELETE", &key.fk.parent_table, "TRUE", old)
 }
 
 /// What is noted of children that are left by a parent.
-pub(crate) struct Noted<'k> {
+pub(crate) struct OrphanRecorder<'k> {
     key: &'k ResolvedFkRef,
     /// The function that notes it.
     note: &'static str,
@@ -119,7 +119,7 @@ pub(crate) struct Noted<'k> {
     by_key: bool,
 }
 
-impl<'k> Noted<'k> {
+impl<'k> OrphanRecorder<'k> {
     pub(crate) fn new(
         schema: &Schema,
         key: &'k ResolvedFkRef,
@@ -156,7 +156,7 @@ impl<'k> Noted<'k> {
             nth,
             Unique {
                 columns: own,
-                there,
+                lookup,
             },
         ) in unique.iter().enumerate()
         {
@@ -165,13 +165,13 @@ impl<'k> Noted<'k> {
             }
             let others = columns().map(|column| format!("{column} IS NOT NEW.{column}"));
             let others = others.collect::<Vec<_>>().join(" OR ");
-            let there = format!("{there} AND ({others})");
+            let lookup = format!("{lookup} AND ({others})");
             triggers.push(self.trigger(
                 &format!("replaced_{event}_{nth}"),
                 event,
                 parent,
-                &format!("EXISTS (SELECT 1 {there})"),
-                |column| format!("ifnull((SELECT {column} {there}), NULL)"),
+                &format!("EXISTS (SELECT 1 {lookup})"),
+                |column| format!("ifnull((SELECT {column} {lookup}), NULL)"),
             )?);
         }
         Ok(())
@@ -310,7 +310,7 @@ pub(crate) fn note_parents(
         "UPDATE OF {}, rowid",
         columns().collect::<Vec<_>>().join(", ")
     );
-    let noted = Noted::new(schema, key, by_key, note)?;
+    let noted = OrphanRecorder::new(schema, key, by_key, note)?;
     for (event, what, action, when) in [
         ("DELETE", "deleted", key.fk.on_delete, "TRUE"),
         (&update, "updated", key.fk.on_update, &changed),

@@ -157,8 +157,9 @@ impl Mismatch {
                 self.deferred
                     || client.is_on(settings::DEFER_FOREIGN_KEYS)
                     || !is_one_row(body)
-                    || triggers
-                        .any(|it| it.event == TriggerEvent::Insert && !parent_affinity::is_ours(it))
+                    || triggers.any(|it| {
+                        it.event == TriggerEvent::Insert && !parent_affinity::is_internal(it)
+                    })
                     || *or_conflict == Some(ResolveType::Replace)
                         && schema.get_indices(MAIN, table).any(|index| index.unique)
             }
@@ -199,11 +200,13 @@ pub(crate) fn hide(client: &SessionContext, table: &str) -> Result {
 /// them go.
 pub(crate) fn drop_own(client: &SessionContext, table: &str) -> Result {
     let schema = client.connection.current_schema();
-    defer_pragma::remove(client, table, |key| goes_with_table(&schema, table, key))
+    defer_pragma::remove(client, table, |key| {
+        is_dropped_with_table(&schema, table, key)
+    })
 }
 
 /// Whether one of a table's own keys is such a key.
-pub(crate) fn goes_with_table(schema: &Schema, table: &str, key: &ForeignKey) -> bool {
+pub(crate) fn is_dropped_with_table(schema: &Schema, table: &str, key: &ForeignKey) -> bool {
     let parent = schema.get_btree_table(MAIN, &key.parent_table);
     key.parent_table.eq_ignore_ascii_case(table) && key.on_delete != RefAct::Restrict
         || parent.is_none_or(|parent| !leads_to_key(schema, &parent, key))

@@ -43,7 +43,7 @@ const REAL: char = 'E';
 pub(crate) const PREFIX: &str = "ferrolite_children_";
 
 /// Whether a trigger is one of these.
-pub(crate) fn is_ours(trigger: &Trigger) -> bool {
+pub(crate) fn is_internal(trigger: &Trigger) -> bool {
     trigger.name.starts_with(PREFIX)
 }
 
@@ -74,14 +74,14 @@ struct Key {
 struct Pair {
     child: String,
     parent: String,
-    compared: Compared,
+    compared: Comparison,
 }
 
 /// How SQLite compares the two.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Compared {
+enum Comparison {
     /// As the engine does.
-    Alike,
+    Same,
     /// As numbers, though the child may have a text.
     AsNumbers {
         /// The child's column has no type, so that its texts stand behind all numbers.
@@ -92,7 +92,7 @@ enum Compared {
 }
 
 /// Has the engine know the triggers that its schema needs. Answers whether it did not.
-pub(crate) fn see_to(connection: &Arc<Connection>) -> Result<bool> {
+pub(crate) fn install(connection: &Arc<Connection>) -> Result<bool> {
     let wanted = triggers(&connection.current_schema())?;
     exchange(connection, wanted)
 }
@@ -118,7 +118,7 @@ pub(crate) fn before_replace(client: &SessionContext, stmt: &Stmt) -> Result {
 /// Has the engine know these triggers of ours, and no others. Answers whether it did not.
 fn exchange(connection: &Arc<Connection>, wanted: Vec<Trigger>) -> Result<bool> {
     let schema = connection.current_schema();
-    let there = || schema.triggers(MAIN).filter(|trigger| is_ours(trigger));
+    let there = || schema.triggers(MAIN).filter(|trigger| is_internal(trigger));
     let is_there = |wanted: &Trigger| there().any(|trigger| trigger.sql == wanted.sql);
     if there().count() == wanted.len() && wanted.iter().all(is_there) {
         return Ok(false);
@@ -171,12 +171,12 @@ pub(crate) fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> 
             schema, table, event, &unique,
         )?);
         for key in keys(schema, Some(table)) {
-            for (nth, Unique { there, .. }) in unique.iter().enumerate() {
+            for (nth, Unique { lookup, .. }) in unique.iter().enumerate() {
                 triggers.push(key.trigger(
                     &format!("replaced_{event}_{nth}"),
                     event,
-                    &format!("EXISTS (SELECT 1 {there})"),
-                    |column| format!("ifnull((SELECT {column} {there}), NULL)"),
+                    &format!("EXISTS (SELECT 1 {lookup})"),
+                    |column| format!("ifnull((SELECT {column} {lookup}), NULL)"),
                 )?);
             }
         }
@@ -216,11 +216,11 @@ impl Key {
             Pair {
                 child: literal::identifier(child),
                 parent: literal::identifier(column),
-                compared: Compared::of(own, parents),
+                compared: Comparison::of(own, parents),
             }
         });
         let pairs: Vec<Pair> = pairs.collect();
-        let is_alike = pairs.iter().all(|pair| pair.compared == Compared::Alike);
+        let is_alike = pairs.iter().all(|pair| pair.compared == Comparison::Same);
         let mut columns = key
             .child_pos
             .iter()
@@ -257,7 +257,7 @@ impl Key {
         let same = list(&Pair::to_sqlite, " AND ");
         let found = list(&Pair::to_engine, " AND ");
         let texts_only = match pairs.as_slice() {
-            [only] if only.compared == (Compared::AsNumbers { untyped: true }) => {
+            [only] if only.compared == (Comparison::AsNumbers { untyped: true }) => {
                 format!(" AND {} >= ''", only.child)
             }
             _ => String::new(),
@@ -276,14 +276,14 @@ impl Key {
     }
 }
 
-impl Compared {
+impl Comparison {
     /// Of the types of a child's column and of the parent's, in the engine's letters for them.
     fn of(child: char, parent: char) -> Self {
         match (child, parent) {
             (TEXT, NUMERIC..=REAL) => Self::AsNumbers { untyped: false },
             (NONE | BLOB, NUMERIC..=REAL) => Self::AsNumbers { untyped: true },
             (NONE | BLOB, TEXT) => Self::AsTexts,
-            _ => Self::Alike,
+            _ => Self::Same,
         }
     }
 }
@@ -293,11 +293,11 @@ impl Pair {
     fn to_sqlite(&self, old: &str) -> String {
         let (found, child) = (self.to_engine(old), &self.child);
         match self.compared {
-            Compared::Alike => found,
-            Compared::AsNumbers { .. } => format!(
+            Comparison::Same => found,
+            Comparison::AsNumbers { .. } => format!(
                 "({found} OR typeof({old}) IN ('integer', 'real') AND CAST({old} AS NUMERIC) = {child})"
             ),
-            Compared::AsTexts => format!(
+            Comparison::AsTexts => format!(
                 "({found} OR typeof({child}) IN ('integer', 'real') AND {old} = CAST({child} AS TEXT))"
             ),
         }

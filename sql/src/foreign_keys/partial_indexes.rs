@@ -94,7 +94,7 @@ pub(super) fn arrange(
         return Ok(());
     }
     let connection = &client.connection;
-    let is_understood = client.understands(&connection.current_schema());
+    let was_rewritten = client.is_rewritten(&connection.current_schema());
     connection.with_schema_mut(|schema| {
         for one in changed {
             let Some(table) = schema.get_btree_table(MAIN, &one.child) else {
@@ -106,8 +106,8 @@ pub(super) fn arrange(
             }
         }
     })?;
-    if is_understood {
-        client.has_understood(&connection.current_schema());
+    if was_rewritten {
+        client.mark_rewritten(&connection.current_schema());
     }
     Ok(())
 }

@@ -57,5 +57,5 @@ impl Unusable {
 
 /// Refuses a temporary table with such a key at once, because later statements cannot see its keys.
 pub(crate) fn check_temporary(table: &BTreeTable) -> Result {
-    of_table(table, &scope::NOTHING).try_for_each(|key| key.refuse())
+    of_table(table, &scope::EMPTY_SCHEMA).try_for_each(|key| key.refuse())
 }

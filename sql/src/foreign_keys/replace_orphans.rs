@@ -23,11 +23,11 @@ use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::{RefAct, TriggerCmd};
 
 use super::conflicting_rows::Unique;
-use super::deferred_violations::{self, Noted};
+use super::deferred_violations::{self, OrphanRecorder};
 use super::parent_affinity::{self, PREFIX};
 use super::replace_reinsert::Replacing;
 use crate::ast::visit::Result;
-use crate::functions::foreign_keys::{ENFORCED, LOOK_UP, NOTE};
+use crate::functions::foreign_keys::{CHECK_REPLACED, ENFORCED, RECORD_REPLACED};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -48,23 +48,29 @@ pub(crate) fn triggers(
         return Ok(Vec::new());
     }
     let mut noting = Vec::new();
-    if replacing.are_many {
+    if replacing.is_multi_row {
         note_others(schema, table, &mut noting)?;
         for other in written_before(schema, table) {
             note_others(schema, &other, &mut noting)?;
             for key in to(schema, &other) {
-                deferred_violations::note_parents(schema, &key, true, NOTE, &mut noting)?;
+                deferred_violations::note_parents(
+                    schema,
+                    &key,
+                    true,
+                    RECORD_REPLACED,
+                    &mut noting,
+                )?;
             }
         }
     }
     for key in &keys {
-        let noted = Noted::new(schema, key, true, NOTE)?;
+        let noted = OrphanRecorder::new(schema, key, true, RECORD_REPLACED)?;
         noted.replaced(table, "INSERT", unique, &mut noting)?;
     }
     if !noting.is_empty() {
         let name = format!("{PREFIX}{table}_left");
         let sql = format!(
-            "CREATE TRIGGER {} AFTER INSERT ON {} WHEN {ENFORCED}() AND {LOOK_UP}(NEW.rowid) BEGIN SELECT 1; END",
+            "CREATE TRIGGER {} AFTER INSERT ON {} WHEN {ENFORCED}() AND {CHECK_REPLACED}(NEW.rowid) BEGIN SELECT 1; END",
             literal::identifier(&name),
             literal::identifier(table)
         );
@@ -77,7 +83,7 @@ pub(crate) fn triggers(
 fn note_others(schema: &Schema, table: &str, triggers: &mut Vec<Trigger>) -> Result {
     let keys = schema.resolved_fks_for_child(MAIN, table, None);
     for key in keys.iter().flatten().filter(|key| !key.fk.deferred) {
-        deferred_violations::note_children(schema, key, NOTE, triggers)?;
+        deferred_violations::note_children(schema, key, RECORD_REPLACED, triggers)?;
     }
     Ok(())
 }
@@ -96,7 +102,7 @@ fn written_before(schema: &Schema, table: &str) -> BTreeSet<String> {
     let mut tables = BTreeSet::new();
     for trigger in schema
         .triggers(MAIN)
-        .filter(|trigger| !parent_affinity::is_ours(trigger))
+        .filter(|trigger| !parent_affinity::is_internal(trigger))
     {
         let mut before = BTreeSet::new();
         for command in &trigger.commands {

@@ -14,14 +14,14 @@ use turso_parser::ast::{
     InsertBody, Name, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
 
-use super::parent_affinity::is_ours;
+use super::parent_affinity::is_internal;
 use super::{defer_pragma, deferred_violations, mismatch};
 use crate::ast::tables::replaces_always;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Deed {
+enum Operation {
     Insert,
     Update,
     Delete,
@@ -31,13 +31,13 @@ enum Deed {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Write {
     table: String,
-    deed: Deed,
+    operation: Operation,
     /// It may give a row a key.
     gives_key: bool,
     /// It deletes rows that are in its way.
     replaces: bool,
     /// What the statement says of conflicts. It holds for all that triggers do because of it, whatever they say.
-    says: Option<ResolveType>,
+    on_conflict: Option<ResolveType>,
 }
 
 /// Rows that come to a table in the place of others.
@@ -47,7 +47,7 @@ pub(crate) struct Replacing {
     /// By an INSERT, else by an UPDATE.
     pub(crate) inserts: bool,
     /// There may be several at once.
-    pub(crate) are_many: bool,
+    pub(crate) is_multi_row: bool,
 }
 
 /// A table that a statement may write to, directly or through triggers and foreign keys.
@@ -60,26 +60,26 @@ pub(crate) struct Reached {
 }
 
 impl Write {
-    fn new(table: &str, deed: Deed) -> Self {
+    fn new(table: &str, operation: Operation) -> Self {
         Self {
             table: table.to_lowercase(),
-            deed,
-            gives_key: deed == Deed::Insert,
+            operation,
+            gives_key: operation == Operation::Insert,
             replaces: false,
-            says: None,
+            on_conflict: None,
         }
     }
 
     /// Whether it is what the trigger waits for. Those that are of our making do not count.
-    fn sets_off(&self, trigger: &Trigger) -> bool {
-        let deed = match trigger.event {
-            TriggerEvent::Delete => Deed::Delete,
-            TriggerEvent::Insert => Deed::Insert,
-            TriggerEvent::Update | TriggerEvent::UpdateOf(_) => Deed::Update,
+    fn fires(&self, trigger: &Trigger) -> bool {
+        let operation = match trigger.event {
+            TriggerEvent::Delete => Operation::Delete,
+            TriggerEvent::Insert => Operation::Insert,
+            TriggerEvent::Update | TriggerEvent::UpdateOf(_) => Operation::Update,
         };
-        self.deed == deed
+        self.operation == operation
             && self.table.eq_ignore_ascii_case(&trigger.table_name)
-            && !is_ours(trigger)
+            && !is_internal(trigger)
     }
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn check(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
     let Some(statement) = written(schema, stmt) else {
         return Ok(());
     };
-    if schema.triggers(MAIN).all(|trigger| is_ours(trigger)) {
+    if schema.triggers(MAIN).all(|trigger| is_internal(trigger)) {
         return Ok(());
     }
     for write in with_consequences(schema, vec![statement]) {
@@ -96,7 +96,7 @@ pub(crate) fn check(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
             continue;
         }
         let table = &write.table;
-        let caused = with_consequences(schema, actions(schema, table, Deed::Delete));
+        let caused = with_consequences(schema, actions(schema, table, Operation::Delete));
         if caused
             .iter()
             .any(|back| back.gives_key && back.table == *table)
@@ -123,16 +123,16 @@ pub(crate) fn check_recursion(schema: &Schema, stmt: &Stmt) -> Result<(), LimboE
         let triggers = || schema.get_triggers_for_table(MAIN, &write.table);
         if write.replaces
             && let Some(deleted) =
-                triggers().find(|it| it.event == TriggerEvent::Delete && !is_ours(it))
+                triggers().find(|it| it.event == TriggerEvent::Delete && !is_internal(it))
         {
             return refuse(deleted);
         }
-        for trigger in triggers().filter(|trigger| write.sets_off(trigger)) {
+        for trigger in triggers().filter(|trigger| write.fires(trigger)) {
             let commands = trigger.commands.iter();
-            let commands = commands.filter_map(|it| command(schema, it, write.says));
+            let commands = commands.filter_map(|it| command(schema, it, write.on_conflict));
             let commands = commands.collect();
             let caused = with_consequences(schema, commands);
-            if caused.iter().any(|write| write.sets_off(trigger)) {
+            if caused.iter().any(|write| write.fires(trigger)) {
                 return refuse(trigger);
             }
         }
@@ -146,7 +146,7 @@ pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
         return Vec::new();
     };
     let is_one = matches!(stmt, Stmt::Insert { body, .. } if mismatch::is_one_row(body));
-    let triggers = schema.triggers(MAIN).any(|trigger| !is_ours(trigger));
+    let triggers = schema.triggers(MAIN).any(|trigger| !is_internal(trigger));
     let writes = match triggers {
         true => with_consequences(schema, vec![statement]),
         // What foreign keys do adds no rows.
@@ -154,18 +154,22 @@ pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
     };
     let mut found: Vec<Replacing> = Vec::new();
     for (nth, write) in writes.into_iter().enumerate() {
-        let are_many = nth > 0 || !is_one;
-        let inserts = write.deed == Deed::Insert;
-        if !write.replaces || write.says.is_some_and(|says| says != ResolveType::Replace) {
+        let is_multi_row = nth > 0 || !is_one;
+        let inserts = write.operation == Operation::Insert;
+        if !write.replaces
+            || write
+                .on_conflict
+                .is_some_and(|on_conflict| on_conflict != ResolveType::Replace)
+        {
             continue;
         }
         let known = |known: &&mut Replacing| known.table == write.table && known.inserts == inserts;
         match found.iter_mut().find(known) {
-            Some(known) => known.are_many |= are_many,
+            Some(known) => known.is_multi_row |= is_multi_row,
             None => found.push(Replacing {
                 table: write.table,
                 inserts,
-                are_many,
+                is_multi_row,
             }),
         }
     }
@@ -180,7 +184,9 @@ pub(crate) fn causes(schema: &Schema, stmt: &Stmt, table: &str) -> bool {
     };
     let all = with_consequences(schema, vec![statement]);
     let mut caused = all.iter().skip(1);
-    caused.any(|write| write.deed != Deed::Update && write.table.eq_ignore_ascii_case(table))
+    caused.any(|write| {
+        write.operation != Operation::Update && write.table.eq_ignore_ascii_case(table)
+    })
 }
 
 /// Whether a statement may have a foreign key that is deferred do something to children, or replace their parents: then the engine counts
@@ -192,14 +198,14 @@ pub(crate) fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
     if !statement.replaces && !deferred_violations::has_deferred_actions(schema) {
         return false;
     }
-    let acts = |table: &str, deed| {
+    let acts = |table: &str, operation| {
         let keys = schema.resolved_fks_referencing(MAIN, table);
         let mut keys = keys.iter().flatten().filter(|key| key.fk.deferred);
-        keys.any(|key| action(key, deed).is_some())
+        keys.any(|key| action(key, operation).is_some())
     };
     let writes = with_consequences(schema, vec![statement]);
     writes.iter().any(|write| {
-        acts(&write.table, write.deed)
+        acts(&write.table, write.operation)
             || write.replaces && defer_pragma::has_children(schema, &write.table)
     })
 }
@@ -216,7 +222,7 @@ pub(crate) fn leads_back(schema: &Schema, stmt: &Stmt) -> bool {
 
 /// The tables to whose rows a statement may do something, if it may hurt a foreign key that is not deferred with one row, and make it
 /// whole with another.
-pub(crate) fn may_mend(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
+pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
     let statement = written(schema, stmt)?;
     let (mut is_one_row, mut rewrites) = (false, false);
     if let Stmt::Insert { body, .. } = stmt {
@@ -236,7 +242,7 @@ pub(crate) fn may_mend(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
             .count()
     };
     let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    let may_mend = tables.any(|child| {
+    let may_resolve_violation = tables.any(|child| {
         let mut keys = child.foreign_keys.iter().filter(|key| !key.deferred);
         keys.any(|key| {
             // A later row of the statement may take the place of an earlier one, or of the parent that this has taken away.
@@ -248,20 +254,20 @@ pub(crate) fn may_mend(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
                 || times(&child.name) > 0 && times(&key.parent_table) > 0
         })
     });
-    may_mend.then(|| writes.into_iter().map(|write| write.table).collect())
+    may_resolve_violation.then(|| writes.into_iter().map(|write| write.table).collect())
 }
 
 /// The tables to whose rows a statement may do something, if foreign keys that are not deferred begin or end there.
-pub(crate) fn may_hurt(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
+pub(crate) fn may_violate(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
     let writes = with_consequences(schema, vec![written(schema, stmt)?]);
     let touched: Vec<String> = writes.into_iter().map(|write| write.table).collect();
     let is_touched = |name: &str| touched.iter().any(|own| own.eq_ignore_ascii_case(name));
     let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
-    let may_hurt = tables.any(|child| {
+    let may_violate = tables.any(|child| {
         let mut keys = child.foreign_keys.iter().filter(|key| !key.deferred);
         keys.any(|key| is_touched(&child.name) || is_touched(&key.parent_table))
     });
-    may_hurt.then_some(touched)
+    may_violate.then_some(touched)
 }
 
 /// Every write that a statement may cause, including the updates of upserts.
@@ -285,7 +291,7 @@ pub(crate) fn reached(schema: &Schema, stmt: &Stmt) -> Vec<Reached> {
 
 /// The same for deleting the rows of a table.
 pub(crate) fn reached_by_delete(schema: &Schema, table: &str) -> Vec<Reached> {
-    reached_from(schema, vec![Write::new(table, Deed::Delete)])
+    reached_from(schema, vec![Write::new(table, Operation::Delete)])
 }
 
 fn reached_from(schema: &Schema, mut found: Vec<Write>) -> Vec<Reached> {
@@ -294,7 +300,7 @@ fn reached_from(schema: &Schema, mut found: Vec<Write>) -> Vec<Reached> {
         writes = with_consequences(schema, [writes, found].concat());
         let triggers = writes.iter().flat_map(|write| {
             let triggers = schema.get_triggers_for_table(MAIN, &write.table);
-            triggers.filter(|trigger| write.sets_off(trigger))
+            triggers.filter(|trigger| write.fires(trigger))
         });
         let commands = triggers.flat_map(|trigger| &trigger.commands);
         let updates = commands.flat_map(|command| match command {
@@ -308,10 +314,10 @@ fn reached_from(schema: &Schema, mut found: Vec<Write>) -> Vec<Reached> {
         found = updates.filter(|update| !writes.contains(update)).collect();
     }
     let reached = writes.into_iter().map(|write| Reached {
-        updates: write.deed == Deed::Update,
+        updates: write.operation == Operation::Update,
         removes_keys: write.replaces
-            || write.deed == Deed::Delete
-            || write.deed == Deed::Update && write.gives_key,
+            || write.operation == Operation::Delete
+            || write.operation == Operation::Update && write.gives_key,
         table: write.table,
     });
     reached.collect()
@@ -323,7 +329,7 @@ fn upserted(schema: &Schema, table: &str, upsert: &Upsert) -> Vec<Write> {
     let updates = clauses.filter_map(|upsert| match &upsert.do_clause {
         UpsertDo::Set { sets, .. } => Some(Write {
             gives_key: assigns_key(schema, table, sets),
-            ..Write::new(table, Deed::Update)
+            ..Write::new(table, Operation::Update)
         }),
         UpsertDo::Nothing => None,
     });
@@ -337,21 +343,21 @@ fn assigns_key(schema: &Schema, table: &str, sets: &[Set]) -> bool {
 
 /// What the statement itself writes to.
 fn written(schema: &Schema, stmt: &Stmt) -> Option<Write> {
-    let (table, deed, or_conflict) = match stmt {
+    let (table, operation, or_conflict) = match stmt {
         Stmt::Insert {
             tbl_name,
             or_conflict,
             ..
-        } => (tbl_name, Deed::Insert, *or_conflict),
-        Stmt::Update(update) => (&update.tbl_name, Deed::Update, update.or_conflict),
-        Stmt::Delete { tbl_name, .. } => (tbl_name, Deed::Delete, None),
+        } => (tbl_name, Operation::Insert, *or_conflict),
+        Stmt::Update(update) => (&update.tbl_name, Operation::Update, update.or_conflict),
+        Stmt::Delete { tbl_name, .. } => (tbl_name, Operation::Delete, None),
         _ => return None,
     };
     let table = table.name.as_str();
     Some(Write {
         replaces: or_conflict == Some(ResolveType::Replace) && may_conflict(schema, table, stmt),
-        says: or_conflict,
-        ..Write::new(table, deed)
+        on_conflict: or_conflict,
+        ..Write::new(table, operation)
     })
 }
 
@@ -388,7 +394,7 @@ fn may_be_there(schema: &Schema, table: &str, columns: &[Name], has_values: bool
 fn complete(schema: &Schema, write: Write) -> Write {
     Write {
         replaces: write.replaces
-            || write.deed != Deed::Delete && replaces_always(schema, &write.table),
+            || write.operation != Operation::Delete && replaces_always(schema, &write.table),
         ..write
     }
 }
@@ -400,14 +406,14 @@ fn with_consequences(schema: &Schema, writes: Vec<Write>) -> Vec<Write> {
     let mut writes: Vec<Write> = writes.into_iter().map(complete).collect();
     let mut next = 0;
     while let Some(write) = writes.get(next).cloned() {
-        let mut caused = actions(schema, &write.table, write.deed);
+        let mut caused = actions(schema, &write.table, write.operation);
         if write.replaces {
-            caused.extend(actions(schema, &write.table, Deed::Delete));
+            caused.extend(actions(schema, &write.table, Operation::Delete));
         }
         let triggers = schema.get_triggers_for_table(MAIN, &write.table);
-        for trigger in triggers.filter(|trigger| write.sets_off(trigger)) {
+        for trigger in triggers.filter(|trigger| write.fires(trigger)) {
             let commands = trigger.commands.iter();
-            let commands = commands.filter_map(|it| command(schema, it, write.says));
+            let commands = commands.filter_map(|it| command(schema, it, write.on_conflict));
             caused.extend(commands);
         }
         for write in caused.into_iter().map(complete) {
@@ -420,8 +426,12 @@ fn with_consequences(schema: &Schema, writes: Vec<Write>) -> Vec<Write> {
     writes
 }
 
-/// What a command of a trigger does. `says` is what the statement that sets it off says of conflicts.
-fn command(schema: &Schema, command: &TriggerCmd, says: Option<ResolveType>) -> Option<Write> {
+/// What a command of a trigger does. `on_conflict` is what the statement that sets it off says of conflicts.
+fn command(
+    schema: &Schema,
+    command: &TriggerCmd,
+    on_conflict: Option<ResolveType>,
+) -> Option<Write> {
     let replaces = |or: &Option<ResolveType>| *or == Some(ResolveType::Replace);
     match command {
         TriggerCmd::Insert {
@@ -434,9 +444,9 @@ fn command(schema: &Schema, command: &TriggerCmd, says: Option<ResolveType>) -> 
             let table = tbl_name.as_str();
             let has_to = || upsert.is_none() && may_be_there(schema, table, col_names, true);
             Some(Write {
-                replaces: replaces(or_conflict) || replaces(&says) && has_to(),
-                says: says.or(*or_conflict),
-                ..Write::new(table, Deed::Insert)
+                replaces: replaces(or_conflict) || replaces(&on_conflict) && has_to(),
+                on_conflict: on_conflict.or(*or_conflict),
+                ..Write::new(table, Operation::Insert)
             })
         }
         TriggerCmd::Update {
@@ -448,47 +458,47 @@ fn command(schema: &Schema, command: &TriggerCmd, says: Option<ResolveType>) -> 
             let gives_key = assigns_key(schema, tbl_name.as_str(), sets);
             Some(Write {
                 gives_key,
-                replaces: replaces(or_conflict) || replaces(&says) && gives_key,
-                says: says.or(*or_conflict),
-                ..Write::new(tbl_name.as_str(), Deed::Update)
+                replaces: replaces(or_conflict) || replaces(&on_conflict) && gives_key,
+                on_conflict: on_conflict.or(*or_conflict),
+                ..Write::new(tbl_name.as_str(), Operation::Update)
             })
         }
         TriggerCmd::Delete { tbl_name, .. } => Some(Write {
-            says,
-            ..Write::new(tbl_name.as_str(), Deed::Delete)
+            on_conflict,
+            ..Write::new(tbl_name.as_str(), Operation::Delete)
         }),
         TriggerCmd::Select(_) => None,
     }
 }
 
 /// What foreign keys do to the rows that refer to some of `table`, when these are deleted or updated.
-fn actions(schema: &Schema, table: &str, deed: Deed) -> Vec<Write> {
-    if deed == Deed::Insert {
+fn actions(schema: &Schema, table: &str, operation: Operation) -> Vec<Write> {
+    if operation == Operation::Insert {
         return Vec::new();
     }
     // Without such a table the statement fails anyway.
     let referring = schema.resolved_fks_referencing(MAIN, table);
     let write = |key: &ResolvedFkRef| {
-        let action = action(key, deed)?;
+        let action = action(key, operation)?;
         let child = key.child_table.name.as_str();
-        if (action, deed) == (RefAct::Cascade, Deed::Delete) {
-            return Some(Write::new(child, Deed::Delete));
+        if (action, operation) == (RefAct::Cascade, Operation::Delete) {
+            return Some(Write::new(child, Operation::Delete));
         }
         let columns = key.fk.child_columns.iter().map(String::as_str);
         Some(Write {
             gives_key: action != RefAct::SetNull && is_key(schema, child, columns),
-            ..Write::new(child, Deed::Update)
+            ..Write::new(child, Operation::Update)
         })
     };
     referring.iter().flatten().filter_map(write).collect()
 }
 
 /// What a foreign key does to children when something is done to their parent, if it does.
-fn action(key: &ResolvedFkRef, deed: Deed) -> Option<RefAct> {
-    let action = match deed {
-        Deed::Insert => return None,
-        Deed::Delete => key.fk.on_delete,
-        Deed::Update => key.fk.on_update,
+fn action(key: &ResolvedFkRef, operation: Operation) -> Option<RefAct> {
+    let action = match operation {
+        Operation::Insert => return None,
+        Operation::Delete => key.fk.on_delete,
+        Operation::Update => key.fk.on_update,
     };
     (!matches!(action, RefAct::NoAction | RefAct::Restrict)).then_some(action)
 }

@@ -29,7 +29,7 @@ pub(crate) struct Tree {
     /// Its name.
     pub(crate) table: String,
     /// All rows that are left are looked at afterwards.
-    is_looked_through: bool,
+    scans_table: bool,
 }
 
 fn is_own(key: &ForeignKey, table: &str) -> bool {
@@ -66,7 +66,7 @@ impl Tree {
             return None;
         }
         let keys = own_keys(schema, table);
-        let is_looked_through = match sets {
+        let scans_table = match sets {
             None => {
                 let mut keys = keys.iter();
                 condition.is_none()
@@ -88,7 +88,7 @@ impl Tree {
             let condition = condition.as_deref();
             condition.is_some_and(|condition| finds_one_row(condition, schema, &known))
         };
-        if is_looked_through && finds_one()
+        if scans_table && finds_one()
             || parent_affinity::differ_in_type(schema, table)
             || replace_reinsert::leads_back(schema, stmt)
         {
@@ -96,7 +96,7 @@ impl Tree {
         }
         Some(Self {
             table: table.clone(),
-            is_looked_through,
+            scans_table,
         })
     }
 
@@ -110,7 +110,7 @@ impl Tree {
         let schema = connection.current_schema();
         let known = schema.get_btree_table(MAIN, &self.table);
         let mut triggers = Vec::new();
-        if !self.is_looked_through {
+        if !self.scans_table {
             for key in own_keys(&schema, &self.table) {
                 triggers.push(deferred_violations::of_tree(&schema, &key)?);
             }
@@ -123,7 +123,7 @@ impl Tree {
             triggers.try_for_each(|trigger| schema.add_trigger(MAIN, trigger, &self.table))
         })??;
         // Else the triggers would be taken for outdated ones.
-        client.has_understood(&connection.current_schema());
+        client.mark_rewritten(&connection.current_schema());
         client.recompile_statements();
         let done = act();
         connection.with_schema_mut(|schema| {
@@ -137,7 +137,7 @@ impl Tree {
 
     /// Whether rows have lost their parents, by what was noted since.
     pub(crate) fn orphans(&self, client: &SessionContext) -> Result<Orphans> {
-        if self.is_looked_through {
+        if self.scans_table {
             return Ok(match self.count_orphans(client)? {
                 0 => Orphans::None,
                 left => Orphans::Left(left),
@@ -148,7 +148,9 @@ impl Tree {
             .iter()
             .map(|key| deferred_violations::of_key("main", key))
             .collect();
-        let found = client.owed.has_orphans_of(&client.connection, &queries)?;
+        let found = client
+            .pending_keys
+            .has_orphans_of(&client.connection, &queries)?;
         Ok(match found {
             Some(false) => Orphans::None,
             Some(true) => Orphans::New,

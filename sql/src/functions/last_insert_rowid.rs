@@ -9,10 +9,10 @@ use limbo_core::{Connection, LimboError, Value};
 pub(crate) const FUNCTION: &str = "last_insert_rowid";
 
 /// What the SQL function answers.
-pub(crate) fn answer(connection: &Connection) -> Result<Value, LimboError> {
+pub(crate) fn execute(connection: &Connection) -> Result<Value, LimboError> {
     // A trigger may ask before the statement's first insert.
     crate::budget::restart_now()?;
-    let client = crate::context::running();
+    let client = crate::context::current();
     let last = client.map_or_else(
         || connection.last_insert_rowid(),
         |client| client.last_rowid.get(connection),

@@ -46,10 +46,10 @@ pub(crate) use table::exists as function_exists;
 /// Functions that stand for what the engine has not, or has otherwise.
 const OWN_FUNCTIONS: [&str; 5] = [
     foreign_keys::ENFORCED,
-    foreign_keys::LOOK_UP,
-    foreign_keys::NOTE,
+    foreign_keys::CHECK_REPLACED,
+    foreign_keys::RECORD_REPLACED,
     like::FUNCTION,
-    foreign_keys::FUNCTION,
+    foreign_keys::RECORD_DEFERRED,
 ];
 
 /// All functions of our own, and how many arguments they take.
@@ -61,8 +61,8 @@ const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 9] = [
     (min_max_row::BESIDE, 1..=1),
     (concat::JOINED, 1..=1),
     (compile_options::USED, 1..=1),
-    (top_n::IN_TIME, 1..=1),
-    (top_n::SORTED, 3..=4),
+    (top_n::FILTER, 1..=1),
+    (top_n::RECORD, 3..=4),
 ];
 
 /// A call of a function.
@@ -132,7 +132,7 @@ fn execute_own(
     name: &str,
     arguments: &[Value],
 ) -> Result<Value, LimboError> {
-    if let Some(answer) = top_n::answer(name, arguments) {
+    if let Some(answer) = top_n::execute(name, arguments) {
         return Ok(answer);
     }
     match name {
@@ -140,16 +140,16 @@ fn execute_own(
             return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
         }
         like::FUNCTION => return like::run(arguments),
-        total_changes::FUNCTION => return Ok(total_changes::answer(connection)),
-        foreign_keys::LOOK_UP => return foreign_keys::look_up(connection),
-        foreign_keys::NOTE | foreign_keys::FUNCTION => {
+        total_changes::FUNCTION => return Ok(total_changes::execute(connection)),
+        foreign_keys::CHECK_REPLACED => return foreign_keys::look_up(connection),
+        foreign_keys::RECORD_REPLACED | foreign_keys::RECORD_DEFERRED => {
             foreign_keys::note(connection, name, arguments);
             return Ok(Value::Null);
         }
         _ => {}
     }
     if name == last_insert_rowid::FUNCTION {
-        return last_insert_rowid::answer(connection);
+        return last_insert_rowid::execute(connection);
     }
     call(name, arguments)
         .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))

@@ -12,7 +12,7 @@ use limbo_core::{LimboError, Value, exec_printf_values};
 use crate::budget::{admit_value, check_interrupt};
 
 /// The greatest width and precision that the engine heeds.
-const MOST: u64 = 1_000_000;
+const MAX_BYTES: u64 = 1_000_000;
 
 /// Makes the text.
 pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
@@ -29,10 +29,11 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
     }
     let made = exec_printf_values(format, &values.iter().collect::<Vec<_>>())?;
     // A text is cut in front of the character that does not fit, which has four bytes at most.
-    let may_be_cut = matches!(&made, Value::Text(text) if text.as_str().len() as u64 + 4 > MOST);
-    if may_be_cut && greatest > MOST {
+    let may_be_cut =
+        matches!(&made, Value::Text(text) if text.as_str().len() as u64 + 4 > MAX_BYTES);
+    if may_be_cut && greatest > MAX_BYTES {
         return Err(LimboError::ParseError(format!(
-            "printf() takes a width or precision of {MOST} at most"
+            "printf() takes a width or precision of {MAX_BYTES} at most"
         )));
     }
     Ok(made)

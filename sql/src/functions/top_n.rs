@@ -5,10 +5,10 @@ use limbo_core::{Numeric, Value};
 use crate::context;
 
 /// Whether a row may be among the first.
-pub(crate) const IN_TIME: &str = "ferrolite_in_time";
+pub(crate) const FILTER: &str = "ferrolite_in_time";
 
 /// Notes a row that is sorted: its key, whether the greatest comes first, LIMIT and OFFSET.
-pub(crate) const SORTED: &str = "ferrolite_sorted";
+pub(crate) const RECORD: &str = "ferrolite_sorted";
 
 /// How many rows are wanted; as good as all if that is no number.
 fn sum(limits: &[Value]) -> usize {
@@ -27,15 +27,15 @@ fn sum(limits: &[Value]) -> usize {
 }
 
 /// Answers one of the two functions; none if it is another.
-pub(crate) fn answer(name: &str, arguments: &[Value]) -> Option<Value> {
+pub(crate) fn execute(name: &str, arguments: &[Value]) -> Option<Value> {
     match (name, arguments) {
-        (IN_TIME, [key]) => {
-            let is_in_time = context::with_first(|first| first.is_in_time(key));
-            Some(Value::from_i64(is_in_time.unwrap_or(true).into()))
+        (FILTER, [key]) => {
+            let may_be_in_top_n = context::with_top_n_keys(|first| first.may_be_in_top_n(key));
+            Some(Value::from_i64(may_be_in_top_n.unwrap_or(true).into()))
         }
-        (SORTED, [key, descends, limits @ ..]) => {
+        (RECORD, [key, descends, limits @ ..]) => {
             let descends = *descends != Value::from_i64(0);
-            context::with_first(|first| first.note(key, descends, sum(limits)));
+            context::with_top_n_keys(|first| first.note(key, descends, sum(limits)));
             Some(Value::Null)
         }
         _ => None,

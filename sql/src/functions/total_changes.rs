@@ -8,8 +8,8 @@ use limbo_core::{Connection, Value};
 pub(crate) const FUNCTION: &str = "total_changes";
 
 /// The result of the SQL function.
-pub(crate) fn answer(connection: &Connection) -> Value {
-    let total = match crate::context::running() {
+pub(crate) fn execute(connection: &Connection) -> Value {
+    let total = match crate::context::current() {
         Some(client) => client.total_changes.get(connection),
         None => connection.total_changes(),
     };

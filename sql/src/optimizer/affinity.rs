@@ -168,12 +168,12 @@ impl Tables {
     }
 
     /// Whether it is known that the texts of an expression compare by their bytes.
-    pub(crate) fn is_by_bytes(&self, expr: &Expr) -> bool {
+    pub(crate) fn is_binary(&self, expr: &Expr) -> bool {
         matches!(self.kind(expr), Some((_, true)))
     }
 
     /// Whether two expressions compare alike and by their bytes, so that one may stand for the other where they are equal.
-    pub(crate) fn are_alike(&self, one: &Expr, other: &Expr) -> bool {
+    pub(crate) fn compare_equally(&self, one: &Expr, other: &Expr) -> bool {
         let kind = self.kind(one);
         matches!(kind, Some((_, true))) && kind == self.kind(other)
     }

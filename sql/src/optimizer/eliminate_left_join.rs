@@ -17,14 +17,14 @@ use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, properties};
 
 /// Takes such joins out.
-pub(crate) struct UnusedJoin<'s> {
+pub(crate) struct EliminateLeftJoin<'s> {
     schema: &'s Schema,
     tables: &'s Tables,
     /// How many have gone.
     pub(crate) done: usize,
 }
 
-impl<'s> UnusedJoin<'s> {
+impl<'s> EliminateLeftJoin<'s> {
     pub(crate) fn new(tables: &'s Tables, schema: &'s Schema) -> Self {
         Self {
             schema,
@@ -53,12 +53,12 @@ impl<'s> UnusedJoin<'s> {
             (false, true) => other,
             _ => return None,
         };
-        (self.tables.are_alike(one, other) && self.tables.is_key(key, self.schema))
+        (self.tables.compare_equally(one, other) && self.tables.is_key(key, self.schema))
             .then(|| called.to_owned())
     }
 }
 
-impl Visitor for UnusedJoin<'_> {
+impl Visitor for EliminateLeftJoin<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn select_done(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {

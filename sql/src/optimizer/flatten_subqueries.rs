@@ -11,7 +11,7 @@
 //! Its ORDER BY is that of the query around if this has none, and counts for nothing in a join or a compound.
 //!
 //! An expression that is written once is then evaluated wherever its column stood. So what is not the same each time stays in its
-//! subquery, and a statement does not grow beyond [`MOST_GROWTH`]. In a comparison a column that is an expression compares by bytes;
+//! subquery, and a statement does not grow beyond [`MAX_GROWTH`]. In a comparison a column that is an expression compares by bytes;
 //! an expression leaves that to the other side. Where tables have columns that compare otherwise, only columns move.
 //!
 //! Names have to be [certain](super::qualify_names).
@@ -31,21 +31,21 @@ use crate::ast::properties::{self, Clause, ExprProperties, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
 use joins::{left_last, make_inner};
-use substitute::{Gone, put_in, put_in_order};
+use substitute::{Flattened, substitute, substitute_in_order};
 use uses::{Counted, Uses};
 
 /// By how many operators, names and values a statement may grow.
-const MOST_GROWTH: usize = 20_000;
+const MAX_GROWTH: usize = 20_000;
 
 /// How many tables the engine joins, less some.
-pub(crate) const MOST_TABLES: usize = 60;
+pub(crate) const MAX_TABLES: usize = 60;
 
 /// Joins subqueries into the queries around them.
 pub(crate) struct Flatten<'s> {
     schema: &'s Schema,
     /// There are columns that do not compare by bytes.
     has_collations: bool,
-    room: usize,
+    remaining_growth: usize,
     /// How many subqueries have gone.
     pub(crate) done: usize,
 }
@@ -55,7 +55,7 @@ impl<'s> Flatten<'s> {
         Self {
             schema,
             has_collations: false,
-            room: MOST_GROWTH,
+            remaining_growth: MAX_GROWTH,
             done: 0,
         }
     }
@@ -123,18 +123,18 @@ impl Flatten<'_> {
         for term in order_by.as_deref_mut().into_iter().flatten() {
             visit::expr(&mut term.expr, &scope, &mut uses)?;
         }
-        let around = Around::of(one, order_by.as_deref(), self.schema)?;
+        let around = Outer::of(one, order_by.as_deref(), self.schema)?;
         let OneSelect::Select {
             from, where_clause, ..
         } = one
         else {
             return Ok(false);
         };
-        let Some(tables) = from.take().map(properties::in_a_row) else {
+        let Some(tables) = from.take().map(properties::flatten_joins) else {
             return Ok(false);
         };
         let mut count = tables.len();
-        let mut gone = Gone::new();
+        let mut gone = Flattened::new();
         let mut condition = None;
         let mut sorted = Vec::new();
         let mut row = Vec::with_capacity(count);
@@ -177,12 +177,12 @@ impl Flatten<'_> {
         *where_clause = properties::both(condition, where_clause.take());
         if !gone.is_empty() {
             if let Some(order_by) = order_by {
-                put_in_order(one, order_by, &gone, &scope)?;
+                substitute_in_order(one, order_by, &gone, &scope)?;
                 if order_by.is_empty() {
                     *order_by = sorted;
                 }
             }
-            put_in(one, &gone, &scope)?;
+            substitute(one, &gone, &scope)?;
             // A condition may be about tables that were further in.
             if let OneSelect::Select {
                 from: Some(from),
@@ -202,7 +202,7 @@ impl Flatten<'_> {
         &mut self,
         table: &mut JoinedSelectTable,
         uses: &Uses,
-        around: &Around,
+        around: &Outer,
         count: usize,
         is_left: bool,
     ) -> Result<Option<Inner>> {
@@ -228,7 +228,7 @@ impl Flatten<'_> {
         else {
             return Ok(None);
         };
-        if count + from.joins.len() > MOST_TABLES {
+        if count + from.joins.len() > MAX_TABLES {
             return Ok(None);
         }
         let condition = ExprProperties::at(where_clause.as_deref_mut(), self.schema)?;
@@ -260,10 +260,10 @@ impl Flatten<'_> {
             }
             growth += used.count * look.size;
         }
-        let Some(room) = self.room.checked_sub(growth) else {
+        let Some(remaining_growth) = self.remaining_growth.checked_sub(growth) else {
             return Ok(None);
         };
-        self.room = room;
+        self.remaining_growth = remaining_growth;
         let mut order_by = std::mem::take(&mut select.order_by);
         for term in &mut order_by {
             resolve_position(&mut term.expr, columns);
@@ -279,7 +279,7 @@ impl Flatten<'_> {
             name: name.to_owned(),
             columns: columns.collect(),
             condition: where_clause.take(),
-            tables: properties::in_a_row(from.clone()),
+            tables: properties::flatten_joins(from.clone()),
             order_by,
         }))
     }
@@ -318,14 +318,14 @@ struct Inner {
 }
 
 /// What the query around a subquery does with the subquery's ORDER BY.
-struct Around {
+struct Outer {
     /// It has the subquery's, having none.
     takes_order: bool,
     /// It makes no difference.
     drops_order: bool,
 }
 
-impl Around {
+impl Outer {
     fn of(
         one: &mut OneSelect,
         order_by: Option<&Vec<SortedColumn>>,

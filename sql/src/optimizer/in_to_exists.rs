@@ -22,14 +22,14 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{Result, Visitor};
 
 /// Makes EXISTS of IN.
-pub(crate) struct InQuery<'s> {
+pub(crate) struct InToExists<'s> {
     schema: &'s Schema,
     tables: &'s Tables,
     /// How many it has changed.
     pub(crate) done: usize,
 }
 
-impl<'s> InQuery<'s> {
+impl<'s> InToExists<'s> {
     pub(crate) fn new(tables: &'s Tables, schema: &'s Schema) -> Self {
         Self {
             schema,
@@ -39,7 +39,7 @@ impl<'s> InQuery<'s> {
     }
 }
 
-impl Visitor for InQuery<'_> {
+impl Visitor for InToExists<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
@@ -47,7 +47,7 @@ impl Visitor for InQuery<'_> {
     }
 }
 
-impl InQuery<'_> {
+impl InToExists<'_> {
     fn one(&mut self, one: &mut OneSelect) -> Result {
         let OneSelect::Select {
             from: Some(from),

@@ -35,7 +35,7 @@ use sources::Join;
 pub(crate) struct JoinOrder<'s> {
     push: PushDown<'s>,
     /// The tables and subqueries that a join comes to once at most: keys find all that is before them.
-    pub(crate) met_once: HashSet<String>,
+    pub(crate) reached_once: HashSet<String>,
     /// The way is inside of a query in an expression.
     in_expression: bool,
     /// How many joins have got an order.
@@ -66,7 +66,7 @@ impl<'s> JoinOrder<'s> {
     pub(crate) fn new(push: PushDown<'s>) -> Self {
         Self {
             push,
-            met_once: HashSet::new(),
+            reached_once: HashSet::new(),
             in_expression: false,
             done: 0,
         }
@@ -83,7 +83,7 @@ impl<'s> JoinOrder<'s> {
         // The engine keeps nothing from one run to the next that has a LATERAL inside.
         if self.in_expression && plan.is_long() {
             let terms = join.sources.iter_mut().flat_map(|source| &mut source.terms);
-            terms.for_each(|term| term.goes_inside = false);
+            terms.for_each(|term| term.can_push_down = false);
             plan = Plan::best(&join);
         }
         let mut several = plan.steps.iter().skip_while(|step| step.is_single);
@@ -93,7 +93,7 @@ impl<'s> JoinOrder<'s> {
             leads.name != sorted && inner.any(|source| source.name == sorted)
         });
         let may_know_more = plan.lacks_index()
-            || plan.is_long() && join.sources.iter().any(|one| one.has_other_ways);
+            || plan.is_long() && join.sources.iter().any(|one| one.has_other_access_paths);
         if !join.is_free || join.is_empty || loses_order || may_know_more {
             return Ok(());
         }
@@ -112,7 +112,7 @@ impl<'s> JoinOrder<'s> {
             return Ok(());
         };
         let mut conditions = properties::known(&written, where_clause.as_deref());
-        let mut tables = properties::in_a_row(written);
+        let mut tables = properties::flatten_joins(written);
         for table in &mut tables {
             if !properties::is_left(table.operator) {
                 (table.operator, table.constraint) = (properties::CROSS, None);
@@ -127,7 +127,7 @@ impl<'s> JoinOrder<'s> {
         for (table, step) in tables.iter_mut().zip(&plan.steps) {
             let name = &step.source.name;
             if is_once {
-                self.met_once.insert(name.clone());
+                self.reached_once.insert(name.clone());
             }
             is_once &= step.is_single;
             match (&mut *table.table, step.by.first()) {
@@ -137,8 +137,12 @@ impl<'s> JoinOrder<'s> {
                     },
                     Some(term),
                 ) => {
-                    *lateral |=
-                        subquery_to_lateral::ask_by(&mut self.push, select, name, &term.condition)?;
+                    *lateral |= subquery_to_lateral::correlate_by(
+                        &mut self.push,
+                        select,
+                        name,
+                        &term.condition,
+                    )?;
                     self.done += 1;
                 }
                 (SelectTable::Table(..), Some(_)) if !step.source.is_left => {

@@ -19,7 +19,7 @@ use limbo_core::schema::Schema;
 
 use super::{prefer_filter_index, top_n_sort};
 use crate::ast::properties::{self, MAIN};
-use crate::ast::scope::{Found, Scope};
+use crate::ast::scope::{ResolvedColumn, Scope};
 use crate::ast::visit::Result;
 
 /// Has the engine ask the tables of such a join in their order.
@@ -99,14 +99,15 @@ fn is_plain(operator: JoinOperator) -> bool {
 }
 
 /// Whether an index of the first table begins with the columns that sort.
-fn has_order(sorted: &[Found<'_>], scope: &Scope<'_>) -> bool {
+fn has_order(sorted: &[ResolvedColumn<'_>], scope: &Scope<'_>) -> bool {
     let Some(first) = scope.sources.first() else {
         return false;
     };
     let Some(table) = first.table().filter(|table| table.btree().is_some()) else {
         return false;
     };
-    let is_first = |found: &Found<'_>| found.depth == 0 && std::ptr::eq(found.source, first);
+    let is_first =
+        |found: &ResolvedColumn<'_>| found.depth == 0 && std::ptr::eq(found.source, first);
     if sorted.is_empty() || !sorted.iter().all(is_first) {
         return false;
     }
@@ -128,12 +129,12 @@ fn are_found(scope: &Scope<'_>, from: &FromClause, condition: Option<&Expr>) -> 
     let Some(parts) = properties::all_parts(from, condition) else {
         return Ok(false);
     };
-    let place = |found: &Found<'_>| {
+    let place = |found: &ResolvedColumn<'_>| {
         let mut sources = scope.sources.iter();
         sources.position(|source| std::ptr::eq(source, found.source))
     };
     let here = |expr: &Expr| scope.column(expr).filter(|found| found.depth == 0);
-    let leads = |found: &Found<'_>| found.leads_index(scope.schema);
+    let leads = |found: &ResolvedColumn<'_>| found.leads_index(scope.schema);
     let mut found = vec![false; scope.sources.len()];
     for part in parts {
         if let Expr::InList { lhs, .. } | Expr::InSelect { lhs, .. } = part

@@ -21,7 +21,7 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
 
 /// Keeps subqueries where they stand.
-pub(crate) struct LookedUp<'s> {
+pub(crate) struct KeepCorrelated<'s> {
     schema: &'s Schema,
     tables: &'s Tables,
     /// How many it has changed.
@@ -29,7 +29,7 @@ pub(crate) struct LookedUp<'s> {
 }
 
 /// Whether an expression may be such a subquery.
-pub(crate) fn may_concern(expr: &Expr) -> bool {
+pub(crate) fn may_apply(expr: &Expr) -> bool {
     let Expr::Subquery(query) = expr else {
         return false;
     };
@@ -51,7 +51,7 @@ pub(crate) fn may_concern(expr: &Expr) -> bool {
     query.limit.is_none() && !columns.iter().any(is_column)
 }
 
-impl<'s> LookedUp<'s> {
+impl<'s> KeepCorrelated<'s> {
     pub(crate) fn new(tables: &'s Tables, schema: &'s Schema) -> Self {
         Self {
             schema,
@@ -96,11 +96,11 @@ impl<'s> LookedUp<'s> {
     }
 }
 
-impl Visitor for LookedUp<'_> {
+impl Visitor for KeepCorrelated<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if may_concern(expr)
+        if may_apply(expr)
             && let Expr::Subquery(query) = expr
             && self.is_looked_up(query)?
         {

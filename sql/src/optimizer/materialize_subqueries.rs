@@ -21,23 +21,23 @@ use turso_parser::ast::{
     OneSelect, Operator, QualifiedName, ResultColumn, Select, SelectTable, With,
 };
 
-use super::flatten_subqueries::MOST_TABLES;
+use super::flatten_subqueries::MAX_TABLES;
 use crate::ast::properties::{self, ExprProperties, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Result, Visitor};
 use crate::ast::{chains, from_clause};
 
 /// Makes tables of subqueries.
-pub(crate) struct Once<'s> {
+pub(crate) struct Materialize<'s> {
     schema: &'s Schema,
-    met_once: HashSet<String>,
+    reached_once: HashSet<String>,
     /// How many of the queries around have a WITH.
     withs: usize,
     /// How many it has made.
     pub(crate) done: usize,
 }
 
-impl Visitor for Once<'_> {
+impl Visitor for Materialize<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
@@ -69,12 +69,12 @@ impl Visitor for Once<'_> {
     }
 }
 
-impl<'s> Once<'s> {
+impl<'s> Materialize<'s> {
     /// `in_with` says that the statement has a WITH in front of its query.
-    pub(crate) fn new(schema: &'s Schema, met_once: HashSet<String>, in_with: bool) -> Self {
+    pub(crate) fn new(schema: &'s Schema, reached_once: HashSet<String>, in_with: bool) -> Self {
         Self {
             schema,
-            met_once,
+            reached_once,
             withs: in_with.into(),
             done: 0,
         }
@@ -105,7 +105,7 @@ impl<'s> Once<'s> {
         let mut built = Vec::new();
         for join in &mut from.joins {
             let is_met_once = properties::called(&join.table)
-                .is_some_and(|name| self.met_once.contains(name.as_str()));
+                .is_some_and(|name| self.reached_once.contains(name.as_str()));
             built.push(
                 (is_repeated || !is_met_once) && self.independent(&mut join.table)?.is_some(),
             );
@@ -142,7 +142,7 @@ impl<'s> Once<'s> {
                 properties::both(is_asked.clone(), own),
             ));
         }
-        if is_fixed && from.joins.len() < MOST_TABLES {
+        if is_fixed && from.joins.len() < MAX_TABLES {
             from.joins.insert(first_built, seemingly_many());
         }
         Ok(())

@@ -86,7 +86,7 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         applies: |it| it.is_qualified,
         apply: |it| {
             let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = eliminate_left_join::UnusedJoin::new(tables, it.scope.schema);
+            let mut rule = eliminate_left_join::EliminateLeftJoin::new(tables, it.scope.schema);
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             Ok(())
@@ -114,7 +114,7 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         applies: |it| it.is_qualified,
         apply: |it| {
             let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = in_to_exists::InQuery::new(tables, it.scope.schema);
+            let mut rule = in_to_exists::InToExists::new(tables, it.scope.schema);
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             Ok(())
@@ -126,7 +126,7 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         applies: |it| it.is_qualified,
         apply: |it| {
             let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = keep_correlated_subquery::LookedUp::new(tables, it.scope.schema);
+            let mut rule = keep_correlated_subquery::KeepCorrelated::new(tables, it.scope.schema);
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             Ok(())
@@ -142,7 +142,7 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
             let mut rule = join_order::JoinOrder::new(PushDown::new(tables, it.scope.schema));
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
-            it.met_once = rule.met_once;
+            it.reached_once = rule.reached_once;
             Ok(())
         },
     },
@@ -153,8 +153,9 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         applies: |it| it.is_qualified,
         apply: |it| {
             let in_with = matches!(it.stmt, Stmt::Insert { with: Some(_), .. });
-            let met_once = std::mem::take(&mut it.met_once);
-            let mut rule = materialize_subqueries::Once::new(it.scope.schema, met_once, in_with);
+            let reached_once = std::mem::take(&mut it.reached_once);
+            let mut rule =
+                materialize_subqueries::Materialize::new(it.scope.schema, reached_once, in_with);
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             Ok(())
@@ -173,7 +174,7 @@ struct Optimizer<'a> {
     /// The tables that remain after flattening.
     tables: Option<Tables>,
     /// The tables and subqueries that a join reaches at most once.
-    met_once: HashSet<String>,
+    reached_once: HashSet<String>,
     /// The number of improvements, except those that `flatten` counts.
     changes: usize,
 }
@@ -221,7 +222,7 @@ pub(crate) fn rewrite(
             is_qualified: false,
             flatten: Flatten::new(scope.schema),
             tables: None,
-            met_once: HashSet::new(),
+            reached_once: HashSet::new(),
             changes: 0,
         };
         rule::run(RULES, &mut input, trace)?;

@@ -19,13 +19,13 @@ use turso_parser::ast::{
 };
 
 use crate::ast::properties::{self, MAIN};
-use crate::ast::scope::{Found, Scope, Source};
+use crate::ast::scope::{ResolvedColumn, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-pub(crate) struct Sought;
+pub(crate) struct PreferFilterIndex;
 
 /// Whether a query may be one of these.
-pub(crate) fn may_concern(select: &Select) -> bool {
+pub(crate) fn may_apply(select: &Select) -> bool {
     let OneSelect::Select {
         where_clause,
         group_by,
@@ -46,7 +46,7 @@ pub(crate) fn has_part(expr: &Expr) -> bool {
         if filter_over.over_clause.is_some())
 }
 
-impl Visitor for Sought {
+impl Visitor for PreferFilterIndex {
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         let mut around = Scope::within(outer);
         if let Some(with) = &select.with {
@@ -107,7 +107,7 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
             }
         }
     }
-    sought.leave_lists(condition);
+    sought.unindex_lists(condition);
     if sought.columns.is_empty() {
         return Ok(());
     }
@@ -169,11 +169,11 @@ impl Visitor for Own<'_> {
 
 /// Columns that are compared with values.
 struct Compared<'a> {
-    columns: Vec<Found<'a>>,
+    columns: Vec<ResolvedColumn<'a>>,
     /// Those that are in a list of values.
-    listed: Vec<Found<'a>>,
+    listed: Vec<ResolvedColumn<'a>>,
     /// Those that are compared with columns of the same query.
-    joined: Vec<Found<'a>>,
+    joined: Vec<ResolvedColumn<'a>>,
     scope: &'a Scope<'a>,
 }
 
@@ -183,7 +183,7 @@ fn first(index: &Index, name: &str) -> bool {
     first.is_some_and(|first| first.expr.is_none() && first.name.eq_ignore_ascii_case(name))
 }
 
-impl Found<'_> {
+impl ResolvedColumn<'_> {
     fn is_of(&self, source: &Source) -> bool {
         std::ptr::eq::<Source>(self.source, source)
     }
@@ -212,12 +212,12 @@ impl Compared<'_> {
     }
 
     /// Whether rows can be found by a column.
-    fn leads_index(&self, found: &Found<'_>) -> bool {
+    fn leads_index(&self, found: &ResolvedColumn<'_>) -> bool {
         self.is_key(found) || found.leads_index(self.scope.schema)
     }
 
     /// Whether a column has no value twice.
-    fn is_key(&self, found: &Found<'_>) -> bool {
+    fn is_key(&self, found: &ResolvedColumn<'_>) -> bool {
         let Some(table) = found.source.table() else {
             return false;
         };
@@ -229,15 +229,15 @@ impl Compared<'_> {
     }
 
     /// Has no list of values find the rows of a table if something else leaves fewer.
-    fn leave_lists(&self, condition: &mut Expr) {
+    fn unindex_lists(&self, condition: &mut Expr) {
         match condition {
             Expr::Binary(left, Operator::And, right) => {
-                self.leave_lists(left);
-                self.leave_lists(right);
+                self.unindex_lists(left);
+                self.unindex_lists(right);
             }
             Expr::Parenthesized(inner) => {
                 if let [inner] = inner.as_mut_slice() {
-                    self.leave_lists(inner);
+                    self.unindex_lists(inner);
                 }
             }
             Expr::InList {
@@ -246,7 +246,7 @@ impl Compared<'_> {
                 let Some(listed) = self.scope.column(lhs).filter(|found| found.depth == 0) else {
                     return;
                 };
-                let is_here = |found: &&Found<'_>| found.is_of(listed.source);
+                let is_here = |found: &&ResolvedColumn<'_>| found.is_of(listed.source);
                 let mut compared = self.columns.iter().filter(is_here);
                 let mut lists = self.listed.iter().filter(is_here);
                 let is_left = !self.is_key(&listed)
@@ -287,12 +287,12 @@ impl Compared<'_> {
         let Some(table) = leads.source.table() else {
             return false;
         };
-        let is_here = |found: &&Found<'_>| found.is_of(leads.source);
+        let is_here = |found: &&ResolvedColumn<'_>| found.is_of(leads.source);
         let mut compared: Vec<&str> = self
             .columns
             .iter()
             .filter(is_here)
-            .map(Found::name)
+            .map(ResolvedColumn::name)
             .collect();
         let lead = leads.name();
         let column = table.get_column_by_name(lead).map(|(_, column)| column);
@@ -313,7 +313,7 @@ impl Compared<'_> {
                 .joined
                 .iter()
                 .filter(is_here)
-                .map(Found::name)
+                .map(ResolvedColumn::name)
                 .collect();
         }
         // How the columns of an index begin that are compared, and what comes behind them.

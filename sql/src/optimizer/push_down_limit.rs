@@ -22,7 +22,7 @@ use crate::ast::visit::Result;
 
 /// Moves ORDER BY and LIMIT of a query into the parts of a compound that it asks, if it leaves out none of their rows otherwise.
 /// Whether it has is the result.
-pub(crate) fn ask(query: &mut Select, tables: &Tables, schema: &Schema) -> Result<bool> {
+pub(crate) fn push_down(query: &mut Select, tables: &Tables, schema: &Schema) -> Result<bool> {
     let Some(limit) = &query.limit else {
         return Ok(false);
     };
@@ -84,7 +84,7 @@ pub(crate) fn ask(query: &mut Select, tables: &Tables, schema: &Schema) -> Resul
         };
         let by_bytes = |place: &usize| {
             let column = columns.get(*place).and_then(column);
-            column.is_some_and(|column| tables.is_by_bytes(column))
+            column.is_some_and(|column| tables.is_binary(column))
         };
         if !places.iter().all(by_bytes) {
             return Ok(false);

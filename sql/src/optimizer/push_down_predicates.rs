@@ -34,7 +34,7 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 /// By how many operators, names and values a condition may grow when it moves one level down.
-const MOST_GROWTH: usize = 2_000;
+const MAX_GROWTH: usize = 2_000;
 
 /// Moves conditions into subqueries.
 pub(crate) struct PushDown<'s> {
@@ -82,7 +82,7 @@ impl Visitor for PushDown<'_> {
         }
         if is_whole
             && select.body.compounds.is_empty()
-            && push_down_limit::ask(select, self.tables, self.schema)?
+            && push_down_limit::push_down(select, self.tables, self.schema)?
         {
             self.done += 1;
         }
@@ -96,7 +96,7 @@ impl Visitor for PushDown<'_> {
                 from: Some(from), ..
             } = one
             {
-                subquery_to_lateral::ask(self, from, None)?;
+                subquery_to_lateral::correlate(self, from, None)?;
             }
         }
         Ok(())
@@ -119,9 +119,9 @@ impl PushDown<'_> {
         }
         let known = properties::known(from, where_clause.as_deref());
         if known.contains(&nothing())
-            || Ranges::of(&known, self.tables, self.schema)?.leave_nothing(self.tables)
+            || Ranges::of(&known, self.tables, self.schema)?.make_empty(self.tables)
         {
-            self.leave_nothing(from, where_clause);
+            self.make_empty(from, where_clause);
             return Ok(false);
         }
         self.known.extend(known.iter().cloned());
@@ -194,12 +194,12 @@ impl PushDown<'_> {
                 }
             }
         }
-        subquery_to_lateral::ask(self, from, Some(&known))?;
+        subquery_to_lateral::correlate(self, from, Some(&known))?;
         Ok(has_moved.into_iter().all(|has_moved| has_moved))
     }
 
     /// Has a query whose conditions exclude each other read nothing. What its subqueries give makes no difference then.
-    fn leave_nothing(&mut self, from: &mut FromClause, condition: &mut Option<Box<Expr>>) {
+    fn make_empty(&mut self, from: &mut FromClause, condition: &mut Option<Box<Expr>>) {
         let add = |condition: &mut Option<Box<Expr>>| {
             let mut parts = Vec::new();
             if let Some(condition) = condition {
@@ -315,11 +315,11 @@ impl PushDown<'_> {
             for column in &mut columns {
                 largest = largest.max(ExprProperties::at([column], self.schema)?.size);
             }
-            if uses * largest.saturating_sub(1) > MOST_GROWTH {
+            if uses * largest.saturating_sub(1) > MAX_GROWTH {
                 return Ok(None);
             }
             let mut moved = condition.clone();
-            let mut put = PutIn {
+            let mut put = Substitute {
                 called,
                 names: &names,
                 used: &used,
@@ -409,7 +409,7 @@ impl PushDown<'_> {
             let is_whole = wholes.iter().all(|whole| whole.contains(column));
             // Of values that are alike but not the same, one stands for all.
             let is_shared = is_distinct || !is_all || !wholes.is_empty();
-            let by_bytes = self.tables.is_by_bytes(column);
+            let by_bytes = self.tables.is_binary(column);
             if !is_whole
                 || is_shared && !by_bytes
                 || look.volatile
@@ -490,14 +490,14 @@ impl Visitor for Windows {
 }
 
 /// Puts what a subquery's columns are in the place of their names.
-struct PutIn<'c> {
+struct Substitute<'c> {
     called: &'c str,
     names: &'c [String],
     used: &'c [usize],
     columns: &'c [Expr],
 }
 
-impl Visitor for PutIn<'_> {
+impl Visitor for Substitute<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {

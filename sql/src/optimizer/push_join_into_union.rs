@@ -24,7 +24,7 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 /// How many parts there may be.
-const MOST_PARTS: usize = 8;
+const MAX_ARMS: usize = 8;
 
 /// Makes a compound of a statement's query, if it may be one. Whether it has is the result.
 ///
@@ -59,7 +59,7 @@ pub(crate) fn rewrite(
     let others = others.into_iter().map(|part| part.select);
     for part in std::iter::once(body.select.clone()).chain(others) {
         match parts_of(&part, tables, schema, named)? {
-            Some(parts) if made.len() + parts.len() <= MOST_PARTS => {
+            Some(parts) if made.len() + parts.len() <= MAX_ARMS => {
                 made.extend(parts);
                 done = true;
             }
@@ -191,7 +191,7 @@ fn is_union_all(select: &Select) -> bool {
     let compounds = &select.body.compounds;
     let has_from = |one: &OneSelect| matches!(one, OneSelect::Select { from: Some(_), .. });
     !compounds.is_empty()
-        && compounds.len() < MOST_PARTS
+        && compounds.len() < MAX_ARMS
         && select.with.is_none()
         && select.limit.is_none()
         && has_from(&select.body.select)
@@ -247,7 +247,7 @@ impl Visitor for Compared<'_> {
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         self.is_alike &= match expr {
-            Expr::Qualified(table, _) if *table == self.called => self.tables.is_by_bytes(expr),
+            Expr::Qualified(table, _) if *table == self.called => self.tables.is_binary(expr),
             // Their tables would have to be named, too.
             Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => false,
             _ => true,

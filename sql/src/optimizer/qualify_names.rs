@@ -33,7 +33,7 @@ use inline_ctes::Mentions;
 use scope::{Alias, Frame};
 
 /// Says of a statement that what it means is not certain.
-pub(crate) fn unclear<T>() -> Result<T> {
+pub(crate) fn ambiguous<T>() -> Result<T> {
     Err(LimboError::InternalError(String::new()))
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
     };
     let mut outside = Frame::default();
     match stmt {
-        Stmt::Select(query) => names.select(query, &outside, Shown::AsWritten)?,
+        Stmt::Select(query) => names.select(query, &outside, ColumnNaming::AsWritten)?,
         Stmt::Insert {
             with,
             body: InsertBody::Select(query, _),
@@ -54,13 +54,13 @@ pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
         } => {
             let around = Mentions::within(query, schema)?;
             names.define(with, &around, &mut outside)?;
-            names.select(query, &outside, Shown::AsWritten)?
+            names.select(query, &outside, ColumnNaming::AsWritten)?
         }
         Stmt::CreateTable {
             body: CreateTableBody::AsSelect(query),
             ..
-        } => names.select(query, &outside, Shown::AsWritten)?,
-        _ => return unclear(),
+        } => names.select(query, &outside, ColumnNaming::AsWritten)?,
+        _ => return ambiguous(),
     };
     Ok(())
 }
@@ -74,10 +74,10 @@ struct Names<'s> {
 
 /// What the columns of a result are called.
 #[derive(Clone, Copy)]
-enum Shown<'a> {
+enum ColumnNaming<'a> {
     AsWritten,
     /// Each by a name that no other has; by these, if there are any.
-    Apart(&'a [IndexedColumn]),
+    Unique(&'a [IndexedColumn]),
 }
 
 impl Names<'_> {
@@ -107,7 +107,7 @@ impl Names<'_> {
         &mut self,
         query: &mut Select,
         outer: &Frame<'_>,
-        shown: Shown<'_>,
+        shown: ColumnNaming<'_>,
     ) -> Result<Vec<String>> {
         let mut frame = Frame::within(outer);
         if query.with.is_some() {
@@ -127,7 +127,12 @@ impl Names<'_> {
         let sorted = if is_single { &mut *order_by } else { &mut none };
         let columns = self.one(&mut body.select, sorted, &frame, shown)?;
         for part in &mut body.compounds {
-            self.one(&mut part.select, &mut Vec::new(), &frame, Shown::AsWritten)?;
+            self.one(
+                &mut part.select,
+                &mut Vec::new(),
+                &frame,
+                ColumnNaming::AsWritten,
+            )?;
         }
         if !is_single {
             // It names columns of the result, and these keep their names.
@@ -139,7 +144,7 @@ impl Names<'_> {
                 match properties::without_collation(&term.expr) {
                     Expr::Id(name) if is_column(name) => {}
                     Expr::Literal(Literal::Numeric(_)) => {}
-                    _ => return unclear(),
+                    _ => return ambiguous(),
                 }
             }
         }
@@ -155,7 +160,7 @@ impl Names<'_> {
         one: &mut OneSelect,
         order_by: &mut Vec<SortedColumn>,
         outer: &Frame<'_>,
-        shown: Shown<'_>,
+        shown: ColumnNaming<'_>,
     ) -> Result<Vec<String>> {
         let OneSelect::Select {
             columns,
@@ -167,10 +172,12 @@ impl Names<'_> {
         } = one
         else {
             let OneSelect::Values(rows) = one else {
-                return unclear();
+                return ambiguous();
             };
-            if !order_by.is_empty() || !matches!(shown, Shown::AsWritten | Shown::Apart([])) {
-                return unclear();
+            if !order_by.is_empty()
+                || !matches!(shown, ColumnNaming::AsWritten | ColumnNaming::Unique([]))
+            {
+                return ambiguous();
             }
             for value in rows.iter_mut().flatten() {
                 self.expr(value, outer)?;
@@ -193,7 +200,7 @@ impl Names<'_> {
         }
         for definition in window_clause {
             let scope = Scope::of(self.schema);
-            let mut meaning = Meaning {
+            let mut meaning = Resolve {
                 names: self,
                 frame: &frame,
             };
@@ -231,7 +238,7 @@ impl Names<'_> {
         &mut self,
         columns: &mut Vec<ResultColumn>,
         frame: &Frame<'_>,
-        shown: Shown<'_>,
+        shown: ColumnNaming<'_>,
     ) -> Result<(Vec<String>, Vec<Alias>)> {
         let mut aliases = Vec::new();
         let mut names = Vec::with_capacity(columns.len());
@@ -280,16 +287,16 @@ impl Names<'_> {
                 }
             }
             if named.len() == before {
-                return unclear();
+                return ambiguous();
             }
         }
         *columns = named;
-        let Shown::Apart(given) = shown else {
+        let ColumnNaming::Unique(given) = shown else {
             return Ok((names, aliases));
         };
         if !given.is_empty() {
             if given.len() != names.len() {
-                return unclear();
+                return ambiguous();
             }
             names = given
                 .iter()
@@ -316,7 +323,7 @@ impl Names<'_> {
 
     fn expr(&mut self, expr: &mut Expr, frame: &Frame<'_>) -> Result {
         let scope = Scope::of(self.schema);
-        let mut meaning = Meaning { names: self, frame };
+        let mut meaning = Resolve { names: self, frame };
         visit::expr(expr, &scope, &mut meaning)
     }
 
@@ -331,12 +338,12 @@ impl Names<'_> {
 }
 
 /// Gives expressions names that are certain.
-struct Meaning<'n, 's, 'f> {
+struct Resolve<'n, 's, 'f> {
     names: &'n mut Names<'s>,
     frame: &'f Frame<'f>,
 }
 
-impl Visitor for Meaning<'_, '_, '_> {
+impl Visitor for Resolve<'_, '_, '_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -347,20 +354,22 @@ impl Visitor for Meaning<'_, '_, '_> {
             Expr::DoublyQualified(schema, table, column) if is_main(schema) => {
                 self.frame.meaning(Some(table), column)?
             }
-            Expr::DoublyQualified(..) => return unclear(),
+            Expr::DoublyQualified(..) => return ambiguous(),
             Expr::Subquery(query) | Expr::Exists(query) => {
-                self.names.select(query, self.frame, Shown::AsWritten)?;
+                self.names
+                    .select(query, self.frame, ColumnNaming::AsWritten)?;
                 return Ok(Descend::No);
             }
             Expr::InSelect { lhs, rhs, .. } => {
                 visit::expr(lhs, scope, self)?;
-                self.names.select(rhs, self.frame, Shown::AsWritten)?;
+                self.names
+                    .select(rhs, self.frame, ColumnNaming::AsWritten)?;
                 return Ok(Descend::No);
             }
             Expr::InTable { rhs, .. } => {
                 let name = rhs.name.as_str();
                 if rhs.namespace.is_none() && self.frame.definition(name).is_some() {
-                    return unclear();
+                    return ambiguous();
                 }
                 return Ok(Descend::Yes);
             }

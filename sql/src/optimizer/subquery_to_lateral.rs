@@ -28,7 +28,7 @@ use crate::ast::visit::Result;
 
 /// Asks the right sides of a query's LEFT JOINs for what belongs to a row. `known` is what holds for all rows of the query, and if it says that there
 /// are few, they may be costly. Otherwise only those are asked that are joins of tables.
-pub(crate) fn ask(
+pub(crate) fn correlate(
     push: &mut PushDown<'_>,
     from: &mut FromClause,
     known: Option<&[Expr]>,
@@ -58,8 +58,10 @@ pub(crate) fn ask(
             let mut parts = Vec::new();
             properties::parts(on, &mut parts);
             for condition in parts {
-                if is_about_left(condition, &left) && may_ask(push, select, called, condition)? {
-                    *lateral |= ask_by(push, select, called, condition)?;
+                if is_about_left(condition, &left)
+                    && may_correlate(push, select, called, condition)?
+                {
+                    *lateral |= correlate_by(push, select, called, condition)?;
                 }
             }
         }
@@ -69,7 +71,7 @@ pub(crate) fn ask(
 }
 
 /// Whether a subquery may be asked by a condition: it says that a column of it is one of another table, both compare alike, and indexes find the rows.
-pub(crate) fn may_ask(
+pub(crate) fn may_correlate(
     push: &PushDown<'_>,
     query: &mut Select,
     called: &str,
@@ -86,15 +88,15 @@ pub(crate) fn may_ask(
         _ => return Ok(false),
     };
     let tables = push.tables;
-    let is_alike =
-        tables.are_alike(own, given) || tables.is_by_bytes(own) && tables.is_like_parameter(given);
+    let is_alike = tables.compare_equally(own, given)
+        || tables.is_binary(own) && tables.is_like_parameter(given);
     Ok(is_alike
         && !ExprProperties::inside(query, push.schema)?.volatile
         && finds(push, query, called, condition)?)
 }
 
 /// Puts such a condition into a subquery, and into those inside of it as far as the tables. Whether it has is the result.
-pub(crate) fn ask_by(
+pub(crate) fn correlate_by(
     push: &mut PushDown<'_>,
     query: &mut Select,
     called: &str,
@@ -113,7 +115,7 @@ pub(crate) fn ask_by(
             } = table
                 && about.contains(alias.name().as_str())
             {
-                ask_by(push, select, alias.name().as_str(), condition)?;
+                correlate_by(push, select, alias.name().as_str(), condition)?;
             }
         }
     }

@@ -19,10 +19,10 @@ use turso_parser::ast::{
 };
 
 use crate::ast::properties::{self, ExprProperties, MAIN};
-use crate::ast::scope::{Found, Scope};
+use crate::ast::scope::{ResolvedColumn, Scope};
 use crate::ast::visit::Result;
 use crate::functions;
-use crate::functions::top_n::{IN_TIME, SORTED};
+use crate::functions::top_n::{FILTER, RECORD};
 
 /// Has a query leave out rows that it would sort in vain.
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
@@ -36,7 +36,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         return Ok(());
     };
     if let OneSelect::Select { where_clause, .. } = &mut select.body.select {
-        let in_time = Box::new(functions::expr(IN_TIME, vec![key]));
+        let in_time = Box::new(functions::expr(FILTER, vec![key]));
         *where_clause = properties::both(where_clause.take(), Some(in_time));
         select.order_by.push(SortedColumn {
             expr: Box::new(noted),
@@ -97,7 +97,7 @@ fn find(select: &mut Select, schema: &Schema) -> Result<Option<(Expr, Expr)>> {
     let mut scope = Scope::within(&around);
     scope.add_from(from);
     // Within an expression a name is a column's first, alone it is the result's.
-    let is_same = |found: &Found<'_>| {
+    let is_same = |found: &ResolvedColumn<'_>| {
         let other = scope.column(&term);
         other.is_some_and(|other| is_one(found, &other))
     };
@@ -114,7 +114,7 @@ fn find(select: &mut Select, schema: &Schema) -> Result<Option<(Expr, Expr)>> {
     }
     let mut arguments = vec![key.clone(), number(u8::from(descends))];
     arguments.extend(wanted);
-    Ok(Some((key, functions::expr(SORTED, arguments))))
+    Ok(Some((key, functions::expr(RECORD, arguments))))
 }
 
 fn number(number: u8) -> Expr {
@@ -164,12 +164,12 @@ pub(crate) fn shown<'e>(term: &'e Expr, columns: &'e [ResultColumn]) -> Option<&
     }
 }
 
-fn is_one(found: &Found<'_>, other: &Found<'_>) -> bool {
+fn is_one(found: &ResolvedColumn<'_>, other: &ResolvedColumn<'_>) -> bool {
     std::ptr::eq(other.source, found.source) && other.column == found.column
 }
 
 /// Whether it is a column of an ordinary table that compares by its bytes.
-fn compares_by_bytes(found: &Found<'_>) -> bool {
+fn compares_by_bytes(found: &ResolvedColumn<'_>) -> bool {
     found.source.table().is_some_and(|table| {
         let column = found.column.and_then(|place| table.columns().get(place));
         table.btree().is_some() && column.is_some_and(|column| !column.has_explicit_collation())
@@ -177,7 +177,7 @@ fn compares_by_bytes(found: &Found<'_>) -> bool {
 }
 
 /// Whether no index may give the order.
-fn has_no_index(found: &Found<'_>, schema: &Schema) -> bool {
+fn has_no_index(found: &ResolvedColumn<'_>, schema: &Schema) -> bool {
     let Some(table) = found.source.table() else {
         return false;
     };
@@ -188,7 +188,7 @@ fn has_no_index(found: &Found<'_>, schema: &Schema) -> bool {
 }
 
 /// Whether a column has a value of its table in each row: a LEFT JOIN comes after its table, if there is one.
-fn is_never_missing(found: &Found<'_>, scope: &Scope<'_>, from: &FromClause) -> bool {
+fn is_never_missing(found: &ResolvedColumn<'_>, scope: &Scope<'_>, from: &FromClause) -> bool {
     let mut joins = from.joins.iter();
     let is_first = scope.sources.first();
     is_first.is_some_and(|first| std::ptr::eq(first, found.source))
@@ -197,7 +197,7 @@ fn is_never_missing(found: &Found<'_>, scope: &Scope<'_>, from: &FromClause) -> 
 
 /// Whether a condition may make a column the same in all rows, or that of another table.
 fn is_equal_to_something(
-    found: &Found<'_>,
+    found: &ResolvedColumn<'_>,
     scope: &Scope<'_>,
     from: &FromClause,
     condition: Option<&Expr>,

@@ -11,7 +11,7 @@ use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
 
 /// How many of them are looked at.
-const MOST: usize = 64;
+const MAX_RANGES: usize = 64;
 
 /// A comparison of a column with values.
 #[derive(Debug, Clone, PartialEq)]
@@ -163,7 +163,7 @@ impl Ranges {
                     () if **right == range.column => *left,
                     () => continue,
                 };
-                let is_alike = tables.are_alike(other, &range.column);
+                let is_alike = tables.compare_equally(other, &range.column);
                 let is_number = range.is_value()
                     && Values::of(&range.condition) == Some(Values::Numbers)
                     && tables.is_same_number(&range.column, other);
@@ -171,7 +171,8 @@ impl Ranges {
                     column: other.clone(),
                     condition: range.about(other),
                 };
-                if (is_alike || is_number) && ranges.len() < MOST && !ranges.contains(&found) {
+                if (is_alike || is_number) && ranges.len() < MAX_RANGES && !ranges.contains(&found)
+                {
                     ranges.push(found);
                 }
             }
@@ -180,7 +181,7 @@ impl Ranges {
     }
 
     /// Whether no row can meet all of them: a column has to be one number, and may not be that.
-    pub(crate) fn leave_nothing(&self, tables: &Tables) -> bool {
+    pub(crate) fn make_empty(&self, tables: &Tables) -> bool {
         self.0.iter().any(|range| {
             range.number(tables).is_some_and(|value| {
                 let mut others = self.about(&range.column);

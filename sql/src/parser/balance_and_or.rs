@@ -16,7 +16,7 @@ use turso_parser::lexer::Lexer;
 use turso_parser::token::TokenType;
 
 use super::deep_expressions;
-use crate::ast::chains::FEW;
+use crate::ast::chains::MAX_FLAT_TERMS;
 use crate::ast::visit::Result;
 
 /// How deep brackets and CASE may be nested in a text that is read here.
@@ -25,16 +25,16 @@ const MAX_DEPTH: usize = 1000;
 /// Parses the first statement like the engine, but also accepts long chains.
 pub(crate) fn parse(sql: &str) -> Result<(Option<Cmd>, usize)> {
     match SqliteDialect.parse(sql) {
-        Err(error) if is_too_high(&error) => parse_too_high(sql).ok_or(error),
+        Err(error) if is_too_deep(&error) => parse_too_deep(sql).ok_or(error),
         parsed => parsed,
     }
 }
 
 /// Parses a statement that the engine's parser has rejected for its depth.
-pub(crate) fn parse_too_high(sql: &str) -> Option<(Option<Cmd>, usize)> {
-    let low = Changed::low(sql)?;
+pub(crate) fn parse_too_deep(sql: &str) -> Option<(Option<Cmd>, usize)> {
+    let low = EditedText::low(sql)?;
     let (cmd, end) = match SqliteDialect.parse(&low.text) {
-        Err(still) if is_too_high(&still) => {
+        Err(still) if is_too_deep(&still) => {
             let parsed = deep_expressions::parse(&low.text);
             parsed.map(|(cmd, end)| (Some(cmd), end))
         }
@@ -43,29 +43,29 @@ pub(crate) fn parse_too_high(sql: &str) -> Option<(Option<Cmd>, usize)> {
     Some((cmd, low.origin(end)))
 }
 
-pub(crate) fn is_too_high(error: &LimboError) -> bool {
+pub(crate) fn is_too_deep(error: &LimboError) -> bool {
     let words = error.to_string();
     words.contains("Expression tree is too large")
 }
 
 /// A text that is made from another, and means the same.
 #[derive(Debug, Default)]
-pub(crate) struct Changed {
+pub(crate) struct EditedText {
     pub(crate) text: String,
     /// Ends of parts, here and in the text that it was made from.
-    places: Vec<(usize, usize)>,
+    offsets: Vec<(usize, usize)>,
 }
 
-impl Changed {
+impl EditedText {
     /// Adds what stands for the other text up to `origin`.
     pub(crate) fn push(&mut self, text: &str, origin: usize) {
         self.text.push_str(text);
-        self.places.push((self.text.len(), origin));
+        self.offsets.push((self.text.len(), origin));
     }
 
     /// Where this place is in the text that this was made from.
     pub(crate) fn origin(&self, place: usize) -> usize {
-        let mut before = self.places.iter().rev();
+        let mut before = self.offsets.iter().rev();
         let before = before.find(|(here, _)| *here <= place);
         before.map_or(place, |(here, there)| there + (place - here))
     }
@@ -106,7 +106,7 @@ impl Changed {
             return;
         };
         write(self, first);
-        if all.len() > FEW {
+        if all.len() > MAX_FLAT_TERMS {
             self.text.push_str(operator);
             self.balanced(rest, operator, write);
         } else {
@@ -438,7 +438,7 @@ mod tests {
     use super::*;
 
     fn low(sql: &str) -> String {
-        Changed::low(sql).map_or_else(String::new, |low| low.text)
+        EditedText::low(sql).map_or_else(String::new, |low| low.text)
     }
 
     #[test]
@@ -472,7 +472,7 @@ mod tests {
             "SELECT 'x",
             "SELECT [x",
         ] {
-            assert!(Changed::low(sql).is_none(), "{sql}");
+            assert!(EditedText::low(sql).is_none(), "{sql}");
         }
     }
 

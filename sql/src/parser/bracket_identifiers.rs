@@ -9,7 +9,7 @@
 //! they hold queries in queries, that its stack ends. There they get other quotes, in what is kept of views and triggers as well. The type
 //! of a column is none of those places.
 
-use super::balance_and_or::Changed;
+use super::balance_and_or::EditedText;
 use crate::error::{Error, code};
 use crate::guard::Words;
 
@@ -63,12 +63,12 @@ enum Types {
 ///
 /// # Errors
 /// When a bracket is not closed.
-pub(crate) fn with_quotes(sql: &str) -> Result<Option<Changed>, Error> {
+pub(crate) fn with_quotes(sql: &str) -> Result<Option<EditedText>, Error> {
     if !sql.contains('[') {
         return Ok(None);
     }
     let mut types = types(sql);
-    let mut changed = Changed::default();
+    let mut changed = EditedText::default();
     let (mut done, mut open, mut follows_expression) = (0, 0_usize, false);
     let mut words = Words::of(sql);
     loop {

@@ -13,8 +13,8 @@ use limbo_core::{Dialect, SqliteDialect};
 use turso_parser::ast::{As, Cmd, Expr, Name, OneSelect, ResultColumn, Select, SelectBody, Stmt};
 use turso_parser::token::TokenType;
 
-use super::balance_and_or::{Changed, Reader, is_too_high};
-use crate::ast::scope::{NOTHING, Scope};
+use super::balance_and_or::{EditedText, Reader, is_too_deep};
+use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 /// What begins with it stands for a part of the text.
@@ -33,9 +33,9 @@ pub(crate) fn parse(sql: &str) -> Option<(Cmd, usize)> {
 }
 
 /// The text with numbers for all parameters: a part of it does not show which one a `?` is.
-fn numbered(sql: &str) -> Option<Changed> {
+fn numbered(sql: &str) -> Option<EditedText> {
     let mut reader = Reader { sql, at: 0 };
-    let mut changed = Changed::default();
+    let mut changed = EditedText::default();
     let (mut names, mut last) = (Vec::<(&str, u32)>::new(), 0_u32);
     loop {
         let from = reader.at;
@@ -85,7 +85,7 @@ fn statement(sql: &str) -> Option<(Cmd, usize)> {
         parts: &cut.parts,
         is_whole: true,
     };
-    visit::statement(stmt, &Scope::of(&NOTHING), &mut splice).ok()?;
+    visit::statement(stmt, &Scope::of(&EMPTY_SCHEMA), &mut splice).ok()?;
     // One may have stood where no expression does.
     let is_whole = splice.is_whole && !stmt.to_string().contains(MARK);
     is_whole.then(|| (cmd, cut.around.origin(end)))
@@ -96,7 +96,7 @@ fn expression(sql: &str) -> Option<Expr> {
     let sql = format!("SELECT {sql}");
     let parsed = match SqliteDialect.parse(&sql) {
         Ok((cmd, _)) => cmd?,
-        Err(error) if is_too_high(&error) => statement(&sql)?.0,
+        Err(error) if is_too_deep(&error) => statement(&sql)?.0,
         Err(_) => return None,
     };
     let Cmd::Stmt(Stmt::Select(Select {
@@ -119,7 +119,7 @@ fn expression(sql: &str) -> Option<Expr> {
 /// A text without what is deep in it.
 #[derive(Default)]
 struct Cut<'a> {
-    around: Changed,
+    around: EditedText,
     parts: Vec<&'a str>,
 }
 

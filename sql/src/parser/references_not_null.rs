@@ -10,7 +10,7 @@
 
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 
-use super::balance_and_or::Changed;
+use super::balance_and_or::EditedText;
 
 const SPELLED_OUT: &str = " NOT DEFERRABLE";
 
@@ -20,14 +20,14 @@ pub(crate) fn spelled_out(text: String) -> String {
 }
 
 /// The same for an ALTER TABLE, if it needs it.
-pub(crate) fn in_alter(sql: &str) -> Option<Changed> {
+pub(crate) fn in_alter(sql: &str) -> Option<EditedText> {
     let begins = Scanner::new(sql).next()?.is("alter");
     begins.then(|| changed(sql)).flatten()
 }
 
-fn changed(sql: &str) -> Option<Changed> {
+fn changed(sql: &str) -> Option<EditedText> {
     let places = places(sql);
-    let mut changed = Changed::default();
+    let mut changed = EditedText::default();
     let mut done = 0;
     for place in &places {
         changed.push(sql.get(done..*place)?, *place);

@@ -15,7 +15,7 @@ pub(super) fn written(
     table: &str,
     schema: Option<&str>,
 ) -> Result<Vec<(String, String)>, LimboError> {
-    let is_temporary = crate::context::running().is_some_and(|client| client.temporary.has(table));
+    let is_temporary = crate::context::current().is_some_and(|client| client.temporary.has(table));
     let schema = schema.or(is_temporary.then_some("temp"));
     let schema = schema.map(|schema| format!("{}.", literal::identifier(schema)));
     let sql = format!(

@@ -14,7 +14,7 @@ use turso_parser::ast::{
 
 use crate::ast::tables::has_rowid;
 use crate::compat::expand_views::columns_of_view;
-use crate::context::running;
+use crate::context::current;
 use crate::context::temporary::database_of;
 use crate::parser::{definition, schema_text};
 
@@ -33,9 +33,9 @@ pub(super) enum Kind {
 pub(super) fn database(qualifier: Option<&str>, table: &str) -> &'static str {
     let is_temporary = match qualifier {
         Some(qualifier) => qualifier.eq_ignore_ascii_case("temp"),
-        None => running().is_some_and(|client| client.temporary.has(table)),
+        None => current().is_some_and(|client| client.temporary.has(table)),
     };
-    let is_there = || running().is_some_and(|client| client.temporary.schema().is_some());
+    let is_there = || current().is_some_and(|client| client.temporary.schema().is_some());
     if is_temporary && is_there() {
         "temp"
     } else {
@@ -44,7 +44,7 @@ pub(super) fn database(qualifier: Option<&str>, table: &str) -> &'static str {
 }
 
 fn schema_of(database: &str, connection: &Connection) -> Arc<Schema> {
-    let client = running().filter(|_| database == "temp");
+    let client = current().filter(|_| database == "temp");
     let temporary = client.and_then(|client| client.temporary.schema());
     temporary.unwrap_or_else(|| connection.current_schema())
 }
@@ -91,7 +91,7 @@ impl Names {
 
 /// Adjusts the rows of `table_list` to match SQLite's.
 pub(super) fn show_tables(rows: &mut [Vec<Value>], connection: &Arc<Connection>) -> Result<()> {
-    let temporary = running().and_then(|client| client.temporary.schema());
+    let temporary = current().and_then(|client| client.temporary.schema());
     for schema in [connection.current_schema()].into_iter().chain(temporary) {
         let names = Names::of(Kind::Table, database_of(&schema), connection)?;
         for row in &mut *rows {

@@ -41,7 +41,7 @@ impl InternalVirtualTable for SettingTable {
         let value = match self.is {
             Some(is) => is.to_value(),
             None => {
-                let client = context::running();
+                let client = context::current();
                 let set = client.map(|client| client.settings().get(self.name));
                 Value::from_i64(set.unwrap_or_else(|| settings::default(self.name)))
             }

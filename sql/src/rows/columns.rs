@@ -80,7 +80,7 @@ impl Table {
         let sql = entry.sql.clone().unwrap_or_default();
         let root = entry.root;
         let stmt = SqliteDialect.parse_table_sql_ast(&sql)?;
-        let table = dialect::understood_table(stmt, root)?;
+        let table = dialect::rewritten_table(stmt, root)?;
         let mut columns = Vec::with_capacity(table.columns().len());
         let mut sources = Vec::with_capacity(table.columns().len());
         for (column, place) in table.columns().iter().zip(&table.logical_to_physical_map) {

@@ -17,7 +17,7 @@ use crate::parser::references_not_null;
 
 /// The text of the first statement, as it is compiled and kept.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Kept {
+pub(crate) struct StoredText {
     pub(crate) text: String,
     /// Where the next statement begins in what was sent.
     pub(crate) next: usize,
@@ -27,7 +27,7 @@ pub(crate) struct Kept {
 ///
 /// # Errors
 /// What SQLite says of a table that cannot be.
-pub(crate) fn kept(sql: &str) -> Result<Option<Kept>> {
+pub(crate) fn kept(sql: &str) -> Result<Option<StoredText>> {
     // Few statements need more than this look.
     let mut words = Scanner::new(sql);
     let begins = words.next().is_some_and(|word| word.is("create"));
@@ -35,13 +35,13 @@ pub(crate) fn kept(sql: &str) -> Result<Option<Kept>> {
     if !begins || !changing.iter().any(|word| has_word(sql, word)) {
         return Ok(None);
     }
-    let Some(table) = WrittenTable::of(sql) else {
+    let Some(table) = TableText::of(sql) else {
         return Ok(None);
     };
     let edits = edits(&table)?;
     let written = sql.get(..table.end).unwrap_or(sql);
     let text = references_not_null::spelled_out(edits.apply(written));
-    Ok((text != written).then_some(Kept {
+    Ok((text != written).then_some(StoredText {
         text,
         next: table.next,
     }))
@@ -52,7 +52,7 @@ pub(crate) fn kept(sql: &str) -> Result<Option<Kept>> {
 /// # Errors
 /// As for [`kept`].
 pub(crate) fn kept_as(sql: &str, name: Option<&str>) -> Result<Option<String>> {
-    let Some(table) = WrittenTable::of(sql) else {
+    let Some(table) = TableText::of(sql) else {
         return Ok(None);
     };
     let mut edits = edits(&table)?;
@@ -63,7 +63,7 @@ pub(crate) fn kept_as(sql: &str, name: Option<&str>) -> Result<Option<String>> {
     Ok(Some(references_not_null::spelled_out(edits.apply(sql))))
 }
 
-fn edits(table: &WrittenTable<'_>) -> Result<Edits> {
+fn edits(table: &TableText<'_>) -> Result<Edits> {
     let mut edits = Edits::default();
     without_rowid::edit(table, &mut edits)?;
     stored_columns::edit(table, &mut edits);
@@ -95,7 +95,7 @@ impl<'t> Deref for Word<'t> {
 
 /// A CREATE TABLE with its columns named.
 #[derive(Debug)]
-pub(crate) struct WrittenTable<'t> {
+pub(crate) struct TableText<'t> {
     text: &'t str,
     /// The name, without that of a schema in front.
     pub(crate) name: Lexeme<'t>,
@@ -145,7 +145,7 @@ impl<'t> Part<'t> {
     }
 }
 
-impl<'t> WrittenTable<'t> {
+impl<'t> TableText<'t> {
     /// What is written there.
     pub(crate) fn text(&self, range: Range<usize>) -> &'t str {
         self.text.get(range).unwrap_or_default()

@@ -17,7 +17,7 @@ use crate::error::Error;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 /// How names of tables begin in which the engine counts what `sqlite_sequence` counts already.
-const ENGINES: &str = "__turso_internal_seq___turso_internal_autoincrement_";
+const ENGINE_COUNTER_PREFIX: &str = "__turso_internal_seq___turso_internal_autoincrement_";
 
 /// The counter of a table that a statement inserts into.
 #[derive(Debug)]
@@ -88,7 +88,7 @@ pub(crate) fn name_counter(connection: &Arc<Connection>, table: &str) -> Result<
 }
 
 /// Has a database give up the tables that the engine made for AUTOINCREMENT while nobody kept it from that.
-pub(crate) fn give_up_counters(connection: &Arc<Connection>) -> Result<(), Error> {
+pub(crate) fn drop_engine_counters(connection: &Arc<Connection>) -> Result<(), Error> {
     begun(connection, "BEGIN IMMEDIATE", || {
         Ok(drop_counters(connection)?)
     })
@@ -112,5 +112,5 @@ pub(crate) fn has_counters(connection: &Arc<Connection>) -> bool {
 fn counters(schema: &Schema) -> impl Iterator<Item = &str> {
     schema
         .table_names(MAIN)
-        .filter(|name| name.starts_with(ENGINES))
+        .filter(|name| name.starts_with(ENGINE_COUNTER_PREFIX))
 }

@@ -12,10 +12,10 @@ use turso_parser::ast::{AlterTable, AlterTableBody, ColumnConstraint, GeneratedC
 
 use limbo_core::LimboError;
 
-use super::create_table_text::{Edits, WrittenTable};
+use super::create_table_text::{Edits, TableText};
 use crate::ast::visit::Result;
 
-pub(crate) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) {
+pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) {
     for column in &table.columns {
         let words: Vec<_> = column.outer().collect();
         for window in words.windows(4) {

@@ -24,7 +24,7 @@ use turso_parser::ast::{
     Stmt, Update,
 };
 
-use super::create_table_text::{Edits, Part, Word, WrittenTable};
+use super::create_table_text::{Edits, Part, TableText, Word};
 use crate::ast::scope::{self, Scope};
 use crate::ast::tables::{MARK, has_rowid};
 use crate::ast::visit::{Descend, Result, Visitor};
@@ -60,7 +60,7 @@ fn refuse(message: String) -> LimboError {
 }
 
 /// Makes an ordinary table of one WITHOUT ROWID.
-pub(crate) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) -> Result {
+pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) -> Result {
     let is_asked = |option: &&Part<'_>| {
         let mut words = option.outer();
         words.next().is_some_and(|word| word.is("without"))
@@ -98,7 +98,7 @@ pub(crate) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) -> Result {
 }
 
 /// The column or the constraint that says what the key is, and the word with which it does.
-fn primary_key<'w, 't>(table: &'w WrittenTable<'t>) -> Option<(&'w Part<'t>, &'w Word<'t>)> {
+fn primary_key<'w, 't>(table: &'w TableText<'t>) -> Option<(&'w Part<'t>, &'w Word<'t>)> {
     let parts = table.columns.iter().chain(&table.constraints);
     parts.into_iter().find_map(|part| {
         let pairs = part.outer().zip(part.outer().skip(1));
@@ -127,7 +127,7 @@ fn name_key(part: &Part<'_>, primary: &Word<'_>, mark: &str, edits: &mut Edits) 
 
 /// The columns that the key consists of.
 fn key_columns<'w, 't>(
-    table: &'w WrittenTable<'t>,
+    table: &'w TableText<'t>,
     part: &'w Part<'t>,
     primary: &Word<'_>,
 ) -> Vec<&'w Part<'t>> {

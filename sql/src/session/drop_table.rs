@@ -95,7 +95,7 @@ impl Session {
         dialect::hide_foreign_keys(&self.client, table)?;
         Ok(self.connection.with_schema_mut(|schema| {
             let triggers = schema.get_triggers_for_table(MAIN, table);
-            let others = triggers.filter(|trigger| !dialect::is_ours(trigger));
+            let others = triggers.filter(|trigger| !dialect::is_internal(trigger));
             let others: Vec<String> = others.map(|trigger| trigger.name.clone()).collect();
             let mut others = others.iter();
             others.try_for_each(|name| schema.remove_trigger(MAIN, name))

@@ -63,7 +63,7 @@ impl Database {
             }
         }
         if has_counters {
-            match sqlite_sequence::give_up_counters(session.connection()) {
+            match sqlite_sequence::drop_engine_counters(session.connection()) {
                 Ok(()) => transactions.extend(self.view().take()),
                 Err(error) => log::warn!(
                     database = self.name(), error:%;

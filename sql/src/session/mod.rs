@@ -419,11 +419,11 @@ impl Session {
                 budget::unstoppable(|| self.update_sequences(statement))?;
             }
             // With deferred actions, all orphans are recorded. Otherwise the recorded keys may now be incomplete.
-            if statement.findings.acts
+            if statement.findings.has_deferred_actions
                 && (statement.writes_temporary()
                     || !dialect::has_deferred_actions(&self.connection.current_schema()))
             {
-                self.client.owed.doubt();
+                self.client.pending_keys.mark_incomplete();
             }
             return Ok(step);
         };

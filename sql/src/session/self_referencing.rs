@@ -33,7 +33,7 @@ impl Session {
         };
         let is_autocommit = self.connection.get_auto_commit();
         run("SAVEPOINT ferrolite_tree")?;
-        let aside = self.client.owed.set_aside();
+        let aside = self.client.pending_keys.set_aside();
         let done = dialect::without_tree_keys(&self.client, &tree, || {
             let done = self.advance(statement);
             if done.is_err() {
@@ -49,7 +49,7 @@ impl Session {
             Ok(Err(error)) => Err(error),
             Err(error) => Err(error.into()),
         };
-        self.client.owed.put_back(aside);
+        self.client.pending_keys.put_back(aside);
         if self.connection.get_auto_commit() {
             // The engine has ended the transaction.
             return left.map(|_| Some(Step::Done));

@@ -149,10 +149,10 @@ impl Session {
 
     /// Cleans up after a run of `statement` has ended.
     pub(super) fn after(&self, statement: &Statement) {
-        self.client.left.forget();
+        self.client.replace_orphans.forget();
         let ended = self.connection.get_auto_commit();
         if ended {
-            self.client.owed.forget();
+            self.client.pending_keys.forget();
         }
         // A table that was not dropped gets its keys back.
         if statement.kind == Kind::Other

@@ -10,7 +10,7 @@ use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter, TEMP_DB_ID
 use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
-use crate::dialect::{Shown, StatementInfo};
+use crate::dialect::{ColumnOrigin, StatementInfo};
 use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
 use crate::transaction;
@@ -231,7 +231,7 @@ impl Statement {
         columns
     }
 
-    fn shown(&self, nth: usize) -> Option<&Shown> {
+    fn shown(&self, nth: usize) -> Option<&ColumnOrigin> {
         self.findings.declared.as_ref()?.get(nth)?.as_ref()
     }
 

@@ -41,10 +41,10 @@ impl Session {
         if !self.connection.foreign_keys_enabled() {
             return Ok(());
         }
-        let owed = self.client.owed.has_orphans(&self.connection);
-        let owed = owed.map_err(|error| self.explain_write(error))?;
+        let pending_keys = self.client.pending_keys.has_orphans(&self.connection);
+        let pending_keys = pending_keys.map_err(|error| self.explain_write(error))?;
         // The orphans may predate the transaction.
-        if owed == Some(false) || !self.has_new_orphans()? {
+        if pending_keys == Some(false) || !self.has_new_orphans()? {
             return Ok(());
         }
         Err(Error::statement(
@@ -119,7 +119,8 @@ impl Session {
         {
             return Err(error);
         }
-        let Some(tables) = dialect::may_mend(&self.client, statement.inner.get_sql()) else {
+        let Some(tables) = dialect::may_resolve_violation(&self.client, statement.inner.get_sql())
+        else {
             return Err(error);
         };
         statement.inner.reset_best_effort();

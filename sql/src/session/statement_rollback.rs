@@ -29,7 +29,7 @@ impl Session {
         let may_mismatch = transaction::converts(program);
         let is_fail = program.resolve_type == ResolveType::Fail;
         let violable = match is_fail && self.connection.foreign_keys_enabled() {
-            true => dialect::may_hurt(&self.client, statement.inner.get_sql()),
+            true => dialect::may_violate(&self.client, statement.inner.get_sql()),
             false => None,
         };
         let may_keep = is_fail
@@ -38,8 +38,9 @@ impl Session {
                 // The engine handles these cases itself.
                 || !transaction::counts_children(program) && !gives_rows);
         // In a transaction, COMMIT checks for orphans.
-        let has_pending_keys =
-            is_autocommit && statement.findings.acts && self.connection.foreign_keys_enabled();
+        let has_pending_keys = is_autocommit
+            && statement.findings.has_deferred_actions
+            && self.connection.foreign_keys_enabled();
         if !may_keep && !has_pending_keys {
             return self.advance(statement);
         }

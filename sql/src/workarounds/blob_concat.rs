@@ -43,14 +43,14 @@ const MAY_BE_BLOB: [&str; 20] = [
     "zeroblob",
 ];
 
-pub(crate) struct JoinedBlobs {
+pub(crate) struct BlobConcat {
     /// An index has what `||` makes of something.
     is_indexed: bool,
 }
 
-impl JoinedBlobs {
+impl BlobConcat {
     pub(crate) fn new(schema: &Schema) -> Result<Self> {
-        let mut found = Joins(false);
+        let mut found = FindConcat(false);
         let indexes = schema.indexes(NamespaceId::ROOT);
         for expr in indexes.flat_map(|index| index.columns.iter().filter_map(|it| it.expr.as_ref()))
         {
@@ -62,9 +62,9 @@ impl JoinedBlobs {
     }
 }
 
-struct Joins(bool);
+struct FindConcat(bool);
 
-impl Visitor for Joins {
+impl Visitor for FindConcat {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
@@ -74,7 +74,7 @@ impl Visitor for Joins {
 }
 
 /// Whether both operands look as if they might be blobs.
-pub(crate) fn may_concern(expr: &Expr) -> bool {
+pub(crate) fn may_apply(expr: &Expr) -> bool {
     match expr {
         Expr::Binary(left, Operator::Concat, right) => may_be_blob(left) && may_be_blob(right),
         _ => false,
@@ -105,9 +105,9 @@ fn may_be_blob(expr: &Expr) -> bool {
     }
 }
 
-impl Visitor for JoinedBlobs {
+impl Visitor for BlobConcat {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if !may_concern(expr) {
+        if !may_apply(expr) {
             return Ok(Descend::Yes);
         }
         let Expr::Binary(left, _, right) = expr else {
@@ -118,7 +118,7 @@ impl Visitor for JoinedBlobs {
         }
         visit::expr(left, scope, self)?;
         visit::expr(right, scope, self)?;
-        if may_concern(expr) {
+        if may_apply(expr) {
             let joined = std::mem::replace(expr, Expr::Literal(Literal::Null));
             *expr = functions::expr(functions::JOINED, vec![joined]);
         }

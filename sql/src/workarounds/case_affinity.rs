@@ -10,14 +10,14 @@
 
 use turso_parser::ast::{Expr, Operator};
 
-use crate::ast::patterns::{case_converts_base, is_column, is_given};
+use crate::ast::patterns::{case_converts_base, is_column, is_literal_or_parameter};
 use crate::ast::properties::ExprProperties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
 
-pub(crate) struct Cases;
+pub(crate) struct CaseAffinity;
 
-impl Visitor for Cases {
+impl Visitor for CaseAffinity {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -36,7 +36,9 @@ impl Visitor for Cases {
                 for (when, _) in when_then_pairs {
                     let with = std::mem::replace(&mut **when, Expr::Parenthesized(Vec::new()));
                     let sides = [(**value).clone(), with].map(|side| match side {
-                        side if is_column(&side) || is_given(&side) => Box::new(side),
+                        side if is_column(&side) || is_literal_or_parameter(&side) => {
+                            Box::new(side)
+                        }
                         side => Box::new(Expr::Parenthesized(vec![Box::new(side)])),
                     });
                     let [left, right] = sides;

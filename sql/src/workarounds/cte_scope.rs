@@ -18,7 +18,7 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    let mut carried = Carried::default();
+    let mut carried = CteScope::default();
     if let Stmt::Insert { with, .. }
     | Stmt::Delete { with, .. }
     | Stmt::Update(Update { with, .. }) = stmt
@@ -29,17 +29,17 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
 }
 
 /// How often tables are brought along in one statement. A recursive one that asks for itself in such a place would never end.
-const MOST: usize = 64;
+const MAX_COPIES: usize = 64;
 
 /// The WITHs around, from the outermost on.
 #[derive(Default)]
-struct Carried {
+struct CteScope {
     around: Vec<With>,
     /// How often tables were brought along.
     times: usize,
 }
 
-impl Visitor for Carried {
+impl Visitor for CteScope {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -67,7 +67,7 @@ impl Visitor for Carried {
     }
 }
 
-impl Carried {
+impl CteScope {
     fn joins(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> Result {
         let joined = from.joins.iter_mut().map(|join| &mut join.table);
         for table in std::iter::once(&mut from.select).chain(joined) {
@@ -85,7 +85,7 @@ impl Carried {
 
     /// Gives the queries in an expression what they ask.
     fn give(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result {
-        let mut giving = Giving {
+        let mut giving = CopyCtes {
             around: &self.around,
             times: &mut self.times,
         };
@@ -93,12 +93,12 @@ impl Carried {
     }
 }
 
-struct Giving<'w> {
+struct CopyCtes<'w> {
     around: &'w [With],
     times: &'w mut usize,
 }
 
-impl Visitor for Giving<'_> {
+impl Visitor for CopyCtes<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -115,9 +115,9 @@ impl Visitor for Giving<'_> {
     }
 }
 
-impl Giving<'_> {
+impl CopyCtes<'_> {
     fn bring(&mut self, query: &mut Select, scope: &Scope<'_>) -> Result {
-        let mut asks = Asks(Vec::new());
+        let mut asks = TableNames(Vec::new());
         visit::select(query, scope, &mut asks)?;
         // What is defined last may ask for what was defined before it.
         let mut brought: Vec<CommonTableExpr> = Vec::new();
@@ -137,7 +137,7 @@ impl Giving<'_> {
         let own = query.with.iter().flat_map(|with| &with.ctes);
         let own: Vec<String> = own.map(|own| own.tbl_name.as_str().to_owned()).collect();
         brought.retain(|table| !own.iter().any(|own| is_called(table, own)));
-        if brought.is_empty() || *self.times == MOST {
+        if brought.is_empty() || *self.times == MAX_COPIES {
             return Ok(());
         }
         *self.times += 1;
@@ -157,9 +157,9 @@ fn is_called(table: &CommonTableExpr, name: &str) -> bool {
 }
 
 /// Collects the names of tables that may be those of a WITH.
-struct Asks(Vec<String>);
+struct TableNames(Vec<String>);
 
-impl Asks {
+impl TableNames {
     fn note(&mut self, name: &QualifiedName) {
         if name.namespace.is_none() {
             self.0.push(name.name.as_str().to_owned());
@@ -167,7 +167,7 @@ impl Asks {
     }
 }
 
-impl Visitor for Asks {
+impl Visitor for TableNames {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {

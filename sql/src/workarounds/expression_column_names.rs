@@ -14,12 +14,12 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 #[derive(Default)]
-pub(crate) struct Unnamed {
+pub(crate) struct ExpressionColumnNames {
     /// How many queries it is inside of.
     depth: usize,
 }
 
-pub(crate) fn may_concern(expr: &Expr) -> bool {
+pub(crate) fn may_apply(expr: &Expr) -> bool {
     matches!(expr, Expr::Subquery(_)) || has_window(expr)
 }
 
@@ -47,7 +47,7 @@ fn name(columns: &mut [ResultColumn], needs: impl Fn(&Expr) -> bool) {
     }
 }
 
-impl Visitor for Unnamed {
+impl Visitor for ExpressionColumnNames {
     const NEEDS_NAMES: bool = false;
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {

@@ -18,10 +18,10 @@ use crate::compat::min_max_bare_columns::{
 };
 use crate::compat::split_aggregate;
 
-pub(crate) struct Having;
+pub(crate) struct HavingSubquery;
 
 /// Whether a query has groups, and a condition for them.
-pub(crate) fn may_concern(select: &Select) -> bool {
+pub(crate) fn may_apply(select: &Select) -> bool {
     let has_having = |one: &OneSelect| match one {
         OneSelect::Select { group_by, .. } => {
             let having = group_by.as_ref().map(|group| group.having.is_some());
@@ -33,11 +33,11 @@ pub(crate) fn may_concern(select: &Select) -> bool {
     has_having(&select.body.select) || others.any(|part| has_having(&part.select))
 }
 
-impl Visitor for Having {
+impl Visitor for HavingSubquery {
     const CHANGES_COLUMNS: bool = true;
 
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        if !may_concern(select) {
+        if !may_apply(select) {
             return Ok(());
         }
         let mut scope = Scope::within(outer);
@@ -65,7 +65,7 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
     };
     let mut scope = Scope::within(outer);
     scope.add_from(from);
-    let mut asks = Asks {
+    let mut asks = FindSubquery {
         columns,
         found: false,
     };
@@ -88,12 +88,12 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
 }
 
 /// Looks for a query in a condition, and in what its names stand for.
-struct Asks<'c> {
+struct FindSubquery<'c> {
     columns: &'c [ResultColumn],
     found: bool,
 }
 
-impl Visitor for Asks<'_> {
+impl Visitor for FindSubquery<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -113,7 +113,7 @@ impl Visitor for Asks<'_> {
                 _ => None,
             });
             if let Some(mut named) = named {
-                let mut asks = Asks {
+                let mut asks = FindSubquery {
                     columns: &[],
                     found: false,
                 };

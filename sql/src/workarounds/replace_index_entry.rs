@@ -52,7 +52,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     let writes = |trigger: &Trigger| {
         let mut commands = trigger.commands.iter();
         trigger.event == TriggerEvent::Insert
-            && !parent_affinity::is_ours(trigger)
+            && !parent_affinity::is_internal(trigger)
             && commands
                 .any(|it| matches!(it, TriggerCmd::Insert { .. } | TriggerCmd::Update { .. }))
     };

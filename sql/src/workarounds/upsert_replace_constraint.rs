@@ -33,10 +33,10 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         return Ok(());
     };
     let table = tbl_name.name.as_str();
-    if !names_one_that_replaces(upsert, schema, table) {
+    if !targets_replace_constraint(upsert, schema, table) {
         return Ok(());
     }
-    if say_something_else(schema, table) {
+    if has_other_conflict_clauses(schema, table) {
         return Err(LimboError::ParseError(format!(
             "ON CONFLICT … DO is not possible for a constraint of {table} that says ON CONFLICT REPLACE itself, where other constraints \
              or triggers resolve conflicts in ways of their own"
@@ -46,7 +46,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     Ok(())
 }
 
-fn names_one_that_replaces(upsert: &Upsert, schema: &Schema, table: &str) -> bool {
+fn targets_replace_constraint(upsert: &Upsert, schema: &Schema, table: &str) -> bool {
     let replace = Some(ResolveType::Replace);
     let mut upserts = std::iter::successors(Some(upsert), |upsert| upsert.next.as_deref());
     upserts.any(|upsert| {
@@ -87,7 +87,7 @@ fn column(named: &SortedColumn) -> Option<&str> {
 }
 
 /// Whether OR ABORT would change what others do about conflicts.
-fn say_something_else(schema: &Schema, table: &str) -> bool {
+fn has_other_conflict_clauses(schema: &Schema, table: &str) -> bool {
     let is_other = |own: Option<ResolveType>| {
         own.is_some_and(|own| !matches!(own, ResolveType::Abort | ResolveType::Replace))
     };
@@ -97,7 +97,7 @@ fn say_something_else(schema: &Schema, table: &str) -> bool {
     let says = |trigger: &Trigger| {
         let mut commands = trigger.commands.iter();
         trigger.event == TriggerEvent::Insert
-            && !parent_affinity::is_ours(trigger)
+            && !parent_affinity::is_internal(trigger)
             && commands.any(|command| match command {
                 TriggerCmd::Insert { or_conflict, .. } | TriggerCmd::Update { or_conflict, .. } => {
                     or_conflict.is_some_and(|says| says != ResolveType::Abort)

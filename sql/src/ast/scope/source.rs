@@ -33,7 +33,7 @@ pub(crate) struct Output {
     /// The column of a table that it shows as it is.
     pub(crate) origin: Option<Origin>,
     /// It shows what a function has taken from the row of a [`max()`](super::extremes).
-    pub(super) is_beside: bool,
+    pub(super) is_bare_column: bool,
     /// It stands for any number of columns whose names are unknown.
     pub(crate) is_unknown: bool,
 }
@@ -43,7 +43,7 @@ impl Output {
         Self {
             name,
             origin: None,
-            is_beside: false,
+            is_bare_column: false,
             is_unknown: false,
         }
     }
@@ -66,7 +66,7 @@ pub(crate) struct Origin {
 }
 
 /// A column that a name means.
-pub(crate) struct Found<'s> {
+pub(crate) struct ResolvedColumn<'s> {
     /// How many queries further out it stands; 0 in the same.
     pub(crate) depth: usize,
     pub(crate) source: &'s Source,
@@ -153,18 +153,18 @@ impl Source {
             .map(|(column, name)| Output {
                 name: name.to_owned(),
                 origin: self.origin(Some(column)),
-                is_beside: self.is_beside(Some(column)),
+                is_bare_column: self.is_bare_column(Some(column)),
                 is_unknown: name == "*" && self.is_unknown(),
             })
             .collect()
     }
 
-    fn is_beside(&self, column: Option<usize>) -> bool {
+    fn is_bare_column(&self, column: Option<usize>) -> bool {
         match &self.columns {
             Columns::Of(_) => false,
             Columns::Made(outputs) => column
                 .and_then(|column| outputs.get(column))
-                .is_some_and(|output| output.is_beside),
+                .is_some_and(|output| output.is_bare_column),
         }
     }
 
@@ -185,7 +185,7 @@ impl Source {
     }
 }
 
-impl Found<'_> {
+impl ResolvedColumn<'_> {
     /// The column's name, as its table has it.
     pub(crate) fn name(&self) -> &str {
         let column = self
@@ -200,8 +200,8 @@ impl Found<'_> {
     }
 
     /// Whether it shows that column by way of a function, which does not compare as the column does.
-    pub(crate) fn is_beside(&self) -> bool {
-        self.source.is_beside(self.column)
+    pub(crate) fn is_bare_column(&self) -> bool {
+        self.source.is_bare_column(self.column)
     }
 
     /// Whether it is the rowid, by one of its names.

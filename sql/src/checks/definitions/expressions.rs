@@ -7,12 +7,12 @@ use turso_parser::ast::{
 use super::functions::{self, Call};
 use super::refuse;
 use super::syntax::width;
-use crate::ast::scope::{NOTHING, Scope, is_rowid};
+use crate::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 /// Where such an expression stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Usage {
     Check,
     Generated,
     IndexKey,
@@ -21,7 +21,7 @@ pub(super) enum Place {
 
 /// The context of an expression.
 pub(super) struct Row<'a> {
-    pub(super) place: Place,
+    pub(super) place: Usage,
     pub(super) table: &'a Name,
     /// None if the definition does not list them.
     pub(super) columns: Option<&'a [ColumnDefinition]>,
@@ -34,9 +34,9 @@ pub(super) fn index(table: &Name, key: &[SortedColumn], condition: Option<&Expr>
         columns: None,
     };
     for column in key {
-        row(Place::IndexKey).check_expr(&column.expr)?;
+        row(Usage::IndexKey).check_expr(&column.expr)?;
     }
-    condition.map_or(Ok(()), |it| row(Place::IndexCondition).check_expr(it))
+    condition.map_or(Ok(()), |it| row(Usage::IndexCondition).check_expr(it))
 }
 
 /// The engine also accepts locales, which stock SQLite cannot compare by.
@@ -50,29 +50,29 @@ pub(super) fn collation(name: &Name) -> Result {
 impl Row<'_> {
     pub(super) fn check_expr(mut self, expr: &Expr) -> Result {
         same_width(expr, &Expr::Literal(Literal::Null))?;
-        visit::expr(&mut expr.clone(), &Scope::of(&NOTHING), &mut self)
+        visit::expr(&mut expr.clone(), &Scope::of(&EMPTY_SCHEMA), &mut self)
     }
 
     fn prohibited(&self, what: &str) -> Result {
         let place = match self.place {
-            Place::Check => "CHECK constraints",
-            Place::Generated => "generated columns",
-            Place::IndexKey => "index expressions",
-            Place::IndexCondition => "partial index WHERE clauses",
+            Usage::Check => "CHECK constraints",
+            Usage::Generated => "generated columns",
+            Usage::IndexKey => "index expressions",
+            Usage::IndexCondition => "partial index WHERE clauses",
         };
         refuse(format!("{what} prohibited in {place}"))
     }
 
     fn volatile(&self) -> Result {
         match self.place {
-            Place::Check => Ok(()),
+            Usage::Check => Ok(()),
             _ => self.prohibited("non-deterministic functions"),
         }
     }
 
     fn has_column(&self, name: &Name) -> bool {
         let name = name.as_str();
-        self.place == Place::Check && is_rowid(name)
+        self.place == Usage::Check && is_rowid(name)
             || self.columns.is_none_or(|columns| {
                 let mut columns = columns.iter();
                 columns.any(|column| column.col_name.as_str().eq_ignore_ascii_case(name))
@@ -88,8 +88,8 @@ impl Row<'_> {
             ));
         }
         match self.place {
-            Place::Check | Place::IndexCondition => Ok(()),
-            Place::Generated | Place::IndexKey => self.prohibited("the \".\" operator"),
+            Usage::Check | Usage::IndexCondition => Ok(()),
+            Usage::Generated | Usage::IndexKey => self.prohibited("the \".\" operator"),
         }
     }
 
@@ -135,7 +135,7 @@ impl Row<'_> {
             );
         }
         // SQLite accepts this constraint, and then fails on every row that it checks.
-        if self.place == Place::Check && reads_clock(name, arguments) {
+        if self.place == Usage::Check && reads_clock(name, arguments) {
             return refuse(format!(
                 "non-deterministic use of {}() in a CHECK constraint",
                 name.to_ascii_lowercase()

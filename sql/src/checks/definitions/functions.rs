@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-const MANY: usize = usize::MAX;
+const VARIADIC: usize = usize::MAX;
 
 /// Deterministic scalar functions, by their number of arguments. `regexp` and `soundex` are part of the `sqlite3` shell.
 const DETERMINISTIC: [(RangeInclusive<usize>, &str); 9] = [
@@ -23,10 +23,10 @@ const DETERMINISTIC: [(RangeInclusive<usize>, &str); 9] = [
     ),
     (2..=3, "like substr substring"),
     (3..=3, "replace"),
-    (1..=MANY, "concat"),
-    (2..=MANY, "coalesce concat_ws if iif max min"),
+    (1..=VARIADIC, "concat"),
+    (2..=VARIADIC, "coalesce concat_ws if iif max min"),
     (
-        0..=MANY,
+        0..=VARIADIC,
         "char date datetime format json_array json_extract json_insert json_object json_remove json_replace json_set jsonb_array \
          jsonb_extract jsonb_insert jsonb_object jsonb_remove jsonb_replace jsonb_set julianday printf strftime time unixepoch",
     ),

@@ -7,7 +7,7 @@ use turso_parser::ast::{
 };
 
 use super::{refuse, without_nulls_order};
-use crate::ast::scope::{NOTHING, Scope};
+use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{properties, triggers};
 
@@ -84,7 +84,7 @@ fn runs_into_word(number: &Lexeme<'_>, dot: &Lexeme<'_>, word: &Lexeme<'_>) -> b
 
 /// Checks the tree of a definition. Only a temporary object may name the database `temp`.
 pub(super) fn tree(stmt: &Stmt, is_temporary: bool) -> Result {
-    let scope = Scope::of(&NOTHING);
+    let scope = Scope::of(&EMPTY_SCHEMA);
     let syntax = |kind: &str, name: &QualifiedName| Syntax {
         object: format!("{kind} {}", name.name.as_str()),
         is_temporary,

@@ -6,9 +6,9 @@ use turso_parser::ast::{
     SortedColumn, TableConstraint, TypeSize,
 };
 
-use super::expressions::{self, Place, Row};
+use super::expressions::{self, Row, Usage};
 use super::{MAX_COLUMNS, refuse, without_nulls_order};
-use crate::ast::scope::{NOTHING, Scope};
+use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(super) struct Table<'a> {
@@ -35,7 +35,7 @@ impl Table<'_> {
         self.keys()
     }
 
-    fn expression(&self, place: Place, expr: &Expr) -> Result {
+    fn expression(&self, place: Usage, expr: &Expr) -> Result {
         let row = Row {
             place,
             table: self.name,
@@ -55,13 +55,13 @@ impl Table<'_> {
                 order,
                 ..
             } => counts(is_integer(column) && *order != Some(SortOrder::Desc)),
-            ColumnConstraint::Check { expr, .. } => self.expression(Place::Check, expr),
-            ColumnConstraint::Generated { expr, .. } => self.expression(Place::Generated, expr),
+            ColumnConstraint::Check { expr, .. } => self.expression(Usage::Check, expr),
+            ColumnConstraint::Generated { expr, .. } => self.expression(Usage::Generated, expr),
             ColumnConstraint::Collate { collation_name } => expressions::collation(collation_name),
             // Without parentheses, a name is a string.
             ColumnConstraint::Default(value) if matches!(**value, Expr::Parenthesized(_)) => {
                 let mut constant = Constant(&column.col_name);
-                visit::expr(&mut value.clone(), &Scope::of(&NOTHING), &mut constant)
+                visit::expr(&mut value.clone(), &Scope::of(&EMPTY_SCHEMA), &mut constant)
             }
             _ => Ok(()),
         })
@@ -101,7 +101,7 @@ impl Table<'_> {
                     _ => Ok(()),
                 })
             }
-            TableConstraint::Check { expr, .. } => self.expression(Place::Check, expr),
+            TableConstraint::Check { expr, .. } => self.expression(Usage::Check, expr),
             TableConstraint::ForeignKey { columns, .. } => {
                 let mut names = columns.iter().map(|column| column.col_name.as_str());
                 match names.find(|name| self.find(name).is_none()) {

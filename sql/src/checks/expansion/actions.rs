@@ -12,7 +12,7 @@ use turso_parser::ast::{
     InsertBody, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
 
-use super::{COMMAND, Measure, Place, Size, refuse};
+use super::{COMMAND, Context, Measure, Size, refuse};
 use crate::ast::tables::replaces_always;
 use crate::ast::visit::Result;
 use crate::ast::work_limit;
@@ -207,9 +207,9 @@ impl<'a> Search<'a> {
     fn trigger(&mut self, owner: &'a Schema, trigger: &Arc<Trigger>) -> Result {
         let address = Arc::as_ptr(trigger).addr();
         let main_only = !self.is_temporary(owner);
-        let place = Place {
+        let place = Context {
             main_only,
-            ..Place::default()
+            ..Context::default()
         };
         let size = match self.bodies.get(&address) {
             Some(size) => *size,

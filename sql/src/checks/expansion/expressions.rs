@@ -7,7 +7,7 @@ use turso_parser::ast::{
 };
 
 use super::queries::Sources;
-use super::{COMMAND, Measure, Place, Size};
+use super::{COMMAND, Context, Measure, Size};
 use crate::ast::patterns;
 use crate::ast::visit::Result;
 
@@ -15,7 +15,7 @@ impl Measure<'_> {
     pub(super) fn each<'e>(
         &mut self,
         exprs: impl IntoIterator<Item = &'e Expr>,
-        place: Place<'_>,
+        place: Context<'_>,
     ) -> Result<Size> {
         let mut size = Size::default();
         for expr in exprs {
@@ -24,11 +24,11 @@ impl Measure<'_> {
         Ok(size)
     }
 
-    pub(super) fn expr(&mut self, expr: &Expr, place: Place<'_>) -> Result<Size> {
+    pub(super) fn expr(&mut self, expr: &Expr, place: Context<'_>) -> Result<Size> {
         self.deeper(1, |this| this.operands(expr, place))
     }
 
-    fn operands(&mut self, expr: &Expr, place: Place<'_>) -> Result<Size> {
+    fn operands(&mut self, expr: &Expr, place: Context<'_>) -> Result<Size> {
         let column = Size {
             names: 1,
             ..Size::default()
@@ -120,7 +120,7 @@ impl Measure<'_> {
         Ok(size)
     }
 
-    fn tail(&mut self, tail: &FunctionTail, place: Place<'_>) -> Result<Size> {
+    fn tail(&mut self, tail: &FunctionTail, place: Context<'_>) -> Result<Size> {
         let mut size = self.each(tail.filter_clause.as_deref(), place)?;
         if let Some(Over::Window(window)) = tail.over_clause.as_deref() {
             size.add(self.window(window, place)?);
@@ -128,7 +128,7 @@ impl Measure<'_> {
         Ok(size)
     }
 
-    pub(super) fn window(&mut self, window: &Window, place: Place<'_>) -> Result<Size> {
+    pub(super) fn window(&mut self, window: &Window, place: Context<'_>) -> Result<Size> {
         let frames = window.frame_clause.iter();
         let bounds = frames.flat_map(|frame| std::iter::once(&frame.start).chain(&frame.end));
         let bounds = bounds.filter_map(|bound| match bound {
@@ -140,7 +140,11 @@ impl Measure<'_> {
         self.each(all.map(|it| &**it), place)
     }
 
-    pub(super) fn returning(&mut self, columns: &[ResultColumn], place: Place<'_>) -> Result<Size> {
+    pub(super) fn returning(
+        &mut self,
+        columns: &[ResultColumn],
+        place: Context<'_>,
+    ) -> Result<Size> {
         let shown = columns.iter().filter_map(|column| match column {
             ResultColumn::Expr(expr, _) => Some(&**expr),
             ResultColumn::Star | ResultColumn::TableStar(_) => None,
@@ -154,7 +158,7 @@ impl Measure<'_> {
         sets: &[Set],
         from: Option<&FromClause>,
         condition: Option<&Expr>,
-        place: Place<'_>,
+        place: Context<'_>,
     ) -> Result<Size> {
         let mut size = self.each(condition, place)?;
         for set in sets {
@@ -173,7 +177,7 @@ impl Measure<'_> {
         Ok(size)
     }
 
-    pub(super) fn upserts(&mut self, first: Option<&Upsert>, place: Place<'_>) -> Result<Size> {
+    pub(super) fn upserts(&mut self, first: Option<&Upsert>, place: Context<'_>) -> Result<Size> {
         let mut size = Size::default();
         for upsert in std::iter::successors(first, |upsert| upsert.next.as_deref()) {
             if let Some(index) = &upsert.index {
@@ -192,7 +196,7 @@ impl Measure<'_> {
         &mut self,
         when: Option<&Expr>,
         commands: &[TriggerCmd],
-        place: Place<'_>,
+        place: Context<'_>,
     ) -> Result<Size> {
         let mut size = self.each(when, place)?;
         for command in commands {
@@ -238,6 +242,6 @@ impl Measure<'_> {
                 TableConstraint::Check { expr, .. } => Some(&**expr),
                 _ => None,
             });
-        self.each(of_columns.chain(of_table), Place::default())
+        self.each(of_columns.chain(of_table), Context::default())
     }
 }

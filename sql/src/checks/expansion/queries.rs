@@ -7,7 +7,7 @@ use turso_parser::ast::{
     OneSelect, QualifiedName, ResultColumn, Select, SelectTable, SortedColumn, With,
 };
 
-use super::{Aliases, Defined, IN_FROM, Measure, Place, QUERY, Size, TABLE, refuse};
+use super::{Aliases, Context, Ctes, IN_FROM, Measure, QUERY, Size, TABLE, refuse};
 use crate::ast::properties;
 use crate::ast::scope::MAX_COLUMNS;
 use crate::ast::visit::Result;
@@ -34,18 +34,18 @@ impl Measure<'_> {
     pub(super) fn with(
         &mut self,
         with: Option<&With>,
-        outer: Place<'_>,
-        act: impl FnOnce(&mut Self, Place<'_>) -> Result<Size>,
+        outer: Context<'_>,
+        act: impl FnOnce(&mut Self, Context<'_>) -> Result<Size>,
     ) -> Result<Size> {
         let Some(with) = with else {
             return act(self, outer);
         };
         let tables = with.ctes.iter().map(|table| (table, Cell::new(None)));
-        let defined = Defined {
+        let defined = Ctes {
             tables: tables.collect(),
             outer,
         };
-        let place = Place {
+        let place = Context {
             defined: Some(&defined),
             ..outer
         };
@@ -63,7 +63,7 @@ impl Measure<'_> {
         &mut self,
         table: &CommonTableExpr,
         known: &Cell<Option<Size>>,
-        place: Place<'_>,
+        place: Context<'_>,
     ) -> Result<Size> {
         if let Some(size) = known.get() {
             return Ok(size);
@@ -76,8 +76,8 @@ impl Measure<'_> {
         Ok(size)
     }
 
-    pub(super) fn select(&mut self, query: &Select, outer: Place<'_>) -> Result<Size> {
-        let parts = |this: &mut Self, place: Place<'_>| {
+    pub(super) fn select(&mut self, query: &Select, outer: Context<'_>) -> Result<Size> {
+        let parts = |this: &mut Self, place: Context<'_>| {
             let mut size = this.member(&query.body.select, &query.order_by, place)?;
             for part in &query.body.compounds {
                 size.add(this.member(&part.select, &[], place)?);
@@ -107,7 +107,7 @@ impl Measure<'_> {
         &mut self,
         one: &OneSelect,
         order_by: &[SortedColumn],
-        place: Place<'_>,
+        place: Context<'_>,
     ) -> Result<Size> {
         self.written += QUERY;
         let mut size = Size::of(QUERY);
@@ -169,7 +169,7 @@ impl Measure<'_> {
                 ..Size::of(starred as u64)
             });
         }
-        let place = Place {
+        let place = Context {
             aliases: Some(&aliases),
             ..place
         };
@@ -202,7 +202,7 @@ impl Measure<'_> {
     pub(super) fn from<'f>(
         &mut self,
         from: &'f FromClause,
-        place: Place<'_>,
+        place: Context<'_>,
         sources: &mut Sources<'f>,
     ) -> Result<Size> {
         let mut size = self.source(&from.select, place, sources)?;
@@ -228,7 +228,7 @@ impl Measure<'_> {
     fn source<'f>(
         &mut self,
         table: &'f SelectTable,
-        place: Place<'_>,
+        place: Context<'_>,
         sources: &mut Sources<'f>,
     ) -> Result<Size> {
         let size = match table {
@@ -248,21 +248,21 @@ impl Measure<'_> {
     }
 
     /// A table, view or common table expression, by its name.
-    pub(super) fn table(&mut self, name: &QualifiedName, place: Place<'_>) -> Result<Size> {
+    pub(super) fn table(&mut self, name: &QualifiedName, place: Context<'_>) -> Result<Size> {
         self.written += TABLE;
         let mut size = self.named(name, place)?;
         size.add(Size::of(TABLE + size.columns as u64));
         Ok(size)
     }
 
-    fn named(&mut self, name: &QualifiedName, place: Place<'_>) -> Result<Size> {
+    fn named(&mut self, name: &QualifiedName, place: Context<'_>) -> Result<Size> {
         let called = name.name.as_str();
         let mut next = place.defined.filter(|_| name.namespace.is_none());
         while let Some(defined) = next {
             let is_it =
                 |table: &CommonTableExpr| table.tbl_name.as_str().eq_ignore_ascii_case(called);
             if let Some((table, known)) = defined.tables.iter().find(|(table, _)| is_it(table)) {
-                let place = Place {
+                let place = Context {
                     defined: Some(defined),
                     ..defined.outer
                 };
@@ -290,9 +290,9 @@ impl Measure<'_> {
         }
         // A circular view is refused when it is expanded.
         self.views.insert(key.clone(), Size::default());
-        let place = Place {
+        let place = Context {
             main_only,
-            ..Place::default()
+            ..Context::default()
         };
         let size = self.select(&view.select_stmt, place)?.inside(IN_FROM);
         self.admit(size, Some(&name.name))?;

@@ -2,7 +2,7 @@
 
 use turso_parser::ast::{Expr, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable};
 
-use crate::ast::scope::{NOTHING, Scope};
+use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, properties};
 
@@ -16,7 +16,7 @@ pub(crate) fn rename_table(select: &mut Select, old: &str, new: &Name, is_hidden
             qualifies: false,
         }],
     };
-    visit::select(select, &Scope::of(&NOTHING), &mut renamed)
+    visit::select(select, &Scope::of(&EMPTY_SCHEMA), &mut renamed)
 }
 
 struct Renamed<'a> {

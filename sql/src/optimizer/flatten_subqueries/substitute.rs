@@ -9,12 +9,12 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 /// The columns of subqueries that go, by the subqueries' names.
-pub(super) type Gone = HashMap<String, Vec<(String, Expr)>>;
+pub(super) type Flattened = HashMap<String, Vec<(String, Expr)>>;
 
 /// Puts the expressions of columns in their places.
-struct PutIn<'g>(&'g Gone);
+struct Substitute<'g>(&'g Flattened);
 
-impl PutIn<'_> {
+impl Substitute<'_> {
     fn meaning(&self, expr: &Expr) -> Option<&Expr> {
         let Expr::Qualified(table, column) = expr else {
             return None;
@@ -25,7 +25,7 @@ impl PutIn<'_> {
     }
 }
 
-impl Visitor for PutIn<'_> {
+impl Visitor for Substitute<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
@@ -38,8 +38,8 @@ impl Visitor for PutIn<'_> {
 }
 
 /// Writes the columns of subqueries that go as what they are.
-pub(super) fn put_in(one: &mut OneSelect, gone: &Gone, scope: &Scope<'_>) -> Result {
-    let mut put = PutIn(gone);
+pub(super) fn substitute(one: &mut OneSelect, gone: &Flattened, scope: &Scope<'_>) -> Result {
+    let mut put = Substitute(gone);
     if let OneSelect::Select { columns, .. } = one {
         for column in columns {
             if let ResultColumn::Expr(expr, alias) = column
@@ -62,16 +62,16 @@ pub(super) fn put_in(one: &mut OneSelect, gone: &Gone, scope: &Scope<'_>) -> Res
 }
 
 /// The same for ORDER BY, before the columns of the result change: a term that is one of them is its place.
-pub(super) fn put_in_order(
+pub(super) fn substitute_in_order(
     one: &mut OneSelect,
     order_by: &mut Vec<SortedColumn>,
-    gone: &Gone,
+    gone: &Flattened,
     scope: &Scope<'_>,
 ) -> Result {
     let OneSelect::Select { columns, .. } = one else {
         return Ok(());
     };
-    let mut put = PutIn(gone);
+    let mut put = Substitute(gone);
     let mut terms = Vec::with_capacity(order_by.len());
     for mut term in std::mem::take(order_by) {
         match put.meaning(&term.expr) {

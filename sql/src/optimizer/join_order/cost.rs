@@ -167,7 +167,7 @@ impl<'j> Plan<'j> {
             }
             // A group may be large, and would be worked out anew for each row that asks for it.
             Rows::Subquery { is_of_tables, .. } if *is_of_tables || self.is_by_keys() => {
-                let inside = terms.iter().find(|term| term.goes_inside);
+                let inside = terms.iter().find(|term| term.can_push_down);
                 ways.extend(inside.map(|term| Step {
                     by: vec![term],
                     built: 0.0,

@@ -40,7 +40,7 @@ pub(super) struct Source {
     /// How many conditions are about nothing else.
     pub(super) filters: i32,
     /// The engine may find its rows in ways that no term tells of.
-    pub(super) has_other_ways: bool,
+    pub(super) has_other_access_paths: bool,
 }
 
 /// Where the rows of a source come from.
@@ -69,7 +69,7 @@ pub(super) struct Term {
     /// It follows from others, and is not written down.
     pub(super) is_implied: bool,
     /// Indexes inside of the subquery answer it.
-    pub(super) goes_inside: bool,
+    pub(super) can_push_down: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,8 +126,12 @@ impl Join {
             } = table
             {
                 for term in source.terms.iter_mut().filter(|term| term.needs != 0) {
-                    term.goes_inside =
-                        subquery_to_lateral::may_ask(push, select, &source.name, &term.condition)?;
+                    term.can_push_down = subquery_to_lateral::may_correlate(
+                        push,
+                        select,
+                        &source.name,
+                        &term.condition,
+                    )?;
                 }
             }
         }
@@ -174,7 +178,7 @@ impl Join {
             rows,
             terms: Vec::new(),
             filters: 0,
-            has_other_ways: false,
+            has_other_access_paths: false,
         });
         Ok(true)
     }
@@ -231,7 +235,7 @@ impl Join {
             // The engine may find it by the right side of a LEFT JOIN, which comes last here.
             let follows_left = !source.is_left && about & !chooses != 0;
             let table = push.tables.table(&source.name);
-            source.has_other_ways |= follows_left
+            source.has_other_access_paths |= follows_left
                 || table.is_some_and(|table| {
                     let mut indexes = push.schema.get_indices(MAIN, table.get_name());
                     has_choices(condition, push)
@@ -253,7 +257,7 @@ impl Join {
                 && source.bit & chooses & !needs != 0
             {
                 if !values.iter().all(is_found) {
-                    source.has_other_ways |= push.tables.is_indexed(column, push.schema);
+                    source.has_other_access_paths |= push.tables.is_indexed(column, push.schema);
                     continue;
                 }
                 source.terms.push(Term {
@@ -262,7 +266,7 @@ impl Join {
                     test,
                     needs,
                     is_implied,
-                    goes_inside: false,
+                    can_push_down: false,
                 });
             }
         }

@@ -7,7 +7,7 @@ use turso_parser::ast::{
 };
 
 use super::scope::{Column, Frame, Source};
-use super::{Names, Shown, unclear};
+use super::{ColumnNaming, Names, ambiguous};
 use crate::ast::visit::Result;
 use crate::ast::{from_clause, properties, tables};
 use crate::context::temporary;
@@ -76,10 +76,10 @@ impl Names<'_> {
             }
             let sources = frame.sources.get_mut(first..).unwrap_or_default();
             let Some((left, [right])) = sources.split_at_mut_checked(right - first) else {
-                return unclear();
+                return ambiguous();
             };
             if is_one_sided {
-                return unclear();
+                return ambiguous();
             }
             let shared: Vec<Name> = match join.constraint.take() {
                 Some(JoinConstraint::Using(columns)) => columns,
@@ -94,7 +94,7 @@ impl Names<'_> {
             for name in &shared {
                 let is_it = |column: &&mut Column| column.name.eq_ignore_ascii_case(name.as_str());
                 let Some(column) = right.columns.iter_mut().find(is_it) else {
-                    return unclear();
+                    return ambiguous();
                 };
                 column.is_merged = true;
             }
@@ -118,12 +118,12 @@ impl Names<'_> {
     ) -> Result {
         if let SelectTable::Sub(group, alias) = table {
             if alias.is_some() || group.joins.is_empty() {
-                return unclear();
+                return ambiguous();
             }
             return self.tables(group, outer, frame, called);
         }
         let Some((was, name)) = called.next() else {
-            return unclear();
+            return ambiguous();
         };
         let made = |columns: Vec<String>| {
             let columns = columns.into_iter().map(|name| Column {
@@ -138,7 +138,7 @@ impl Names<'_> {
                 select,
                 lateral: false,
                 ..
-            } => made(self.select(select, outer, Shown::Apart(&[]))?),
+            } => made(self.select(select, outer, ColumnNaming::Unique(&[]))?),
             SelectTable::Table(table_name, alias, indexed) => {
                 let defined = match table_name.namespace {
                     None => outer.definition(table_name.name.as_str()),
@@ -146,7 +146,7 @@ impl Names<'_> {
                 };
                 if let Some((definition, place)) = defined {
                     if indexed.is_some() {
-                        return unclear();
+                        return ambiguous();
                     }
                     if let Some(kept) = &definition.kept {
                         table_name.name = kept.clone();
@@ -167,7 +167,7 @@ impl Names<'_> {
                 }
             }
             SelectTable::TableCall(table_name, ..) => self.of_the_schema(table_name)?,
-            SelectTable::Select { .. } | SelectTable::Sub(..) => return unclear(),
+            SelectTable::Select { .. } | SelectTable::Sub(..) => return ambiguous(),
         };
         frame.sources.push(Source {
             was,
@@ -180,7 +180,7 @@ impl Names<'_> {
 
     fn of_the_schema(&self, name: &QualifiedName) -> Result<(Vec<Column>, bool)> {
         let Some(table) = temporary::table(self.schema, name, false) else {
-            return unclear();
+            return ambiguous();
         };
         let has_rowid = match &*table {
             Table::BTree(table) => tables::has_rowid(table),
@@ -195,7 +195,7 @@ impl Names<'_> {
         });
         match columns.collect() {
             Some(columns) => Ok((columns, has_rowid)),
-            None => unclear(),
+            None => ambiguous(),
         }
     }
 
@@ -211,13 +211,13 @@ impl Names<'_> {
                 Some(JoinConstraint::Using(shared)) => {
                     let left = frame.sources.get(first..right).unwrap_or_default();
                     let Some(right) = frame.sources.get(right) else {
-                        return unclear();
+                        return ambiguous();
                     };
                     let mut condition = None;
                     for name in shared {
                         let left = left.iter().find_map(|source| source.qualified(name));
                         let (Some(left), Some(right)) = (left, right.qualified(name)) else {
-                            return unclear();
+                            return ambiguous();
                         };
                         let is_same = Expr::Binary(left, Operator::Equals, right);
                         condition = properties::both(condition, Some(Box::new(is_same)));

@@ -7,14 +7,14 @@ use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Materialized, Name, QualifiedName, Select, SelectTable, With};
 
 use super::scope::{Definition, Frame};
-use super::{Names, Shown, unclear};
+use super::{ColumnNaming, Names, ambiguous};
 use crate::ast::from_clause;
 use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 /// How many subqueries may come of the tables that WITHs define.
-const MOST_COPIES: usize = 512;
+const MAX_COPIES: usize = 512;
 
 /// How often tables are named in a query, by their names in small letters.
 #[derive(Debug, Default, Clone)]
@@ -114,7 +114,7 @@ impl Names<'_> {
             if let Some(built) = built.get_mut(at)
                 && !stays
             {
-                *built = uses.min(MOST_COPIES);
+                *built = uses.min(MAX_COPIES);
             }
             let kept = stays.then(|| {
                 let mut name = self.unique(&text.tbl_name);
@@ -138,7 +138,7 @@ impl Names<'_> {
                 continue;
             };
             let mut text = definition.text.clone();
-            self.select(&mut text.select, frame, Shown::Apart(&text.columns))?;
+            self.select(&mut text.select, frame, ColumnNaming::Unique(&text.columns))?;
             text.tbl_name = name.clone();
             kept.push(text);
         }
@@ -159,10 +159,10 @@ impl Names<'_> {
         mut select: Select,
     ) -> Result<(Select, Vec<String>)> {
         self.copies += 1;
-        if self.copies > MOST_COPIES || definition.is_open.replace(true) {
-            return unclear();
+        if self.copies > MAX_COPIES || definition.is_open.replace(true) {
+            return ambiguous();
         }
-        let shown = Shown::Apart(&definition.text.columns);
+        let shown = ColumnNaming::Unique(&definition.text.columns);
         let columns = self.select(&mut select, frame, shown)?;
         definition.is_open.set(false);
         Ok((select, columns))

@@ -4,7 +4,7 @@ use std::cell::{Cell, OnceCell};
 
 use turso_parser::ast::{CommonTableExpr, Expr, Name};
 
-use super::unclear;
+use super::ambiguous;
 use crate::ast::scope::is_rowid;
 use crate::ast::visit::Result;
 
@@ -83,7 +83,7 @@ impl<'a> Frame<'a> {
                 continue;
             }
             if found.replace((source, one.name.clone())).is_some() {
-                return unclear();
+                return ambiguous();
             }
         }
         if let Some((source, column)) = found {
@@ -93,7 +93,7 @@ impl<'a> Frame<'a> {
             && let Some(source) = self.sources.iter().find(is_asked)
         {
             if tables > 1 || !source.has_rowid {
-                return unclear();
+                return ambiguous();
             }
             return Ok(Expr::Qualified(source.name.clone(), column.clone()));
         }
@@ -104,7 +104,7 @@ impl<'a> Frame<'a> {
         }
         match self.outer {
             Some(outer) => outer.meaning(table, column),
-            None => unclear(),
+            None => ambiguous(),
         }
     }
 

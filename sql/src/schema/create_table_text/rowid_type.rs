@@ -8,9 +8,9 @@
 //! SQLite ignores quotes around the type, and takes a type with a length for another one. The engine does the opposite in both cases,
 //! so the two would disagree on whether the key has an index. The stored spelling means the same to both.
 
-use super::{Edits, Part, Word, WrittenTable};
+use super::{Edits, Part, TableText, Word};
 
-pub(super) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) {
+pub(super) fn edit(table: &TableText<'_>, edits: &mut Edits) {
     let mut options = table.options.iter().flat_map(Part::outer);
     let has_rowid = !options.any(|word| word.is("without"));
     let Some(column) = only_key_column(table) else {
@@ -39,7 +39,7 @@ pub(super) fn edit(table: &WrittenTable<'_>, edits: &mut Edits) {
 }
 
 /// The word without its quotes, separated from its neighbours.
-fn bare(table: &WrittenTable<'_>, word: &Word<'_>) -> String {
+fn bare(table: &TableText<'_>, word: &Word<'_>) -> String {
     let is_in_word = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii();
     let gap = |neighbour: &str| match neighbour.starts_with(is_in_word) {
         true => " ",
@@ -51,7 +51,7 @@ fn bare(table: &WrittenTable<'_>, word: &Word<'_>) -> String {
 }
 
 /// The column of a primary key that has only one.
-fn only_key_column<'w, 't>(table: &'w WrittenTable<'t>) -> Option<&'w Part<'t>> {
+fn only_key_column<'w, 't>(table: &'w TableText<'t>) -> Option<&'w Part<'t>> {
     let primary = |part: &'w Part<'t>| part.outer().find(|word| word.is("primary"));
     let mut columns = table.columns.iter();
     if let Some(column) = columns.clone().find(|column| primary(column).is_some()) {
