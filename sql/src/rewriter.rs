@@ -1,4 +1,4 @@
-//! The rewrites by themselves, for tests, and for whoever wonders what becomes of a statement.
+//! The rule pipeline on its own, for tests and for inspecting how a statement is rewritten.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::dialect::{self, SessionContext};
 use crate::error::Error;
 use crate::rule::RuleInfo;
 
-/// Says what the engine compiles in place of statements where a certain schema holds.
+/// Shows the SQL that the engine compiles for a statement, given a schema.
 ///
 /// ```
 /// let rewriter = ferrolite_sql::Rewriter::new(&["CREATE TABLE t(a)"])?;
@@ -27,10 +27,10 @@ impl fmt::Debug for Rewriter {
 }
 
 impl Rewriter {
-    /// Where these statements have made the schema, in a database in memory.
+    /// Creates an in-memory database and runs the statements of `schema` in it.
     ///
     /// # Errors
-    /// What the engine says of them.
+    /// Returns the error of the first statement that fails.
     pub fn new(schema: &[&str]) -> Result<Self, Error> {
         let engine = open_engine(Arc::new(MemoryIO::new()), ":memory:")?;
         let client = SessionContext::new(connect(&engine)?, Arc::default());
@@ -41,10 +41,11 @@ impl Rewriter {
         Ok(Self(client))
     }
 
-    /// What is compiled in place of the first statement of `sql`, in words. None if there is no statement.
+    /// Returns the SQL that is compiled for the first statement of `sql`, or `None` if there is no statement.
     ///
     /// # Errors
-    /// When it does not parse, or is refused. What else is wrong with it is found when it is compiled.
+    /// Returns an error if the statement does not parse or a rule rejects it. Errors that only compilation detects are
+    /// not reported.
     pub fn rewrite(&self, sql: &str) -> Result<Option<String>, Error> {
         self.0.rewrite(sql)
     }

@@ -240,14 +240,14 @@ fn contains(program: &PreparedProgram, wanted: impl Fn(&Insn) -> bool) -> bool {
     program.insns.iter().any(|(insn, _)| wanted(insn))
 }
 
-/// A query that runs while a statement does, as a part of that.
+/// Prepares a query that runs as part of the current statement.
 pub(crate) fn part(connection: &Arc<Connection>, query: &str) -> Result<Statement, LimboError> {
     let statement = connection.prepare_internal(query)?;
     let journal = &statement
         .get_program()
         .prepared()
         .needs_stmt_subtransactions;
-    // It only reads, and has nothing of its own to undo.
+    // The query only reads, so it needs no statement journal.
     journal.store(false, Ordering::Relaxed);
     Ok(statement)
 }

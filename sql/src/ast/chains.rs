@@ -1,11 +1,11 @@
-//! Splits and builds chains of AND and OR.
+//! Conjunctions and disjunctions: splitting them into terms, and building them with a low depth.
 
 use turso_parser::ast::{Expr, Operator};
 
-/// Chains up to this length stay as they are.
+/// Chains up to this length are not balanced.
 pub(crate) const MAX_FLAT_TERMS: usize = 32;
 
-/// What an operator joins, also inside of brackets.
+/// Returns the operands of a chain of `operator`, looking through parentheses.
 pub(crate) fn terms(whole: Expr, operator: Operator) -> Vec<Expr> {
     let (mut rest, mut found) = (vec![whole], Vec::new());
     while let Some(next) = rest.pop() {
@@ -31,7 +31,8 @@ fn is_chain(list: &[Box<Expr>], operator: Operator) -> bool {
     }
 }
 
-/// Joins conditions by AND or OR. The tree of many is low, and its text means what the tree does.
+/// Joins conditions with AND or OR. A long chain is balanced, and parentheses are added so that its SQL parses to the
+/// same AST.
 pub(crate) fn chain(terms: Vec<Expr>, operator: Operator) -> Option<Expr> {
     let bracketed = terms.into_iter().map(|term| match term {
         Expr::Binary(_, Operator::And | Operator::Or, _) => {

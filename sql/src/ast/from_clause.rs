@@ -4,7 +4,7 @@ use turso_parser::ast::{FromClause, OneSelect, Select, SelectTable};
 
 use super::properties;
 
-/// What a FROM takes its rows from, also inside of brackets.
+/// Calls `act` for each table or subquery of a FROM clause, including those in parenthesized joins.
 pub(crate) fn tables(from: &mut FromClause, act: &mut impl FnMut(&mut SelectTable)) {
     let joined = from.joins.iter_mut().map(|join| &mut join.table);
     for table in std::iter::once(&mut from.select).chain(joined) {
@@ -15,7 +15,7 @@ pub(crate) fn tables(from: &mut FromClause, act: &mut impl FnMut(&mut SelectTabl
     }
 }
 
-/// The FROMs of a query, without those of the queries inside.
+/// Returns the FROM clauses of a query, without those of its subqueries.
 pub(crate) fn froms(select: &mut Select) -> impl Iterator<Item = &mut FromClause> {
     properties::members(select).filter_map(|part| match part {
         OneSelect::Select { from, .. } => from.as_mut(),

@@ -4,7 +4,7 @@ use turso_parser::ast::Expr;
 
 use crate::functions::{BESIDE, Extreme};
 
-/// The column whose value [`BESIDE`] takes from a row, if the expression is that.
+/// Returns the bare column that a call of [`BESIDE`] stands in for, if the expression is such a call.
 pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
     fn arguments(expr: &Expr) -> Option<(&str, &[Box<Expr>])> {
         match expr {
@@ -41,7 +41,7 @@ pub(crate) fn extreme(expr: &Expr) -> Option<Extreme> {
     }
 }
 
-/// Whether a comparison may change the value for the next one.
+/// Whether the expression is a CASE in which one comparison may convert the base value for the next.
 pub(crate) fn case_converts_base(expr: &Expr) -> bool {
     let Expr::Case {
         base: Some(base),

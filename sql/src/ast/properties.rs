@@ -1,4 +1,4 @@
-//! What kind of thing a query or an expression is, and small steps in building them.
+//! Properties of queries and expressions, and small builders for ASTs.
 
 use std::collections::HashSet;
 
@@ -17,11 +17,11 @@ use crate::functions;
 
 pub(crate) const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// The join whose tables are asked in the order in which they stand.
+/// The join operator that fixes the join order.
 pub(crate) const CROSS: JoinOperator =
     JoinOperator::TypedJoin(Some(JoinType::INNER.union(JoinType::CROSS)));
 
-/// Functions that need not say the same when they are asked twice.
+/// Functions that may return a different value on each call.
 const VOLATILE: [&str; 5] = [
     "random",
     "randomblob",
@@ -30,22 +30,22 @@ const VOLATILE: [&str; 5] = [
     "last_insert_rowid",
 ];
 
-/// What there is in an expression. Names have to be [certain](crate::optimizer::qualify_names).
+/// What an expression contains. Names must be [qualified](crate::optimizer::qualify_names).
 #[derive(Debug, Default)]
 pub(crate) struct ExprProperties {
-    /// An aggregate of the query that the expression is in.
+    /// An aggregate of the query that contains the expression.
     pub(crate) aggregates: bool,
     pub(crate) windows: bool,
-    /// Something that is not the same each time, or not known.
+    /// A function that is nondeterministic or unknown.
     pub(crate) volatile: bool,
     pub(crate) queries: bool,
     pub(crate) collates: bool,
-    /// A WITH.
+    /// A WITH clause.
     pub(crate) defines: bool,
-    /// The tables whose columns it has.
+    /// The tables whose columns the expression refers to.
     pub(crate) tables: HashSet<String>,
     pub(crate) size: usize,
-    /// Tables of the queries inside.
+    /// The tables of its subqueries.
     own: HashSet<String>,
     depth: usize,
 }
@@ -64,7 +64,7 @@ impl ExprProperties {
         Ok(look)
     }
 
-    /// What there is in a query; its tables are those around it.
+    /// Returns the properties of a query. `tables` are the outer tables that it refers to.
     pub(crate) fn inside(query: &mut Select, schema: &Schema) -> Result<Self> {
         let mut look = Self::default();
         visit::select(query, &Scope::of(schema), &mut look)?;
@@ -72,7 +72,7 @@ impl ExprProperties {
         Ok(look)
     }
 
-    /// Whether nothing that it depends on is in the statement.
+    /// Whether the expression has no column, subquery, aggregate or volatile function.
     pub(crate) fn is_constant(&self) -> bool {
         self.tables.is_empty() && !self.queries && !self.aggregates && !self.volatile
     }
@@ -111,14 +111,14 @@ impl Visitor for ExprProperties {
             } => {
                 let mut of = HashSet::new();
                 let function = || functions::resolve(name.as_str(), args.len());
-                // Only an aggregate needs them, and each nested look doubles the work.
+                // Only an aggregate needs the tables of its arguments, and each nested traversal doubles the work.
                 if self.depth > 0 && matches!(function(), Ok(Some(Func::Agg(_)))) {
                     let args = args.iter_mut().map(|arg| &mut **arg);
                     of = Self::at(args, scope.schema)?.tables;
                 }
                 self.call(name, args.len(), filter_over, &of);
             }
-            // count(*) counts the rows of the query where it stands.
+            // count(*) belongs to the query that directly contains it.
             Expr::FunctionCallStar { name, filter_over } if self.depth == 0 => {
                 self.call(name, 0, filter_over, &HashSet::new());
             }
@@ -150,7 +150,7 @@ impl Visitor for ExprProperties {
     }
 }
 
-/// What the columns of a table in a FROM have in front.
+/// Returns the name that qualifies the columns of a table in FROM.
 pub(crate) fn called(table: &SelectTable) -> Option<&Name> {
     match table {
         SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias) => {
@@ -162,8 +162,8 @@ pub(crate) fn called(table: &SelectTable) -> Option<&Name> {
     }
 }
 
-/// Whether a query takes rows as they come: it has no part in which rows are counted, grouped or left out because of others. ORDER BY
-/// it may have.
+/// Whether a query only filters, joins and projects: no row is counted, grouped or omitted because of other rows. ORDER
+/// BY is allowed.
 pub(crate) fn is_plain(query: &mut Select, schema: &Schema) -> Result<bool> {
     if query.with.is_some() || query.limit.is_some() || !query.body.compounds.is_empty() {
         return Ok(false);
@@ -171,7 +171,7 @@ pub(crate) fn is_plain(query: &mut Select, schema: &Schema) -> Result<bool> {
     is_plain_part(&mut query.body.select, &mut query.order_by, schema)
 }
 
-/// The same of a part of a query.
+/// Like [`is_plain`], for one arm of a compound query.
 pub(crate) fn is_plain_part(
     one: &mut OneSelect,
     order_by: &mut [SortedColumn],
@@ -196,7 +196,7 @@ pub(crate) fn is_plain_part(
     Ok(!look.aggregates && !look.windows && !look.volatile)
 }
 
-/// The expressions that a result shows.
+/// Returns the expressions of the result columns.
 pub(crate) fn shown(columns: &mut [ResultColumn]) -> impl Iterator<Item = &mut Expr> {
     columns.iter_mut().filter_map(|column| match column {
         ResultColumn::Expr(expr, _) => Some(&mut **expr),
@@ -204,23 +204,23 @@ pub(crate) fn shown(columns: &mut [ResultColumn]) -> impl Iterator<Item = &mut E
     })
 }
 
-/// Whether a join keeps rows of its right side that have no match.
+/// Whether a join keeps unmatched rows of its right side.
 pub(crate) fn is_right(operator: JoinOperator) -> bool {
     matches!(operator, JoinOperator::TypedJoin(Some(kind))
         if kind.contains(JoinType::RIGHT) || kind.contains(JoinType::OUTER) && !kind.contains(JoinType::LEFT))
 }
 
-/// Whether a join keeps rows of its left side that have no match.
+/// Whether a join keeps unmatched rows of its left side.
 pub(crate) fn is_left(operator: JoinOperator) -> bool {
     matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::LEFT))
 }
 
-/// Whether a join says that its right side is asked after the left.
+/// Whether a join requires its left side to be the outer loop.
 pub(crate) fn is_cross(operator: JoinOperator) -> bool {
     matches!(operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::CROSS))
 }
 
-/// Whether there is a RIGHT or FULL JOIN in a FROM.
+/// Whether a FROM clause contains a RIGHT or FULL JOIN.
 pub(crate) fn has_right(from: &FromClause) -> bool {
     let is_it =
         |table: &SelectTable| matches!(table, SelectTable::Sub(group, _) if has_right(group));
@@ -244,12 +244,12 @@ pub(crate) fn nothing() -> Expr {
     Expr::Literal(Literal::Numeric("0".to_owned()))
 }
 
-/// The same condition, for which no index is asked.
+/// Returns the same condition in a form that the engine uses no index for.
 pub(crate) fn not_indexed(condition: Expr) -> Expr {
     Expr::Unary(UnaryOperator::Positive, bracketed(condition))
 }
 
-/// One condition of two.
+/// Returns the conjunction of two optional conditions.
 pub(crate) fn both(one: Option<Box<Expr>>, other: Option<Box<Expr>>) -> Option<Box<Expr>> {
     match (one, other) {
         (Some(one), Some(other)) => {
@@ -261,7 +261,7 @@ pub(crate) fn both(one: Option<Box<Expr>>, other: Option<Box<Expr>>) -> Option<B
     }
 }
 
-/// An expression as a part of another. The tree needs no brackets; but whoever writes it down does.
+/// Parenthesizes an expression for use as an operand. The AST does not need the parentheses, but its SQL text does.
 pub(crate) fn bracketed(expr: Expr) -> Box<Expr> {
     Box::new(match expr {
         Expr::Binary(..)
@@ -277,7 +277,8 @@ pub(crate) fn bracketed(expr: Expr) -> Box<Expr> {
     })
 }
 
-/// The tables of a FROM in a row, each with how it is joined to those on its left. The first is joined to nothing.
+/// Returns the tables of a FROM clause as a list, each with its join to the tables on its left. The first has no
+/// constraint.
 pub(crate) fn flatten_joins(from: FromClause) -> Vec<JoinedSelectTable> {
     let first = JoinedSelectTable {
         operator: JoinOperator::Comma,
@@ -287,7 +288,7 @@ pub(crate) fn flatten_joins(from: FromClause) -> Vec<JoinedSelectTable> {
     std::iter::once(first).chain(from.joins).collect()
 }
 
-/// The tables of a FROM where they stand, each with how it is joined to those on its left.
+/// Iterates over the tables of a FROM clause in place, each with its join operator.
 pub(crate) fn tables(
     from: &mut FromClause,
 ) -> impl Iterator<Item = (&mut SelectTable, JoinOperator)> {
@@ -298,13 +299,14 @@ pub(crate) fn tables(
     std::iter::once((&mut *from.select, JoinOperator::Comma)).chain(joined)
 }
 
-/// The parts of a compound, or the only one of another query.
+/// Returns the arms of a compound query, or the only arm of a simple one.
 pub(crate) fn members(query: &mut Select) -> impl Iterator<Item = &mut OneSelect> {
     let others = query.body.compounds.iter_mut().map(|part| &mut part.select);
     std::iter::once(&mut query.body.select).chain(others)
 }
 
-/// The same, each with the ORDER BY that is about its tables. That of a compound names columns of the result, and belongs to no part.
+/// Like [`members`], with the ORDER BY that refers to the arm's tables. The ORDER BY of a compound query names result
+/// columns and belongs to no arm.
 pub(crate) fn sorted_members(
     query: &mut Select,
 ) -> impl Iterator<Item = (&mut OneSelect, Option<&mut Vec<SortedColumn>>)> {
@@ -314,7 +316,7 @@ pub(crate) fn sorted_members(
     std::iter::once((select, order_by)).chain(others)
 }
 
-/// A query of one part.
+/// Builds a query with a single arm.
 pub(crate) fn alone(select: OneSelect) -> Select {
     Select {
         with: None,
@@ -327,7 +329,7 @@ pub(crate) fn alone(select: OneSelect) -> Select {
     }
 }
 
-/// The FROM that has these tables.
+/// Builds a FROM clause from a list of tables.
 pub(crate) fn joined(tables: Vec<JoinedSelectTable>) -> Option<FromClause> {
     let mut tables = tables.into_iter();
     Some(FromClause {
@@ -336,7 +338,7 @@ pub(crate) fn joined(tables: Vec<JoinedSelectTable>) -> Option<FromClause> {
     })
 }
 
-/// ON, if a join has it.
+/// Returns the ON condition of a join, if any.
 pub(crate) fn on(constraint: Option<JoinConstraint>) -> Option<Box<Expr>> {
     match constraint {
         Some(JoinConstraint::On(condition)) => Some(condition),
@@ -344,16 +346,16 @@ pub(crate) fn on(constraint: Option<JoinConstraint>) -> Option<Box<Expr>> {
     }
 }
 
-/// Where an expression stands in its query.
+/// The clause in which an expression appears.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Clause {
     Shown,
-    /// A whole term of GROUP BY, where a number is the place of a column.
+    /// A whole term of GROUP BY, where a number is the position of a result column.
     Grouped,
     Elsewhere,
 }
 
-/// Leads to all expressions of a query but ORDER BY and what subqueries in its FROM have.
+/// Calls `act` for each expression of a query, except in ORDER BY and in the subqueries of FROM.
 pub(crate) fn each(
     one: &mut OneSelect,
     act: &mut dyn FnMut(&mut Expr, Clause) -> Result,
@@ -417,7 +419,7 @@ fn conditions(from: &mut FromClause, act: &mut dyn FnMut(&mut Expr, Clause) -> R
     Ok(())
 }
 
-/// The conditions that WHERE and ON of a query set, apart; none if a join has others, which USING and NATURAL say.
+/// Returns the conjuncts of WHERE and of every ON. Returns `None` if USING or NATURAL adds implicit conditions.
 pub(crate) fn all_parts<'e>(
     from: &'e FromClause,
     condition: Option<&'e Expr>,
@@ -439,7 +441,7 @@ pub(crate) fn all_parts<'e>(
     Some(found)
 }
 
-/// The conditions that each row of a query meets: those of WHERE, and of the ON of inner joins.
+/// Returns the conditions that hold for every row of a query: the conjuncts of WHERE and of the ON of inner joins.
 pub(crate) fn known(from: &FromClause, condition: Option<&Expr>) -> Vec<Expr> {
     let mut known = Vec::new();
     for join in &from.joins {
@@ -453,7 +455,7 @@ pub(crate) fn known(from: &FromClause, condition: Option<&Expr>) -> Vec<Expr> {
     known.into_iter().cloned().collect()
 }
 
-/// The conditions that all have to hold for this one to hold.
+/// Appends the conjuncts of a condition to `all`.
 pub(crate) fn parts<'e>(condition: &'e Expr, all: &mut Vec<&'e Expr>) {
     match condition {
         Expr::Binary(left, Operator::And, right) => {
@@ -467,7 +469,7 @@ pub(crate) fn parts<'e>(condition: &'e Expr, all: &mut Vec<&'e Expr>) {
     }
 }
 
-/// What `=` stands between.
+/// Returns the operands of `=`.
 pub(crate) fn sides(condition: &Expr) -> Option<(&Expr, &Expr)> {
     match condition {
         Expr::Binary(left, Operator::Equals, right) => Some((left, right)),

@@ -1,10 +1,10 @@
-//! What names mean at one place of a statement: which tables and columns are in sight, and where a column comes from.
+//! Name resolution: which tables and columns are in scope at a point of a statement, and where a column comes from.
 //!
-//! SQLite looks a column up in the tables of its own query, then in those of the query around it, and so on. In ORDER BY,
-//! GROUP BY, HAVING and WHERE the names that the result gives its columns count as well.
+//! SQLite looks up a column in the tables of its own query, then in those of the enclosing query, and so on. In ORDER
+//! BY, GROUP BY, HAVING and WHERE, result aliases are in scope as well.
 //!
-//! The columns of a table can be unknown: it does not exist yet, or a WITH defines it further down. A name that is not
-//! [found](Scope::find) may then still be a column. Only [`Scope::lacks`] says that it is not.
+//! The columns of a table can be unknown, because the table does not exist yet or a WITH defines it later. A name that
+//! is not [found](Scope::find) may then still be a column. Only [`Scope::lacks`] proves that it is not.
 
 mod source;
 
@@ -28,21 +28,21 @@ pub(crate) use source::{Origin, Output, ResolvedColumn, Source};
 /// The columns of a view that is nested deeper than this in other views are unknown.
 const MAX_VIEW_DEPTH: usize = 400;
 
-/// Names of the rowid that no column need have.
+/// The built-in names of the rowid.
 pub(crate) const ROWID: [&str; 3] = ["rowid", "oid", "_rowid_"];
 
 /// SQLite's limit for the columns of a result.
 pub(crate) const MAX_COLUMNS: usize = 2_000;
 
-/// The schema where there is none.
+/// A schema without tables, for expressions that refer to none.
 pub(crate) static EMPTY_SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::new);
 
-/// Whether a name means the rowid where no column has it.
+/// Whether a name refers to the rowid, unless a column has that name.
 pub(crate) fn is_rowid(name: &str) -> bool {
     ROWID.iter().any(|rowid| rowid.eq_ignore_ascii_case(name))
 }
 
-/// Whether a result gives names to its columns.
+/// Whether a query has result aliases.
 pub(crate) fn has_aliases(select: &OneSelect) -> bool {
     let OneSelect::Select { columns, .. } = select else {
         return false;
@@ -52,29 +52,29 @@ pub(crate) fn has_aliases(select: &OneSelect) -> bool {
         .any(|column| matches!(column, ResultColumn::Expr(_, Some(alias)) if alias.is_explicit()))
 }
 
-/// What is in sight at one place of a statement.
+/// The names that are in scope at one point of a statement.
 pub(crate) struct Scope<'a> {
     pub(crate) schema: &'a Schema,
     outer: Option<&'a Scope<'a>>,
-    /// Tables that a WITH has defined.
+    /// The common table expressions, with their columns.
     defined: Vec<(String, Rc<[Output]>)>,
     /// The tables of the query, in their order.
     pub(crate) sources: Vec<Source>,
-    /// The result, where the names count that it gives its columns.
+    /// The result columns, in the clauses where their aliases are in scope.
     results: &'a [ResultColumn],
-    /// Unqualified names are those of the main schema, as in a permanent view.
+    /// Unqualified table names resolve in the main schema only, as in a permanent view.
     main_only: bool,
-    /// The outermost scope, if this is another. It caches the columns of views.
+    /// The outermost scope, unless this is the outermost. It caches the columns of views.
     root: Option<&'a Scope<'a>>,
     views: RefCell<Vec<ViewColumns>>,
-    /// How many views this scope is inside of.
+    /// The number of views that enclose this scope.
     view_depth: usize,
 }
 
 type ViewColumns = (Arc<View>, Rc<[Output]>);
 
 impl<'a> Scope<'a> {
-    /// Where nothing is in sight but the schema.
+    /// Creates a scope that contains only the schema.
     pub(crate) fn of(schema: &'a Schema) -> Self {
         Self {
             schema,
@@ -89,7 +89,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Inside of another; nothing new is in sight so far.
+    /// Creates an empty scope inside `outer`.
     pub(crate) fn within(outer: &'a Scope<'a>) -> Self {
         Self {
             outer: Some(outer),
@@ -100,7 +100,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// For the query of a view that is used in `user`: nothing is in scope but the schema.
+    /// Creates the scope for the query of a view that is used in `user`. It contains only the schema.
     pub(crate) fn for_view(user: &'a Scope<'a>, is_permanent: bool) -> Self {
         Self {
             outer: None,
@@ -110,7 +110,8 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Adds the tables that a WITH defines. Each can name itself and the later ones, whose columns are then unknown.
+    /// Adds the common table expressions of a WITH. Each can refer to itself and to later ones, whose columns are then
+    /// unknown.
     pub(crate) fn define(&mut self, with: &With) {
         let first = self.defined.len();
         let unknown = Output::unknown();
@@ -128,7 +129,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Adds the tables of a FROM.
+    /// Adds the tables of a FROM clause.
     pub(crate) fn add_from(&mut self, from: &FromClause) {
         let first = self.sources.len();
         self.add_table(&from.select);
@@ -152,7 +153,7 @@ impl<'a> Scope<'a> {
         });
     }
 
-    /// Adds a row of a table under a name without which its columns are not meant.
+    /// Adds a row of a table, such as NEW, whose columns must be qualified with `name`.
     pub(crate) fn add_row(&mut self, name: &str, table: Arc<Table>) {
         self.sources.push(Source {
             name: name.to_owned(),
@@ -191,7 +192,7 @@ impl<'a> Scope<'a> {
         });
     }
 
-    /// Adds the names that a result gives its columns.
+    /// Adds the aliases of result columns.
     pub(crate) fn add_aliases(&mut self, columns: &'a [ResultColumn]) {
         self.results = columns;
     }
@@ -274,17 +275,17 @@ impl<'a> Scope<'a> {
         outputs
     }
 
-    /// Whether a WITH has defined anything that is in sight.
+    /// Whether any common table expression is in scope.
     pub(crate) fn defines(&self) -> bool {
         !self.defined.is_empty() || self.outer.is_some_and(Scope::defines)
     }
 
-    /// Whether a WITH has defined a table of this name.
+    /// Whether a common table expression of this name is in scope.
     pub(crate) fn is_defined(&self, name: &str) -> bool {
         self.defined(name).is_some()
     }
 
-    /// What a WITH has defined under this name.
+    /// Returns the columns of the common table expression of this name.
     fn defined(&self, name: &str) -> Option<Rc<[Output]>> {
         let here = self.defined.iter().rev();
         let mut here = here.filter(|(defined, _)| defined.eq_ignore_ascii_case(name));
@@ -294,7 +295,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The columns of a query's result, where the query stands in this place.
+    /// Returns the result columns of a query that appears in this scope.
     pub(crate) fn outputs(&self, select: &Select) -> Rc<[Output]> {
         let mut inner = Scope::within(self);
         if let Some(with) = &select.with {
@@ -332,7 +333,7 @@ impl<'a> Scope<'a> {
         let name = match (alias, &column) {
             (Some(alias), _) if alias.is_explicit() => alias.name().as_str().to_owned(),
             (_, Some(found)) => found.name().to_owned(),
-            // What stands there, as it was written.
+            // The text of the expression, as it was written.
             (Some(alias), None) => alias.name().as_str().to_owned(),
             (None, _) => expr.to_string(),
         };
@@ -364,7 +365,7 @@ impl<'a> Scope<'a> {
         )
     }
 
-    /// The column that an expression is, if it is nothing more.
+    /// Resolves an expression that is a plain column reference.
     pub(crate) fn column(&self, expr: &Expr) -> Option<ResolvedColumn<'_>> {
         match expr {
             Expr::Id(column) | Expr::Name(column) => self.find(None, column.as_str()),
@@ -379,7 +380,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The column that a name means.
+    /// Resolves a column name.
     pub(crate) fn find(&self, table: Option<&str>, column: &str) -> Option<ResolvedColumn<'_>> {
         let is_asked = |source: &&Source| match table {
             Some(table) => source.name.eq_ignore_ascii_case(table),
@@ -437,13 +438,13 @@ impl<'a> Scope<'a> {
         })
     }
 
-    /// Whether it is a table that is in sight here, or further out.
+    /// Whether `source` belongs to this scope or an enclosing one.
     pub(crate) fn has(&self, source: &Source) -> bool {
         self.sources.iter().any(|its| std::ptr::eq(its, source))
             || self.outer.is_some_and(|outer| outer.has(source))
     }
 
-    /// The schema's tables in sight, or those of them that have this name.
+    /// Returns the schema tables that are in scope, optionally only those with the given name.
     pub(crate) fn tables<'s>(&'s self, name: Option<&'s str>) -> impl Iterator<Item = &'s Table> {
         let scopes = std::iter::successors(Some(self), |scope| scope.outer);
         let sources = scopes.flat_map(|scope| &scope.sources);
@@ -452,12 +453,12 @@ impl<'a> Scope<'a> {
         sources.filter_map(|source| source.table().map(|table| &**table))
     }
 
-    /// Whether the result gives one of its columns this name.
+    /// Whether a result alias of this name is in scope.
     pub(crate) fn is_alias(&self, name: &str) -> bool {
         self.aliased(name).is_some()
     }
 
-    /// What the result calls so, here or further out, and what is in sight there.
+    /// Returns the expression that a result alias refers to, and the scope of the query that defines it.
     pub(crate) fn aliased(&self, name: &str) -> Option<(&Scope<'a>, &Expr)> {
         let mut results = self.results.iter();
         let found = results.find_map(|column| match column {
@@ -473,7 +474,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// The columns that `*`, or `*` of one table, stands for.
+    /// Expands `*` or `table.*` into columns.
     pub(crate) fn starred(&self, table: Option<&Name>) -> Vec<ResultColumn> {
         let is_asked =
             |name: &str| table.is_none_or(|table| table.as_str().eq_ignore_ascii_case(name));
@@ -502,7 +503,7 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// Notes the columns that USING or NATURAL merges with those of the tables on the left.
+/// Records the columns that USING or NATURAL merges with those of the tables on the left.
 fn merge(left: &[Source], right: &mut [Source], join: &JoinedSelectTable) {
     let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
     for source in right {
@@ -525,7 +526,7 @@ fn merge(left: &[Source], right: &mut [Source], join: &JoinedSelectTable) {
     }
 }
 
-/// The columns, under the names that stand behind the table's own.
+/// Applies the column list of a common table expression to its columns.
 fn renamed(outputs: Rc<[Output]>, names: &[IndexedColumn]) -> Rc<[Output]> {
     if names.is_empty() {
         return outputs;

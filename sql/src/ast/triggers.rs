@@ -14,7 +14,7 @@ use super::visit::Result;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// What is in sight in a trigger of a table.
+/// Returns the scope of a trigger on `table`: OLD and NEW, as far as the event has them.
 pub(crate) fn scope<'a>(schema: &'a Schema, table: &str, event: &TriggerEvent) -> Scope<'a> {
     let mut scope = Scope::of(schema);
     if let Some(table) = schema.get_table(MAIN, table) {
@@ -28,7 +28,7 @@ pub(crate) fn scope<'a>(schema: &'a Schema, table: &str, event: &TriggerEvent) -
     scope
 }
 
-/// A command of a trigger after what is done to it as a statement; none if that fails.
+/// Applies `act` to a trigger command as if it were a statement. Returns `None` if `act` fails.
 pub(crate) fn as_statement(
     command: TriggerCmd,
     act: impl FnOnce(&mut Stmt) -> Result,
@@ -119,12 +119,12 @@ pub(crate) fn as_statement(
             tbl_name: tbl_name.name,
             where_clause,
         }),
-        // Nothing else can stand in a trigger.
+        // No other statement can appear in a trigger.
         _ => None,
     }
 }
 
-/// The condition of a trigger after what is done to it as a statement; none if that fails.
+/// Applies `act` to the WHEN condition of a trigger as if it were part of a statement. Returns `None` if `act` fails.
 pub(crate) fn when(condition: Expr, act: impl FnOnce(&mut Stmt) -> Result) -> Option<Expr> {
     let one = Expr::Literal(Literal::Numeric("1".to_owned()));
     let case = Expr::Case {

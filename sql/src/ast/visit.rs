@@ -1,4 +1,4 @@
-//! The way through a statement: every expression and every query in it, each with what is in sight there.
+//! AST visitor: traverses every expression and query of a statement, each with its [`Scope`].
 
 use limbo_core::LimboError;
 use turso_parser::ast::{
@@ -13,53 +13,54 @@ use super::work_limit;
 
 pub(crate) type Result<T = ()> = std::result::Result<T, LimboError>;
 
-/// Whether the way leads into the parts of an expression.
+/// Whether the traversal continues into the operands of an expression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Descend {
     Yes,
     No,
 }
 
-/// What is done on the way.
+/// The callbacks of a traversal.
 pub(crate) trait Visitor {
-    /// Whether it asks what is in sight; finding that out takes time.
+    /// Whether the visitor resolves column names. Building the scopes for that takes time.
     const NEEDS_NAMES: bool = true;
-    /// Whether what it leaves of a query has other columns for the queries around it.
+    /// Whether the visitor changes the result columns of a query, as seen by the enclosing queries.
     const CHANGES_COLUMNS: bool = false;
 
-    /// Whether it asks which tables WITHs define.
+    /// Whether the visitor needs the common table expressions in its scope.
     const NEEDS_DEFINED: bool = Self::NEEDS_NAMES;
 
     /// Whether the aliases of the result are in scope in ON, as in SQLite. Then ON is a [`filter`](Self::filter) too.
     const ALIASES_IN_ON: bool = false;
 
-    /// At an expression, before its parts.
+    /// Called for an expression, before its operands.
     fn expr(&mut self, _expr: &mut Expr, _scope: &Scope<'_>) -> Result<Descend> {
         Ok(Descend::Yes)
     }
 
-    /// At the condition of a CHECK, before it is an expression.
+    /// Called for the condition of a CHECK, before [`expr`](Self::expr).
     fn check(&mut self, _condition: &mut Expr, _scope: &Scope<'_>) -> Result {
         Ok(())
     }
 
-    /// At the condition behind WHERE, or a term of GROUP BY that is more than a name, before it is an expression.
+    /// Called for the WHERE condition, and for a term of GROUP BY that is more than a name, before
+    /// [`expr`](Self::expr).
     fn filter(&mut self, _condition: &mut Expr, _scope: &Scope<'_>) -> Result {
         Ok(())
     }
 
-    /// At a query, before its parts. `outer` is what is in sight where it stands, not its own tables.
+    /// Called for a query, before its clauses. `outer` is the enclosing scope, without the query's own tables.
     fn select(&mut self, _select: &mut Select, _outer: &Scope<'_>) -> Result {
         Ok(())
     }
 
-    /// At a query, after its parts.
+    /// Called for a query, after its clauses.
     fn select_done(&mut self, _select: &mut Select, _outer: &Scope<'_>) -> Result {
         Ok(())
     }
 }
 
-/// Leads through a statement that a client sends.
+/// Traverses a statement.
 pub(crate) fn statement<R: Visitor>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite: &mut R) -> Result {
     match stmt {
         Stmt::Select(query) => select(query, scope, rewrite),
@@ -170,7 +171,7 @@ pub(crate) fn statement<R: Visitor>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite:
             sorted(columns, &table, rewrite)?;
             each(where_clause.as_deref_mut(), &table, rewrite)
         }
-        // What a view or a trigger says is rewritten when it is used.
+        // The body of a view or trigger is rewritten when it is used.
         _ => Ok(()),
     }
 }
@@ -190,7 +191,7 @@ fn column<R: Visitor>(column: &mut ColumnDefinition, table: &Scope<'_>, rewrite:
     Ok(())
 }
 
-/// Leads through a query. `outer` is what is in sight where it stands.
+/// Traverses a query. `outer` is the enclosing scope.
 pub(crate) fn select<R: Visitor>(query: &mut Select, outer: &Scope<'_>, rewrite: &mut R) -> Result {
     work_limit::step()?;
     rewrite.select(query, outer)?;
@@ -208,7 +209,7 @@ pub(crate) fn select<R: Visitor>(query: &mut Select, outer: &Scope<'_>, rewrite:
         for part in &mut body.compounds {
             one_select(&mut part.select, &mut [], &scope, rewrite)?;
         }
-        // ORDER BY names columns of the result, here those of the first part.
+        // ORDER BY names result columns, here those of the first arm.
         let mut results = Scope::within(&scope);
         if R::NEEDS_NAMES
             && !order_by.is_empty()
@@ -220,7 +221,7 @@ pub(crate) fn select<R: Visitor>(query: &mut Select, outer: &Scope<'_>, rewrite:
             results.add_aliases(columns);
         }
         if R::NEEDS_NAMES && !order_by.is_empty() {
-            // It may also name a column of a later part.
+            // It may also name a column of a later arm.
             results.add_unknown("");
         }
         sorted(order_by, &results, rewrite)?;
@@ -316,7 +317,7 @@ fn one_select<R: Visitor>(
     }
 }
 
-/// The queries in a FROM, which do not see the tables beside them.
+/// Traverses the subqueries of a FROM clause. The other tables of that clause are not in their scope.
 fn tables<R: Visitor>(from: &mut FromClause, outer: &Scope<'_>, rewrite: &mut R) -> Result {
     let joined = from.joins.iter_mut().map(|join| &mut join.table);
     for table in std::iter::once(&mut from.select).chain(joined) {
@@ -329,7 +330,8 @@ fn tables<R: Visitor>(from: &mut FromClause, outer: &Scope<'_>, rewrite: &mut R)
     Ok(())
 }
 
-/// What a FROM says of its tables: ON, and the arguments of functions, which may be columns of other tables.
+/// Traverses the expressions of a FROM clause: ON, and the arguments of table-valued functions, which may refer to
+/// other tables.
 fn conditions<R: Visitor>(from: &mut FromClause, scope: &Scope<'_>, rewrite: &mut R) -> Result {
     let table = |table: &mut SelectTable, rewrite: &mut R| match table {
         SelectTable::TableCall(_, arguments, _) => {
@@ -425,7 +427,7 @@ fn each<'e, R: Visitor>(
         .try_for_each(|each| expr(each, scope, rewrite))
 }
 
-/// Leads through a window's definition.
+/// Traverses a window definition.
 pub(crate) fn window<R: Visitor>(
     window: &mut Window,
     scope: &Scope<'_>,
@@ -456,10 +458,10 @@ fn tail<R: Visitor>(tail: &mut FunctionTail, scope: &Scope<'_>, rewrite: &mut R)
     }
 }
 
-/// Leads through an expression.
+/// Traverses an expression.
 pub(crate) fn expr<R: Visitor>(whole: &mut Expr, scope: &Scope<'_>, rewrite: &mut R) -> Result {
     let mut next = whole;
-    // A chain of operators leans to the left, and may be long.
+    // A chain of operators is left-deep and may be long, so the left operand is not visited by recursion.
     loop {
         work_limit::step()?;
         if rewrite.expr(next, scope)? == Descend::No {

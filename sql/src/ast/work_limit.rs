@@ -1,7 +1,8 @@
-//! Limits the work of rewriting a statement, and stops it on an interrupt.
+//! Work limit and interrupts for the rewriting of a statement.
 //!
-//! Every [walk](super::visit) counts its steps here. Only the rewrites of a client's own statement are [`interruptible`]: the trees
-//! of triggers, indexes and tables are shared by all sessions, and one client's interrupt must not leave them half rewritten.
+//! Every [traversal](super::visit) counts its steps here. Only the rewrites of a client's own statement are
+//! [`interruptible`]: the ASTs of triggers, indexes and tables are shared by all sessions, and one client's interrupt
+//! must not leave them half rewritten.
 
 use std::cell::Cell;
 
@@ -31,7 +32,7 @@ impl Drop for Restore {
     }
 }
 
-/// Runs `act` with walks that fail once the statement has to stop.
+/// Runs `act` such that traversals fail once the statement has to stop.
 pub(crate) fn interruptible<T>(act: impl FnOnce() -> T) -> T {
     let _restore = Restore(LIMIT.replace(WorkLimit {
         is_interruptible: true,
@@ -40,7 +41,7 @@ pub(crate) fn interruptible<T>(act: impl FnOnce() -> T) -> T {
     act()
 }
 
-/// Runs `act` with walks that fail after `steps` steps in total. These do not count against an enclosing limit.
+/// Runs `act` such that traversals fail after `steps` steps in total. These do not count against an enclosing limit.
 pub(crate) fn limited<T>(steps: u64, act: impl FnOnce() -> T) -> T {
     let _restore = Restore(LIMIT.replace(WorkLimit {
         remaining: steps,

@@ -1,4 +1,5 @@
-//! Definitions that SQLite refuses and the engine would store. Stock `sqlite3` could not open or check the file afterwards.
+//! Validation of definitions that SQLite rejects and the engine would store. Stock `sqlite3` could not open or check
+//! the file afterwards.
 //!
 //! ```sql
 //! CREATE VIEW v AS SELECT ?                            -- parameters are not allowed in views
@@ -6,8 +7,9 @@
 //! CREATE INDEX i ON t(a NULLS LAST)                    -- unsupported use of NULLS LAST
 //! ```
 //!
-//! A client's statement is checked before it is compiled, and each text that a schema change stores is checked before the change
-//! commits. Loading a schema checks nothing, so a database that already has such a definition opens, and the object can be dropped.
+//! A client's statement is checked before it is compiled, and each text that a schema change stores is checked before
+//! the change commits. Loading a schema checks nothing, so a database that already has such a definition opens, and the
+//! object can be dropped.
 
 mod expressions;
 mod functions;

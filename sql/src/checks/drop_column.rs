@@ -1,11 +1,12 @@
-//! A column that a view needs cannot be dropped, nor any column while a view makes no sense.
+//! Validation of DROP COLUMN: it fails if a view uses the column, or if any view is invalid.
 //!
 //! ```sql
 //! CREATE VIEW v AS SELECT a FROM t
 //! ALTER TABLE t DROP COLUMN a          -- error in view v after drop column: no such column: a
 //! ```
 //!
-//! The engine finds that out in the middle of its work, and then a transaction cannot go on. So it is looked at before.
+//! The engine detects this in the middle of the change, after which the transaction cannot continue. The check
+//! therefore runs first.
 
 use std::sync::Arc;
 
@@ -120,7 +121,7 @@ fn refuse(words: &str) -> Result {
     Err(LimboError::ParseError(words.to_owned()))
 }
 
-/// Looks for the column in what a view says.
+/// Looks for references to the column in the query of a view.
 #[derive(Clone)]
 struct FindColumnUse {
     table: Arc<Table>,
@@ -130,7 +131,7 @@ struct FindColumnUse {
 
 impl Visitor for FindColumnUse {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        // In double quotes it is a text from then on.
+        // A name in double quotes becomes a string once the column is gone.
         if matches!(expr, Expr::Id(name) if name.quoted_with('"')) {
             return Ok(Descend::No);
         }

@@ -1,12 +1,13 @@
-//! Refuses a statement that would expand to more than can be compiled.
+//! Expansion limit: rejects a statement that would expand to more than can be compiled.
 //!
 //! ```sql
 //! CREATE VIEW v1 AS SELECT a FROM v0 UNION ALL SELECT a FROM v0     -- and so on: v30 is a billion queries
 //! ```
 //!
-//! The rewrites and the engine copy a view or common table expression to each place that names it, an aliased expression to each
-//! use of the alias, and a trigger or foreign key action to each statement that fires it. This module computes the size of the
-//! result without building it. Each view and common table expression is measured once, so the cost is linear in the text.
+//! The rewrites and the engine copy a view or common table expression to each reference, an aliased expression to each
+//! use of the alias, and a trigger or foreign key action to each statement that fires it. This module computes the size
+//! of the result without building it. Each view and common table expression is measured once, so the cost is linear in
+//! the text.
 //!
 //! The unit is a *term*: one operator, name or value. Only growth is limited; a statement that is merely long passes.
 
@@ -31,7 +32,7 @@ use crate::parser;
 
 /// By how many terms a statement may grow beyond [`COPIES`] times its text.
 const MAX_GROWTH: u64 = 500_000;
-/// Up to this many copies of all text are not growth.
+/// Up to this many copies of the whole text do not count as growth.
 const COPIES: u64 = 3;
 /// The terms that a query, and a table in a FROM, count as.
 const QUERY: u64 = 50;
@@ -73,7 +74,7 @@ impl Size {
         }
     }
 
-    /// Adds a part that stands beside the others.
+    /// Adds the size of a sibling.
     fn add(&mut self, part: Self) {
         self.terms = self.terms.saturating_add(part.terms);
         self.nested = self.nested.saturating_add(part.nested);
@@ -109,12 +110,12 @@ struct Aliases<'a> {
     outer: Option<&'a Aliases<'a>>,
 }
 
-/// What names can refer to at one place.
+/// The names that are in scope at one point.
 #[derive(Default, Clone, Copy)]
 struct Context<'a> {
     defined: Option<&'a Ctes<'a>>,
     aliases: Option<&'a Aliases<'a>>,
-    /// The place is in a permanent view or trigger.
+    /// The point is in a permanent view or trigger.
     main_only: bool,
 }
 
@@ -153,8 +154,8 @@ pub(crate) fn check(stmt: &Stmt, schema: &Schema) -> Result<Measured> {
 }
 
 impl Measured {
-    /// Checks what the rewrites have made of the statement. The engine expands the common table expressions that are left, at a
-    /// higher cost.
+    /// Checks the statement after the rewrites. The engine expands the remaining common table expressions, at a higher
+    /// cost.
     pub(crate) fn check_rewritten(self, stmt: &Stmt, schema: &Schema) -> Result {
         let mut measure = Measure {
             original: Some(self.written),

@@ -1,4 +1,5 @@
-//! What SQLite refuses, and the engine would take for something.
+//! Statement validation: rejects statements that SQLite rejects and the engine would accept, or that the engine would
+//! execute incorrectly.
 //!
 //! ```sql
 //! SELECT a FROM t HAVING a > 1                    -- HAVING clause on a non-aggregate query
@@ -23,7 +24,7 @@ use crate::schema::temporary_tables;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// HAVING asks for groups: those of GROUP BY, or the one that an aggregate in the result makes of all rows.
+/// Rejects HAVING in a query that has neither GROUP BY nor an aggregate in its result.
 pub(crate) struct HavingWithoutAggregate;
 
 impl Visitor for HavingWithoutAggregate {
@@ -66,7 +67,7 @@ fn having(select: &mut Select, scope: &Scope<'_>) -> Result {
     Ok(())
 }
 
-/// What the engine shows of a deleted row is wrong where a generated column stands before another.
+/// Rejects DELETE with RETURNING if a generated column precedes a stored one. The engine would return wrong values.
 pub(crate) fn deleted_row(stmt: &Stmt, schema: &Schema) -> Result {
     let Stmt::Delete {
         tbl_name,
@@ -91,7 +92,7 @@ pub(crate) fn deleted_row(stmt: &Stmt, schema: &Schema) -> Result {
     )))
 }
 
-/// The engine cannot build the index of a UNIQUE constraint on a generated column anew.
+/// Rejects REINDEX of a UNIQUE constraint on a generated column, which the engine cannot rebuild.
 pub(crate) fn reindexed(stmt: &Stmt, schema: &Schema) -> Result {
     let Stmt::Reindex { name } = stmt else {
         return Ok(());
@@ -146,7 +147,8 @@ impl Visitor for Aggregates {
     }
 }
 
-/// An index and a trigger need their table, whether or not there is one of their name already.
+/// Rejects CREATE INDEX and CREATE TRIGGER on a missing table, even with IF NOT EXISTS and an existing object of that
+/// name.
 pub(crate) fn table(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
     let (name, table) = match stmt {
         Stmt::CreateIndex {
@@ -182,7 +184,8 @@ pub(crate) fn table(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
     )))
 }
 
-/// The engine would panic on renaming a table-valued function, and leave the index of a redefined key column behind.
+/// Rejects two forms of ALTER TABLE. The engine would panic on renaming a table-valued function, and leave the index of
+/// a redefined key column behind.
 pub(crate) fn altered(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
     let Stmt::AlterTable(alter) = stmt else {
         return Ok(());
@@ -212,7 +215,7 @@ pub(crate) fn altered(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
     }
 }
 
-/// What a new column refers to has to be there for the rows that the table has already.
+/// Rejects a new REFERENCES column with a non-NULL default if the table has rows, whose parents would have to exist.
 pub(crate) fn added_reference(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
     let Stmt::AlterTable(AlterTable {
         name,
@@ -233,7 +236,7 @@ pub(crate) fn added_reference(stmt: &Stmt, connection: &Arc<Connection>) -> Resu
         return Ok(());
     }
     let rows = connection.prepare(format!("SELECT 1 FROM {} LIMIT 1", name));
-    // A table that is not there is the engine's to report.
+    // The engine reports a missing table.
     let Ok(mut rows) = rows else {
         return Ok(());
     };

@@ -1,4 +1,4 @@
-//! Rewrites LIKE for `PRAGMA case_sensitive_like = ON`.
+//! `PRAGMA case_sensitive_like = ON`: LIKE becomes a call of a [case-sensitive function](crate::functions::like).
 
 use turso_parser::ast::{Expr, FunctionTail, LikeOperator, Name, UnaryOperator};
 

@@ -1,26 +1,27 @@
-//! A column keeps its table, and the type that the schema declares for it, through views, subqueries and WITH.
+//! Declared types: a result column keeps its table and declared type through views, subqueries and WITH.
 //!
 //! ```sql
 //! SELECT at FROM (SELECT at FROM t)   -- DATETIME, as in the table
 //! ```
 //!
-//! Drivers make a time or a truth value of what is declared so. A column that is more than a column has no declared type, but a
-//! query in brackets has that of its column. The engine knows the types of columns that come straight from a table.
+//! Drivers convert values to timestamps or booleans based on the declared type. An expression has no declared type,
+//! except that a scalar subquery has the type of its column. The engine knows only the types of columns that come
+//! directly from a table.
 
 use turso_parser::ast::Stmt;
 
 use crate::ast::scope::Scope;
 
-/// A column of a table in the schema, as a result has it.
+/// The table column that a result column comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ColumnOrigin {
-    /// Its table.
+    /// The name of the table.
     pub(crate) table: String,
-    /// Its type, if one is declared.
+    /// The declared type, if any.
     pub(crate) declared: Option<String>,
 }
 
-/// Which columns of the schema a query's result shows.
+/// Returns the origin of each result column of a query.
 pub(crate) fn types(stmt: &Stmt, scope: &Scope<'_>) -> Option<Vec<Option<ColumnOrigin>>> {
     let Stmt::Select(select) = stmt else {
         return None;

@@ -1,13 +1,13 @@
-//! A word in double quotes that names no column is a text.
+//! Double-quoted string literals: a word in double quotes that names no column is a string.
 //!
 //! ```sql
 //! INSERT INTO t VALUES (strftime("%s"))
 //! INSERT INTO t VALUES (strftime('%s'))
 //! ```
 //!
-//! SQLite's rule is that such a word is a name first: that of a column in sight, of the result's columns where these count, or of
-//! the rowid. Names in backquotes and brackets stay names, and so does what has a table in front. So does every word where a
-//! table in scope has unknown columns.
+//! SQLite first tries to resolve such a word as a column in scope, as a result alias where aliases are in scope, or as
+//! the rowid. Names in backquotes or square brackets remain names, and so do qualified names. So does every word where
+//! a table in scope has unknown columns.
 
 use turso_parser::ast::{Expr, Literal};
 
@@ -31,8 +31,8 @@ impl Visitor for DoubleQuotedStrings {
     }
 }
 
-/// The same for a tree that outlives changes of the schema: a table may get the column later, so only words with no table in scope
-/// become strings.
+/// The same rule for an AST that outlives schema changes. A table may gain the column later, so a word becomes a string
+/// only if no table is in scope.
 pub(crate) struct WithoutTables;
 
 impl Visitor for WithoutTables {

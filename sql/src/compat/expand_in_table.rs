@@ -1,4 +1,4 @@
-//! A table behind IN stands for its rows.
+//! `x IN table`: the table name is shorthand for a subquery.
 //!
 //! ```sql
 //! SELECT a FROM t WHERE a IN u
@@ -44,7 +44,7 @@ impl Visitor for ExpandInTable {
     }
 }
 
-/// `SELECT * FROM table`.
+/// Builds `SELECT * FROM table`.
 pub(crate) fn all_of(table: SelectTable) -> Select {
     Select {
         with: None,

@@ -1,13 +1,13 @@
-//! A view is the query that it stands for.
+//! View expansion: a view is replaced by its query.
 //!
 //! ```sql
 //! SELECT a FROM v
 //! SELECT a FROM (SELECT a, b FROM t) AS v
 //! ```
 //!
-//! So all other rewrites reach what a view says. Its words mean what they meant where it was made: a table that the statement's own
-//! WITH defines is not in its sight, and a permanent view reads no temporary table.
-//! A view that a statement changes stays a name; one that leads back to itself is refused.
+//! All later rules then apply to the view's query. Its names keep the meaning that they had where the view was defined:
+//! the statement's own common table expressions are not in its scope, and a permanent view reads no temporary table. A
+//! view that the statement changes is not expanded. A circular view is rejected.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -30,11 +30,11 @@ use crate::context::temporary;
 
 #[derive(Default)]
 struct ExpandViews {
-    /// The views whose text is being read.
+    /// The views that are being expanded.
     inside: Vec<Arc<View>>,
 }
 
-/// Whether a table in a FROM has the name of a view.
+/// Whether a table in FROM refers to a view.
 pub(crate) fn is_view(table: &SelectTable, schema: &Schema) -> bool {
     let has_views =
         || schema.views(NamespaceId::ROOT).next().is_some() || temporary::has_any(schema);
@@ -77,7 +77,7 @@ pub(crate) fn check_view_size(
     }
 }
 
-/// What the columns of a view are called in its rows.
+/// Returns the names of a view's result columns.
 pub(crate) fn columns_of_view(schema: &Schema, view: &str) -> Option<Vec<String>> {
     let name = QualifiedName::single(Name::exact(view.to_owned()));
     expansion::check_view(schema, &name).ok()?;
@@ -135,7 +135,7 @@ impl ExpandViews {
             return Err(LimboError::ParseError(words));
         }
         let mut select = view.select_stmt.clone();
-        // Where the view was made there was nothing in sight but the schema.
+        // Only the schema was in scope where the view was defined.
         let nothing = Scope::of(scope.schema);
         if is_permanent && temporary::has_any(scope.schema) {
             let is_taken = |table: &str| temporary::is_temporary(scope.schema, table);
@@ -185,8 +185,8 @@ impl ExpandViews {
     }
 }
 
-/// Exchanges the queries of views in the schema that a connection has for those that these texts say, if they mean the same. The parser
-/// takes the names of columns from the text.
+/// Replaces the queries of views in a connection's schema with those parsed from `texts`, if they are equivalent. The
+/// parser derives column names from the text.
 pub(crate) fn remember(
     connection: &Arc<Connection>,
     texts: impl Iterator<Item = (String, String)>,
@@ -219,12 +219,12 @@ pub(crate) fn remember(
     })
 }
 
-/// Calls the columns of a view what stands there, where they have no name.
+/// Names each unaliased column of a view after the text of its expression.
 fn name_unnamed(view: &mut View, select: &Select) {
     let OneSelect::Select { columns, .. } = &select.body.select else {
         return;
     };
-    // A `*` stands for some of them.
+    // A `*` makes the numbers of columns differ.
     if !view.explicit_columns.is_empty() || columns.len() != view.columns.len() {
         return;
     }
@@ -238,7 +238,7 @@ fn name_unnamed(view: &mut View, select: &Select) {
     }
 }
 
-/// Qualifies the tables of the schema whose names mean something else where the query will stand.
+/// Qualifies the schema tables whose names would resolve differently where the query is inserted.
 pub(crate) struct QualifyTables<F> {
     pub(crate) is_taken: F,
     /// The query reads the main schema only.
@@ -277,7 +277,7 @@ impl<F: Fn(&str) -> bool> Visitor for QualifyTables<F> {
     }
 }
 
-/// Gives the columns of a result these names. `outer` is what is in sight where the query stands.
+/// Renames the result columns of a query. `outer` is the enclosing scope.
 pub(crate) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<'_>) {
     // The columns of VALUES cannot have aliases, and ORDER BY and other clauses may use the aliases that a query has.
     let is_distinct = || {

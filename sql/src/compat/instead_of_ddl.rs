@@ -1,9 +1,9 @@
-//! INSTEAD OF triggers are made, and go with their view, without the engine's help.
+//! DDL for INSTEAD OF triggers: the session creates them, and drops them with their view.
 //!
-//! The engine reads such triggers from a schema, but makes none, and leaves them behind when their view is dropped; stock `sqlite3`
-//! cannot open such a file. So the session does what the statement says. For CREATE TRIGGER it adds the row to `sqlite_schema`, with
-//! the text that SQLite would keep, and has the engine read the schema again. For DROP VIEW it drops the triggers first. What the
-//! triggers do is told in [`instead_of`](super::instead_of_triggers).
+//! The engine reads such triggers from a schema, but cannot create them, and leaves them behind when their view is
+//! dropped; stock `sqlite3` cannot open such a file. For CREATE TRIGGER the session therefore adds the row to
+//! `sqlite_schema`, with the text that SQLite would store, and makes the engine reload the schema. For DROP VIEW it
+//! drops the triggers first. [`instead_of_triggers`](super::instead_of_triggers) describes how the triggers run.
 
 use limbo_core::schema::Schema;
 use limbo_core::{LimboError, NamespaceId};
@@ -25,17 +25,17 @@ pub(crate) struct ViewTriggers {
 pub(crate) enum Change {
     Create {
         name: String,
-        /// What it is to stand for, as the statement calls it.
+        /// The view, as the statement spells it.
         view: String,
         if_not_exists: bool,
         sql: String,
     },
-    /// These go, and then the view.
+    /// Drops the triggers, and then the view.
     Drop { view: String, triggers: Vec<String> },
 }
 
-/// Takes the statement, if it is one of these, and leaves the engine another, which is never run. `schema` holds the statement's
-/// view; `is_temporary` says that it is the temporary schema.
+/// If the statement is such a change, returns it and leaves a placeholder for the engine, which is never run. `schema`
+/// holds the statement's view; `is_temporary` is whether that is the temporary schema.
 pub(crate) fn take(
     stmt: &mut Stmt,
     sql: &str,
@@ -99,7 +99,7 @@ fn is_elsewhere(name: &QualifiedName) -> bool {
     namespace.is_some_and(|namespace| !namespace.as_str().eq_ignore_ascii_case("main"))
 }
 
-/// A statement that has no columns and changes nothing.
+/// The placeholder: a statement without result columns that changes nothing.
 pub(crate) fn nothing() -> Stmt {
     Stmt::Begin {
         typ: Some(TransactionType::Deferred),
@@ -107,7 +107,7 @@ pub(crate) fn nothing() -> Stmt {
     }
 }
 
-/// The view that a trigger is to stand for, as the schema calls it; none if there is nothing to be made.
+/// Returns the name of a new trigger's view as the schema spells it, or `None` if there is nothing to create.
 pub(crate) fn find(
     schema: &Schema,
     name: &str,

@@ -1,18 +1,19 @@
-//! A statement that changes a view runs the triggers that the schema has INSTEAD OF it.
+//! INSTEAD OF triggers: a statement that changes a view runs the view's triggers.
 //!
 //! ```sql
 //! UPDATE v SET b = 9 WHERE a = 1
 //! INSERT INTO "v instead of update" SELECT 1, v.a, v.b, v.a, 9 FROM v WHERE a = 1
 //! ```
 //!
-//! SQLite collects the rows that the statement is about, runs the triggers for each, with what the row was as OLD and what it would
-//! be as NEW, and changes nothing else. The engine runs triggers for rows of tables only. So it is shown a table for each event of
-//! such a view, which is in memory and never has a row. What a row of the statement was and would be are its columns `o0`, `o1` … and
-//! `n0`, `n1` …; before them an UPDATE has one for each trigger, which says whether that is set off (`UPDATE OF`). The triggers run
-//! before a row is inserted, and a last one keeps it from being inserted.
+//! SQLite collects the affected rows, runs the triggers for each with the old values as OLD and the new values as NEW,
+//! and changes nothing else. The engine runs triggers only for rows of tables. It is therefore given a *stand-in table*
+//! for each event of such a view, which exists only in memory and never has a row. Its columns `o0`, `o1`, … hold the
+//! old values and `n0`, `n1`, … the new ones. For UPDATE they are preceded by one column per trigger, which is true if
+//! that trigger fires (`UPDATE OF`). The triggers run before a row is inserted, and a final trigger discards the row.
 //!
-//! These tables are there while the engine compiles an INSERT, UPDATE or DELETE. Everything else, which may ask for all tables, does
-//! not see them. What triggers say is changed in the engine's trees alone: `sqlite_schema` keeps the triggers as they were written.
+//! The stand-in tables exist while the engine compiles an INSERT, UPDATE or DELETE. Other statements, which may list
+//! all tables, do not see them. Only the engine's ASTs are changed: `sqlite_schema` keeps the triggers as they were
+//! written.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::context::SessionContext;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// What stands in the name of a table that is none.
+/// The infix in the name of a stand-in table.
 const INSTEAD: &str = " instead of ";
 
 /// What a statement does to a view.
@@ -61,8 +62,8 @@ impl Event {
         self != Self::Delete
     }
 
-    /// What the table is called that stands for a view in such statements. Nobody else has a table with such a name: a view of
-    /// the same schema has its beginning.
+    /// Returns the name of the view's stand-in table for this event. It begins with the name of the view, which no
+    /// table of the same schema has.
     pub(crate) fn stand_in(self, view: &str) -> String {
         let event = match self {
             Self::Insert => "insert",
@@ -73,7 +74,7 @@ impl Event {
     }
 }
 
-/// The triggers that the schema has instead of an event of a view, in the order in which they run.
+/// Returns a view's INSTEAD OF triggers for an event, in the order in which they run.
 pub(crate) fn triggers(schema: &Schema, view: &View, event: Event) -> Vec<Arc<Trigger>> {
     let all = schema.get_triggers_for_table(MAIN, &view.name);
     all.filter(|trigger| trigger.time == TriggerTime::InsteadOf && Event::of(trigger) == event)
@@ -104,7 +105,7 @@ pub(crate) fn viewed(schema: &Schema) -> Vec<Arc<View>> {
         .collect()
 }
 
-/// Sees to it that the engine knows the tables that stand for views exactly when a statement may change rows.
+/// Adds or removes the stand-in tables, so that the engine knows them exactly when a statement may change rows.
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
     let changes = match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => true,
@@ -140,18 +141,18 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
     Ok(())
 }
 
-/// The names of the tables that stand for a view.
+/// Returns the names of a view's stand-in tables.
 pub(crate) fn stand_ins(view: &str) -> impl Iterator<Item = String> {
     Event::ALL.into_iter().map(|event| event.stand_in(view))
 }
 
-/// Adds those tables.
+/// Adds a view's stand-in tables.
 pub(crate) fn add_stand_ins(schema: &mut Schema, view: &View) -> Result {
     let mut events = Event::ALL.into_iter();
     events.try_for_each(|event| stand_in(schema, view, event))
 }
 
-/// Adds the table that stands for a view in statements of one kind, with its triggers.
+/// Adds the stand-in table for one event, with its triggers.
 fn stand_in(schema: &mut Schema, view: &View, event: Event) -> Result {
     let name = event.stand_in(&view.name);
     let originals = triggers(schema, view, event);
@@ -184,7 +185,7 @@ fn stand_in(schema: &mut Schema, view: &View, event: Event) -> Result {
     ] {
         columns.extend((0..count).map(|nth| format!("{letter}{nth}")));
     }
-    // Its page is never read. Should a row ever get past the triggers, the table still takes none.
+    // Its page is never read. If a row ever passed the triggers, the CHECK would still reject it.
     let sql = format!(
         "CREATE TABLE {}({}, CHECK (0))",
         Name::exact(name.clone()).as_ident(),
@@ -202,7 +203,7 @@ fn stand_in(schema: &mut Schema, view: &View, event: Event) -> Result {
     Ok(())
 }
 
-/// What a trigger of a view is to the engine.
+/// Converts a trigger on a view into a trigger on the stand-in table.
 fn convert(
     schema: &Schema,
     trigger: &Trigger,
@@ -236,7 +237,7 @@ fn convert(
         });
     }
     converted.name = format!("{} of {table}", trigger.name);
-    // There is no text that these trees are made from.
+    // These ASTs have no source text.
     converted.sql.clear();
     table.clone_into(&mut converted.table_name);
     converted.time = TriggerTime::Before;
@@ -248,7 +249,7 @@ fn new(column: String) -> Expr {
     Expr::Qualified(Name::exact("new".to_owned()), Name::exact(column))
 }
 
-/// Puts the columns of the table that stands for the view in place of those of OLD and NEW.
+/// Replaces the columns of OLD and NEW with those of the stand-in table.
 struct MapOldAndNew;
 
 impl Visitor for MapOldAndNew {
@@ -275,7 +276,7 @@ impl Visitor for MapOldAndNew {
     }
 }
 
-/// The trigger that keeps rows out of a table that is none.
+/// Builds the trigger that discards each row of a stand-in table.
 fn discard_trigger(table: &str) -> Trigger {
     let ignore = Expr::Raise(ResolveType::Ignore, None);
     Trigger::new(
@@ -292,7 +293,7 @@ fn discard_trigger(table: &str) -> Trigger {
     )
 }
 
-/// A query that shows these values.
+/// Builds a query with these result columns.
 pub(crate) fn select(
     shown: Vec<Expr>,
     from: Option<turso_parser::ast::FromClause>,

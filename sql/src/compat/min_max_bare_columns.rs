@@ -1,13 +1,13 @@
-//! Columns beside a `max()` or `min()` come from the row that has the maximum or minimum.
+//! Bare columns in an aggregate query with `min()` or `max()` come from the row that has the minimum or maximum.
 //!
 //! ```sql
 //! SELECT max(at), v FROM t GROUP BY dev
 //! SELECT max(at), ferrolite_beside(max(ferrolite_max(at, v))) FROM t GROUP BY dev
 //! ```
 //!
-//! SQLite's rule concerns columns that are neither inside of an aggregate nor what the query groups by, wherever they stand: in the
-//! result, in HAVING, in ORDER BY, in queries inside of these. Where there are several such aggregates, one of them decides. `max(a, b)` is
-//! no aggregate, and `max(a) OVER (…)` looks at a window: neither has columns beside it.
+//! SQLite's rule covers columns that are neither inside an aggregate nor grouped by, wherever they appear: in the
+//! result, HAVING, ORDER BY, or a subquery of these. If there are several such aggregates, one of them selects the row.
+//! The rule does not apply to the scalar function `max(a, b)` or the window function `max(a) OVER (…)`.
 
 use limbo_core::Func;
 use turso_parser::ast::{
@@ -34,7 +34,7 @@ struct Aggregate {
 impl Visitor for MinMaxBareColumns {
     const CHANGES_COLUMNS: bool = true;
 
-    /// Subqueries have been rewritten when the query around them is looked at.
+    /// Subqueries have already been rewritten when the enclosing query is visited.
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         convert(expr, |column| {
             let found = scope
@@ -135,7 +135,7 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
     Ok(())
 }
 
-/// Finds the aggregate that decides.
+/// Finds the aggregate that selects the row.
 struct Last(Option<Aggregate>);
 
 impl Visitor for Last {
@@ -171,7 +171,7 @@ impl Visitor for Last {
     }
 }
 
-/// How the values of an expression compare; none if it is in a way that is not SQLite's.
+/// Returns the collation of an expression, or `None` if it is not one of SQLite's.
 fn collation(expr: &Expr, scope: &Scope<'_>) -> Option<Collation> {
     match expr {
         Expr::Collate(_, name) => Collation::named(name.as_str()),
@@ -186,7 +186,7 @@ fn collation(expr: &Expr, scope: &Scope<'_>) -> Option<Collation> {
     }
 }
 
-/// Puts the columns that `*` stands for in its place, and has all keep the names that the result gives them.
+/// Expands each `*`, and pins the names of the result columns so that later changes keep them.
 pub(crate) fn show_each(columns: &mut Vec<ResultColumn>, scope: &Scope<'_>) {
     let shown = std::mem::take(columns).into_iter();
     *columns = shown
@@ -206,7 +206,7 @@ pub(crate) fn show_each(columns: &mut Vec<ResultColumn>, scope: &Scope<'_>) {
     }
 }
 
-/// A term of GROUP BY that is the number or the name of a result column becomes what that column is.
+/// Replaces a term of GROUP BY that is the position or alias of a result column with that column's expression.
 pub(crate) fn spell_out(term: &mut Expr, columns: &[ResultColumn], scope: &Scope<'_>) {
     let column = match term {
         Expr::Literal(Literal::Numeric(number)) => number
@@ -226,7 +226,7 @@ pub(crate) fn spell_out(term: &mut Expr, columns: &[ResultColumn], scope: &Scope
     }
 }
 
-/// Whether a result column was given this name.
+/// Whether a result column has this alias.
 fn is_called(column: &ResultColumn, name: &Name) -> bool {
     let ResultColumn::Expr(_, Some(alias)) = column else {
         return false;
@@ -234,7 +234,7 @@ fn is_called(column: &ResultColumn, name: &Name) -> bool {
     alias.is_explicit() && alias.name().as_str().eq_ignore_ascii_case(name.as_str())
 }
 
-/// Whether a term of ORDER BY is the number or the name of a result column.
+/// Whether a term of ORDER BY is the position or alias of a result column.
 fn is_of_result(term: &Expr, columns: &[ResultColumn]) -> bool {
     match term {
         Expr::Literal(_) => true,
@@ -244,7 +244,7 @@ fn is_of_result(term: &Expr, columns: &[ResultColumn]) -> bool {
 }
 
 impl ResolvedColumn<'_> {
-    /// How the column's texts compare; none if they do in a way that is not SQLite's.
+    /// Returns the column's collation, or `None` if it is not one of SQLite's.
     fn collation(&self) -> Option<Collation> {
         let Some(Origin { table, column }) = self.origin() else {
             return Some(Collation::Binary);
@@ -256,17 +256,17 @@ impl ResolvedColumn<'_> {
     }
 }
 
-/// Puts the value of the row that has the extreme in place of a column.
+/// Replaces each bare column with its value in the row that has the extreme key.
 struct BareColumns<'s> {
     extreme: Extreme,
     key: Expr,
-    /// Which rows count.
+    /// The aggregate's FILTER.
     filter: Option<Box<Expr>>,
-    /// How keys compare.
+    /// The collation of the key.
     collation: Collation,
     grouped: Vec<Expr>,
     scope: &'s Scope<'s>,
-    /// A column stood in a query inside of this one.
+    /// A bare column was found in a subquery.
     is_in_subquery: bool,
 }
 
@@ -294,12 +294,12 @@ impl Visitor for BareColumns<'_> {
                 std::ptr::eq(term.source, found.source) && term.column == found.column
             })
         };
-        // Texts that are equal to a group need not be the same.
+        // Under another collation, the strings of one group need not be identical.
         if collation == Collation::Binary && self.grouped.iter().any(is_grouped) {
             return Ok(Descend::No);
         }
         if !is_here {
-            // The names of the key may mean something else there.
+            // The names in the key may resolve differently there.
             self.is_in_subquery = true;
             return Ok(Descend::No);
         }
@@ -313,8 +313,8 @@ impl Visitor for BareColumns<'_> {
     }
 }
 
-/// Where a column is compared with a value, the value is converted as the column wants it. What takes the column's place cannot ask
-/// for that any more. `conversion` says what does it.
+/// A comparison with a column applies the column's affinity to the other operand. The call that replaces the column has
+/// no affinity, so the operand is converted explicitly. `conversion` returns the function for that.
 fn convert(comparison: &mut Expr, conversion: impl Fn(&Expr) -> Option<&'static str>) {
     use Operator::{Equals, Greater, GreaterEquals, Is, IsNot, Less, LessEquals, NotEquals};
     let (one, others): (&Expr, Vec<&mut Expr>) = match comparison {
@@ -350,7 +350,7 @@ fn convert(comparison: &mut Expr, conversion: impl Fn(&Expr) -> Option<&'static 
         return;
     };
     for other in others {
-        // What has a type of its own is converted by that.
+        // An operand with an affinity of its own needs no explicit conversion.
         if matches!(
             other,
             Expr::Literal(_) | Expr::Variable(_) | Expr::FunctionCall { .. }
@@ -382,7 +382,7 @@ impl BareColumns<'_> {
         functions::conversion(table.columns().get(column?)?)
     }
 
-    /// What an expression is where the groups are made, if it is about the rows of a group.
+    /// Returns the form of an expression in the aggregating subquery, if it depends on the rows of a group.
     fn of_group(&mut self, expr: &Expr, scope: &Scope<'_>) -> Result<Option<Expr>> {
         let is_here = std::ptr::eq(scope, self.scope);
         let is_bare_column =
@@ -409,13 +409,13 @@ impl BareColumns<'_> {
     }
 }
 
-/// Whether it is a table of the query itself.
+/// Whether `source` is one of the query's own tables.
 fn is_of(query: &Scope<'_>, source: &Source) -> bool {
     let mut own = query.sources.iter();
     own.any(|own| std::ptr::eq(own, source))
 }
 
-/// Whether an aggregate in a query further in is one of this query: it is about nothing but columns of this.
+/// Whether an aggregate in a subquery belongs to `query`, because it refers only to columns of `query`.
 pub(crate) fn owns(query: &Scope<'_>, aggregate: &Expr, scope: &Scope<'_>) -> Result<bool> {
     let mut columns = Columns {
         query,
@@ -432,7 +432,7 @@ pub(crate) fn is_own_column(query: &Scope<'_>, expr: &Expr, scope: &Scope<'_>) -
     found.is_some_and(|found| is_of(query, found.source))
 }
 
-/// Whose columns an expression is about.
+/// Determines whether an expression refers to columns of the query, to other columns, or to both.
 struct Columns<'b> {
     query: &'b Scope<'b>,
     own: bool,

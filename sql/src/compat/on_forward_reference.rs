@@ -1,13 +1,13 @@
-//! ON may name a table that joins further to the right.
+//! Forward references in ON: a condition may refer to a table that is joined further to the right.
 //!
 //! ```sql
 //! FROM a JOIN b ON c.x = b.id JOIN c ON c.y = a.id
 //! FROM a JOIN b JOIN c ON c.y = a.id WHERE c.x = b.id
 //! ```
 //!
-//! To SQLite, ON of an inner join is a part of WHERE, and so is each part of it that AND joins. ON of an outer join says which rows
-//! have a partner, and must not name what comes later; nor may any ON where there is a RIGHT or FULL JOIN. Conditions that name
-//! nothing of the kind stay where they are.
+//! SQLite treats the ON of an inner join, and each of its conjuncts, as part of WHERE. The ON of an outer join
+//! determines which rows match, and must not refer to a later table; nor may any ON if there is a RIGHT or FULL JOIN.
+//! Conditions without a forward reference are not moved.
 
 use limbo_core::LimboError;
 use turso_parser::ast::{
@@ -20,7 +20,7 @@ use crate::ast::properties;
 use crate::ast::scope::{Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-/// Whether some ON may name a later table. It is only asked what the names look like.
+/// Whether some ON may refer to a later table. This test does not resolve names.
 pub(crate) fn may_apply(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool> {
     let (mut earlier, mut later) = (from.joins.as_mut_slice(), Vec::new());
     while let Some((last, rest)) = earlier.split_last_mut() {
@@ -42,7 +42,7 @@ pub(crate) fn may_apply(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool
     Ok(false)
 }
 
-/// What a table of a FROM is called in the conditions.
+/// Collects the names by which conditions refer to a table in FROM.
 fn called<'t>(table: &'t SelectTable, names: &mut Vec<&'t Name>) {
     let (name, alias) = match table {
         SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias) => {
@@ -61,7 +61,7 @@ fn called<'t>(table: &'t SelectTable, names: &mut Vec<&'t Name>) {
     names.extend(alias.as_ref().map(|alias| alias.name()).or(name));
 }
 
-/// Looks for names of tables, and for columns of which only the schema knows whose they are.
+/// Looks for the names of tables, and for unqualified columns, which may belong to any table.
 struct Mentions<'t> {
     tables: &'t [&'t Name],
     found: bool,
@@ -173,7 +173,7 @@ fn has(operator: &JoinOperator, kind: JoinType) -> bool {
     matches!(operator, JoinOperator::TypedJoin(Some(join)) if join.contains(kind))
 }
 
-/// How many tables it is in the eyes of a [`Scope`].
+/// Returns the number of sources that a table contributes to a [`Scope`].
 fn width(table: &SelectTable) -> usize {
     match table {
         SelectTable::Sub(from, None) => {

@@ -1,11 +1,11 @@
-//! In HAVING, and in an expression of ORDER BY, a name is that of a column first.
+//! Name precedence in HAVING and within an expression of ORDER BY: a column comes before a result alias.
 //!
 //! ```sql
 //! SELECT upper(a) AS a FROM t ORDER BY length(a)
 //! SELECT upper(a) AS a FROM t ORDER BY length(t.a)
 //! ```
 //!
-//! A whole term of ORDER BY, with or without COLLATE, is what the result calls so; there the engine does as SQLite does.
+//! A whole term of ORDER BY, with or without COLLATE, refers to the alias. There the engine agrees with SQLite.
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
 
@@ -15,11 +15,11 @@ use crate::ast::{from_clause, properties};
 
 #[derive(Default)]
 pub(crate) struct OrderByNames {
-    /// How many subqueries it has given a name.
+    /// The number of subqueries that have been given an alias.
     named: usize,
 }
 
-/// Whether a query gives a column a name, and has HAVING or sorts by an expression.
+/// Whether a query has a result alias, and has HAVING or sorts by an expression.
 pub(crate) fn may_apply(select: &Select) -> bool {
     let is_name =
         |expr: &Expr| matches!(expr, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_));
@@ -100,7 +100,7 @@ impl Visitor for OrderByNames {
 
 struct Qualify {
     names: Vec<Name>,
-    /// How many queries further in.
+    /// The current depth of subqueries.
     depth: usize,
 }
 

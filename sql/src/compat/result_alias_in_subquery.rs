@@ -1,14 +1,17 @@
-//! The names of a result are known to its conditions, and to the queries within these.
+//! Result aliases in conditions, and in the subqueries of conditions.
 //!
 //! ```sql
 //! SELECT id, a + b AS total FROM t WHERE EXISTS (SELECT 1 FROM u WHERE u.x < total)
 //! SELECT id, a + b AS total FROM t WHERE EXISTS (SELECT 1 FROM u WHERE u.x < (t.a + t.b))
 //! ```
 //!
-//! In ON, WHERE, GROUP BY, HAVING and ORDER BY a name that no table's column has is one of the result, in SQLite also in subqueries there.
-//! The engine knows it in the query itself alone, and not in ON. There it has to be what the result was before a `max()` beside it makes
-//! [something else](super::min_max_bare_columns) of that, so WHERE gets the expression, too. A name stays as it is where what it stands for would mean something else in its place:
-//! an aggregate would be one of the subquery, and so would a column whose table is called like one there.
+//! In ON, WHERE, GROUP BY, HAVING and ORDER BY, a name that matches no column refers to a result alias; in SQLite this
+//! includes subqueries there. The engine resolves an alias only in the query itself, and not in ON. Even in the query
+//! itself the alias must refer to the expression as it was before the rewrite of
+//! [bare columns](super::min_max_bare_columns), so it is also inlined in WHERE.
+//!
+//! An alias is not inlined where its expression would change meaning: an aggregate would belong to the subquery, and so
+//! would a column whose table has the same name as a table there.
 
 use turso_parser::ast::{Expr, JoinConstraint, Name, OneSelect, ResultColumn, Select};
 
@@ -88,8 +91,8 @@ impl Visitor for ResultAliasInSubquery {
     }
 }
 
-/// Puts what a name of the result of `around` stands for in its place, in the query `to`, and says so; unless it would mean something
-/// else there.
+/// Replaces an alias of the query `around` with its expression in the query `to`, unless the expression would change
+/// meaning there. Returns whether it did.
 fn put(expr: &mut Expr, named: &Expr, around: &Scope<'_>, to: &Scope<'_>) -> Result<bool> {
     let mut named = named.clone();
     let mut moved = MovedExpr {
@@ -104,16 +107,16 @@ fn put(expr: &mut Expr, named: &Expr, around: &Scope<'_>, to: &Scope<'_>) -> Res
     Ok(moved.keeps_meaning)
 }
 
-/// What stands where a name was.
+/// Parenthesizes the replacement of a name if necessary.
 fn in_place(named: Expr) -> Expr {
     match named {
-        // An index may answer that.
+        // Without parentheses an index can be used.
         Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_) | Expr::Variable(_) => named,
         _ => Expr::Parenthesized(vec![Box::new(named)]),
     }
 }
 
-/// Puts into a query's own condition what its names stand for.
+/// Inlines a query's aliases in its own condition.
 struct InlineOwnAliases<'s>(&'s Scope<'s>);
 
 impl Visitor for InlineOwnAliases<'_> {
@@ -140,7 +143,7 @@ fn has_window(expr: &Expr) -> bool {
     }
 }
 
-/// An expression that is to stand in a query further in.
+/// Qualifies an expression that moves into a subquery.
 struct MovedExpr<'s> {
     around: &'s Scope<'s>,
     to: &'s Scope<'s>,
@@ -153,7 +156,7 @@ impl Visitor for MovedExpr<'_> {
         let Some(found) = scope.column(expr) else {
             return Ok(Descend::Yes);
         };
-        // In a query of its own it may have tables of its own.
+        // Its own subqueries may have tables of their own.
         if self.around.has(found.source) {
             let (table, column) = (found.source.name.as_str(), found.name());
             let there = self.to.find(Some(table), column);

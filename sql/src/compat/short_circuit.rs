@@ -1,17 +1,19 @@
-//! In a condition, AND and OR stop at the operand that decides.
+//! Short-circuit evaluation: in a condition, AND and OR stop at the operand that decides the result.
 //!
 //! ```sql
 //! CASE WHEN json_valid(x) AND json_type(x) = 'array' THEN …
 //! CASE WHEN CASE WHEN (json_valid(x)) IS NOT TRUE THEN 0 ELSE json_type(x) = 'array' END THEN …
 //! ```
 //!
-//! So programs guard what fails with an error for some values. That is so in WHEN of a CASE without a base, in iif(), FILTER, CHECK,
-//! WHERE of an index, and in WHERE, ON and HAVING. A value like `SELECT a AND b` takes both operands, in SQLite too.
+//! Applications rely on this to guard an expression that fails for some values. It holds in the WHEN of a CASE without
+//! a base, in iif(), FILTER, CHECK, the WHERE of an index, and in WHERE, ON and HAVING. A value such as
+//! `SELECT a AND b` evaluates both operands, in SQLite too.
 //!
-//! To a condition NULL is as good as false, which makes the rewrite simple; below a NOT it is not, so NOT goes to the operands first:
-//! `NOT (a AND b)` is `NOT a OR NOT b`. Operands that cannot fail stay as they are. So do the ANDs and ORs of WHERE, ON and HAVING
-//! themselves: there the engine stops by itself, and looks for what an index answers. It does not stop where it computes beforehand what
-//! is the same for all rows; so such operands are put together, as a condition of their own.
+//! A condition treats NULL as false, which keeps the rewrite simple. That does not hold below a NOT, so NOT is first
+//! pushed to the operands: `NOT (a AND b)` becomes `NOT a OR NOT b`. Operands that cannot fail are not changed. Neither
+//! are the top-level ANDs and ORs of WHERE, ON and HAVING: there the engine short-circuits by itself, and looks for
+//! terms that an index serves. It does not short-circuit the constant terms that it evaluates in advance, so those are
+//! combined into one condition.
 
 use turso_parser::ast::{
     Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, Literal, OneSelect, Operator, Select,
@@ -23,7 +25,7 @@ use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-/// Whether an expression by itself, without its parts, fails with an error for some values.
+/// Whether an expression itself, apart from its operands, fails with an error for some values.
 pub(crate) fn can_fail(expr: &Expr) -> bool {
     match expr {
         Expr::FunctionCall { name, .. } => {
@@ -152,7 +154,7 @@ fn conditions(
     })
 }
 
-/// Guards what is the same for all rows. The engine computes each such operand of AND by itself, before it looks at any row.
+/// Guards the constant conjuncts. The engine evaluates each of them separately, before it reads any row.
 fn same_for_all(condition: &mut Expr, scope: &Scope<'_>) -> Result {
     if operator(condition) != Some(Operator::And) || !fails(condition, scope)? {
         return Ok(());
@@ -173,7 +175,7 @@ fn same_for_all(condition: &mut Expr, scope: &Scope<'_>) -> Result {
     Ok(())
 }
 
-/// Guards what stands below a NOT in a condition whose own ANDs and ORs the engine takes one by one.
+/// Guards the operands of NOT in a condition whose top-level ANDs and ORs the engine short-circuits.
 fn below_not(condition: &mut Expr, scope: &Scope<'_>) -> Result {
     let mut rest = vec![condition];
     while let Some(next) = rest.pop() {
@@ -192,7 +194,7 @@ fn below_not(condition: &mut Expr, scope: &Scope<'_>) -> Result {
     Ok(())
 }
 
-/// Has the operands of a condition evaluated one by one, where one behind the first can fail.
+/// Makes a condition short-circuit if an operand other than the first can fail.
 fn guard(condition: &mut Expr, scope: &Scope<'_>) -> Result {
     match condition {
         Expr::Parenthesized(list) => match list.as_mut_slice() {
@@ -223,7 +225,7 @@ fn guard(condition: &mut Expr, scope: &Scope<'_>) -> Result {
     }
 }
 
-/// AND or OR, if it is one that joins the operands.
+/// Returns the top-level operator of an expression, if it is AND or OR.
 fn operator(expr: &Expr) -> Option<Operator> {
     match expr {
         Expr::Binary(_, operator @ (Operator::And | Operator::Or), _) => Some(*operator),
@@ -285,14 +287,14 @@ fn bracketed(expr: Expr) -> Expr {
     }
 }
 
-/// Whether something in it fails for some values. Queries in it are run beforehand, whatever stands around them.
+/// Whether any part of an expression can fail. Subqueries are ignored: they run in advance, whatever surrounds them.
 fn fails(expr: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
     let mut found = Fails(false);
     visit::expr(expr, scope, &mut found)?;
     Ok(found.0)
 }
 
-/// Whether it reads rows, or may.
+/// Whether an expression may read rows.
 fn reads(expr: &mut Expr, scope: &Scope<'_>) -> Result<bool> {
     let mut found = Reads(false);
     visit::expr(expr, scope, &mut found)?;
@@ -365,7 +367,7 @@ mod tests {
         );
     }
 
-    /// A condition of three columns. What abs() is called for could fail, but does not.
+    /// Generates a condition on three columns. The calls of abs() count as fallible, but do not fail.
     fn condition(rng: &mut fastrand::Rng, depth: u32) -> String {
         if depth == 0 || rng.u8(..4) == 0 {
             let leaves = [
@@ -391,7 +393,7 @@ mod tests {
         }
     }
 
-    /// Protects: true, false and NULL mean the same after a rewrite, wherever conditions stand.
+    /// True, false and NULL keep their meaning after the rewrite, in every kind of condition.
     #[test]
     fn conditions_keep_their_truth() {
         let connection = database(&[

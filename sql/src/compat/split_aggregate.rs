@@ -1,12 +1,14 @@
-//! A query in brackets that asks for a group's row is asked once the groups are there.
+//! Aggregate splitting: moves the aggregation into a subquery in FROM, so that other subqueries run on the finished
+//! groups.
 //!
 //! ```sql
 //! SELECT max(at), (SELECT name FROM u WHERE u.id = t.by) FROM t GROUP BY dev
 //! SELECT g.c0, (SELECT name FROM u WHERE u.id = g.c1) FROM (SELECT max(at) AS c0, … AS c1 FROM t GROUP BY dev) AS g
 //! ```
 //!
-//! The engine takes no aggregate in the WHERE of a query further in, and that is what a column beside `max()` has
-//! [become](super::min_max_bare_columns). Whatever is about the rows of a group goes into the query in FROM; the rest is as it was.
+//! The engine accepts no outer aggregate in the WHERE of a subquery, and a [bare column](super::min_max_bare_columns)
+//! has become such an aggregate. Every expression that depends on the rows of a group moves into the subquery in FROM;
+//! the rest is unchanged.
 
 use turso_parser::ast::{
     As, Expr, FromClause, Name, OneSelect, ResultColumn, Select, SelectBody, SelectTable,
@@ -18,9 +20,9 @@ use crate::ast::visit::{self, Descend, Result, Visitor};
 
 const GROUPED: &str = "ferrolite_grouped";
 
-/// Takes what is about groups out of a query.
+/// Extracts the expressions that depend on groups from a query.
 struct Lift<'b, F> {
-    /// What an expression is in the query with the groups, if it belongs there.
+    /// Returns the form of an expression in the aggregating subquery, if it belongs there.
     of_group: F,
     lifted: &'b mut Vec<Expr>,
 }
@@ -43,7 +45,7 @@ impl<F: FnMut(&Expr, &Scope<'_>) -> Result<Option<Expr>>> Visitor for Lift<'_, F
     }
 }
 
-/// Splits a query with groups in two. `scope` is what is in sight in it.
+/// Splits an aggregate query in two. `scope` is the query's scope.
 pub(crate) fn split(
     one: &mut OneSelect,
     order_by: &mut [SortedColumn],
@@ -86,7 +88,7 @@ pub(crate) fn split(
     {
         visit::expr(expr, scope, &mut lift)?;
     }
-    // A column is called by its own name, unless it has another.
+    // Pins the name of each column that now refers to the subquery.
     for column in columns {
         if let ResultColumn::Expr(shown, Some(alias)) = column
             && matches!(&**shown, Expr::Qualified(table, _) if table.as_str() == GROUPED)

@@ -1,13 +1,13 @@
-//! A column of a subquery is called what was written there, however its table calls it.
+//! Column names of subqueries: a column has the name that was written in the subquery, however its table spells it.
 //!
 //! ```sql
 //! SELECT * FROM (SELECT id, rowid FROM t)                    -- Id INTEGER PRIMARY KEY
 //! SELECT * FROM (SELECT id AS id, rowid AS rowid FROM t)
 //! ```
 //!
-//! Whoever reads a row by the names of its columns has to find them. The engine takes the name that the table has. In views, as in the
-//! result itself, SQLite does so as well. Only a `*` shows the difference, or a quoted name, which becomes a string where it
-//! is not found.
+//! Applications that read a row by column name depend on this. The engine uses the table's spelling. In views and in
+//! the outermost result, SQLite does so as well. The difference is visible only through `*`, or through a double-quoted
+//! name, which becomes a string if it is not found.
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
@@ -132,7 +132,7 @@ pub(crate) fn keep_case(stmt: &mut Stmt, outer: &Scope<'_>) {
     else {
         return;
     };
-    // After a RIGHT JOIN, `*` may show a column of either table.
+    // After a RIGHT JOIN, `*` may return a column of either table.
     if !listed.any(|column| has_capitals(column.col_name.as_str())) || properties::has_right(from) {
         return;
     }
@@ -153,7 +153,7 @@ pub(crate) fn keep_case(stmt: &mut Stmt, outer: &Scope<'_>) {
     }
 }
 
-/// A column without what stands around it and is no part of its name.
+/// Strips the parentheses and COLLATE around a column, which are not part of its name.
 fn shown_column(expr: &Expr) -> &Expr {
     match expr {
         Expr::Collate(inner, _) => shown_column(inner),

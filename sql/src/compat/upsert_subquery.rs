@@ -1,13 +1,13 @@
-//! DO UPDATE may ask queries.
+//! Subqueries in the DO UPDATE clause of an upsert.
 //!
 //! ```sql
 //! INSERT INTO t(k) VALUES (?) ON CONFLICT(k) DO UPDATE SET v = (SELECT max(w) FROM u WHERE u.k = excluded.k)
 //! INSERT INTO t(k) VALUES (?) ON CONFLICT(k) DO UPDATE SET v = ferrolite_query('SELECT max (w) FROM u WHERE u.k = ?1', excluded.k)
 //! ```
 //!
-//! The engine has no place for a query there, but takes functions. Ours runs the query on the same connection, and so sees what the
-//! statement has done so far, like SQLite's. Columns from outside of the query become its parameters. This comes last of all rewrites:
-//! nobody looks into the text any more.
+//! The engine accepts no subquery there, but accepts function calls. `ferrolite_query` runs the query on the same
+//! connection, and so sees the statement's earlier changes, as a subquery does in SQLite. Outer columns become its
+//! parameters. Later rules do not see the query, because it is now a string.
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -27,7 +27,7 @@ use crate::context;
 use crate::functions::subquery::{FUNCTION, IS_RUNNING};
 use crate::transaction::part;
 
-/// Whether a statement changes rows by an upsert.
+/// Whether a statement is an upsert.
 pub(crate) fn may_apply(stmt: &Stmt) -> bool {
     matches!(
         stmt,
@@ -102,7 +102,7 @@ impl Visitor for ReplaceSubqueries {
     }
 }
 
-/// `SELECT` of this.
+/// Builds `SELECT expr`.
 fn select(expr: Expr) -> Select {
     Select {
         with: None,
@@ -143,7 +143,7 @@ fn call(mut query: Select, scope: &Scope<'_>) -> Result<Expr> {
     })
 }
 
-/// What is given to the query: columns that are in sight around it, and the statement's parameters.
+/// Turns the outer columns and the statement's parameters in a query into parameters of that query.
 struct Parameterize<'s> {
     around: &'s Scope<'s>,
     arguments: Vec<Expr>,
@@ -173,7 +173,7 @@ impl Visitor for Parameterize<'_> {
     }
 }
 
-/// Ends the query also when the engine panics.
+/// Clears [`IS_RUNNING`], also when the engine panics.
 struct RunningGuard;
 
 impl Drop for RunningGuard {
@@ -182,7 +182,7 @@ impl Drop for RunningGuard {
     }
 }
 
-/// Runs the query for the function. None if it is another that is called.
+/// Executes `ferrolite_query`. Returns `None` if `name` is another function.
 pub(crate) fn execute(
     connection: &Connection,
     name: &str,
@@ -198,7 +198,7 @@ fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
     };
     let client = context::current().filter(|client| std::ptr::eq(&*client.connection, connection));
     let client = client.ok_or_else(unknown)?;
-    // Programs could call it, too. A query by itself can do no harm; one in a query in a query might never end.
+    // Clients can call the function too. A single query is harmless, but nested calls might never end.
     let (parsed, _) = SqliteDialect.parse(query.as_str())?;
     let Some(Cmd::Stmt(stmt @ Stmt::Select(_))) = parsed else {
         return Err(unknown());

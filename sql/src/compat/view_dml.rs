@@ -1,4 +1,5 @@
-//! Statements that change a view become inserts into the table that [stands for it](super::instead_of_triggers).
+//! DML on views: INSERT, UPDATE and DELETE become an INSERT into the view's
+//! [stand-in table](super::instead_of_triggers).
 
 use std::sync::Arc;
 
@@ -15,18 +16,18 @@ use crate::context::temporary;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// The view that a statement changes, as the statement calls it.
+/// The view that a statement changes, with its alias in the statement.
 struct Target {
     view: Arc<View>,
     database: &'static str,
     triggers: Vec<Arc<Trigger>>,
-    /// The table that stands for it.
+    /// The name of the stand-in table.
     table: Name,
     alias: Option<Name>,
 }
 
 impl Target {
-    /// None if a table is changed, or a view that no trigger stands for.
+    /// Returns `None` if the target is a table, or a view without a trigger for the event.
     fn of(schema: &Schema, name: &Name, alias: Option<Name>, event: Event) -> Option<Self> {
         let view = schema.get_view(MAIN, name.as_str())?;
         let triggers = instead_of_triggers::triggers(schema, &view, event);
@@ -52,7 +53,7 @@ impl Target {
         columns.map(|name| self.column(name)).collect()
     }
 
-    /// The rows that it is about.
+    /// Builds the query for the affected rows.
     fn rows(
         &self,
         shown: Vec<Expr>,
@@ -102,7 +103,7 @@ impl Target {
                 let names = set.col_names.iter().enumerate();
                 names.map(move |(nth, name)| (name, nth, set))
             });
-            // Of several values for one column the last counts.
+            // If a column is assigned more than once, the last value is used.
             let mut named = named.filter(|(column, ..)| column.as_str().eq_ignore_ascii_case(name));
             named.next_back()
         };
@@ -137,7 +138,7 @@ impl Target {
         Ok(self.rows(shown, further, filter))
     }
 
-    /// The engine would speak of the table that stands for the view.
+    /// Checks the number of values. The engine's message would name the stand-in table.
     fn check_count(&self, named: &[Name], query: &Select) -> Result {
         let (view, wanted) = (&self.view.name, self.view.columns.len());
         match &query.body.select {
@@ -153,7 +154,7 @@ impl Target {
         }
     }
 
-    /// The columns of the table that an INSERT names.
+    /// Maps the column list of an INSERT to columns of the stand-in table.
     fn inserted(&self, named: &[Name]) -> Result<Vec<Name>> {
         let columns = columns(&self.view);
         let own = |name: &Name| {
@@ -181,7 +182,7 @@ fn number(number: i32) -> Expr {
     Expr::Literal(Literal::Numeric(number.to_string()))
 }
 
-/// What SET gives the column that it names as its `nth`.
+/// Returns the value that an assignment gives to its `nth` column.
 fn value(set: &Set, nth: usize) -> Result<Expr> {
     if set.col_names.len() == 1 {
         return Ok((*set.expr).clone());
@@ -219,7 +220,7 @@ fn value(set: &Set, nth: usize) -> Result<Expr> {
     }
 }
 
-/// Has a statement that changes a view run the triggers that stand for it.
+/// Rewrites a statement that changes a view so that it runs the view's INSTEAD OF triggers.
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     let (name, event, returns) = match stmt {
         Stmt::Insert {

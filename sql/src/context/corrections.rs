@@ -1,8 +1,8 @@
-//! Records how the engine's temporary schema differs from the declared one.
+//! Corrections: how the engine's temporary schema differs from the declared one.
 
 use limbo_core::PrepareContext;
 
-/// A foreign key: its table, and its number there.
+/// A foreign key: its table, and its number in that table.
 pub(crate) type KeyId = (String, usize);
 
 /// How the engine's temporary schema differs from the declared one.
@@ -12,29 +12,30 @@ pub(crate) struct Corrections {
     pub(crate) defers_keys: bool,
     pub(crate) hidden_triggers: Vec<String>,
     pub(crate) trees: TriggerForm,
-    /// The names and texts of our own triggers.
+    /// The names and texts of the internal triggers.
     pub(crate) helpers: Vec<(String, String)>,
     pub(crate) has_stand_ins: bool,
 }
 
-/// The form in which the engine gets the client's triggers.
+/// The form in which the engine receives the client's triggers.
 #[derive(Default, Clone, Copy, PartialEq)]
 pub(crate) enum TriggerForm {
     #[default]
     Rewritten,
     /// Rewritten, and named as in the schema table. DROP TABLE finds the rows of triggers by their exact names.
     ExactlyNamed,
-    /// As written, because ALTER TABLE makes texts from them.
+    /// As written, because ALTER TABLE generates their texts from the ASTs.
     Written,
-    /// As written, but with strings in single quotes. The engine takes each word in double quotes for a column.
+    /// As written, but with strings in single quotes. The engine treats every word in double quotes as a column.
     WithStrings,
 }
 
-/// What a session knows of the engine's temporary schema.
+/// The corrections that the engine's temporary schema currently has.
 #[derive(Default)]
 pub(crate) struct Loaded {
-    /// The last corrections. They hold while the context does: a rollback can bring back any earlier ones.
+    /// The last corrections. They are valid only while the context is unchanged: a rollback can restore any earlier
+    /// ones.
     pub(crate) last: Option<(Corrections, Option<PrepareContext>)>,
-    /// Keys that the session [hides](without_keys) at the moment.
+    /// The foreign keys that the session currently hides from the engine.
     pub(crate) hidden_keys: Vec<KeyId>,
 }

@@ -1,11 +1,11 @@
-//! The session's own values of `last_insert_rowid()` and `total_changes()`.
+//! Per-session values of `last_insert_rowid()` and `total_changes()`, where they differ from the engine's.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use limbo_core::Connection;
 use parking_lot::Mutex;
 
-/// The last rowid of a session, where the engine has another.
+/// A session's last rowid, if it differs from the engine's.
 #[derive(Debug, Default)]
 pub(crate) struct LastRowid(Mutex<Option<Hidden>>);
 
@@ -25,18 +25,18 @@ impl LastRowid {
         }
     }
 
-    /// The engine's last rowid is that of a table without rowid; `real` was the last before.
+    /// Records that the engine's last rowid belongs to a WITHOUT ROWID table. `real` is the previous last rowid.
     pub(crate) fn hide(&self, connection: &Connection, real: i64) {
         let engine = connection.last_insert_rowid();
         *self.0.lock() = (engine != real).then_some(Hidden { engine, real });
     }
 
-    /// The engine's last rowid is right again.
+    /// Records that the engine's last rowid is correct again.
     pub(crate) fn show(&self) {
         *self.0.lock() = None;
     }
 
-    /// Whether the engine's last rowid is not the session's.
+    /// Whether the engine's last rowid differs from the session's.
     pub(crate) fn is_hidden(&self) -> bool {
         self.0.lock().is_some()
     }

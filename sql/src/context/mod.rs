@@ -1,9 +1,9 @@
-//! On whose behalf the engine parses.
+//! Session context: the state of a session that rules and SQL functions depend on.
 //!
-//! The engine gives a [dialect](limbo_core::Dialect) the text of a statement, and not the session that sent it. What a statement
-//! means depends on the session, which may have changed the schema in a transaction that nobody else sees. So the session says
-//! so beforehand, for the thread and the text in question, and learns afterwards what was found out. What the engine parses for
-//! itself meanwhile is none of ours.
+//! The engine passes a [dialect](limbo_core::Dialect) the text of a statement, but not the session that sent it. The
+//! meaning of a statement depends on the session, which may have changed the schema in an uncommitted transaction. The
+//! session therefore [registers](SessionContext::enter) itself beforehand for the current thread and the address of the
+//! text. Other texts that the engine parses in the meantime are its own, and are not rewritten.
 
 pub(crate) mod corrections;
 pub(crate) mod counters;
@@ -37,17 +37,17 @@ thread_local! {
     static ACTIVE: RefCell<Option<Active>> = const { RefCell::new(None) };
 }
 
-/// A session, as far as the meaning of its statements depends on it.
+/// The part of a session that the meaning of its statements depends on.
 pub(crate) struct SessionContext {
     pub(crate) connection: Arc<Connection>,
     rewritten: Arc<RewrittenSchemas>,
-    /// The last schema of which the session knows that it is one of them.
+    /// The last schema that the session has found in `rewritten`.
     last: Mutex<Weak<Schema>>,
     pub(crate) last_rowid: LastRowid,
     pub(crate) temporary: Temporary,
     pub(crate) total_changes: TotalChanges,
     settings: Mutex<Settings>,
-    /// Statements do something else for what it has set.
+    /// Whether any of the settings affects statements.
     settings_matter: AtomicBool,
     /// The last schema whose foreign keys were [deferred](crate::foreign_keys::defer_pragma).
     pub(crate) deferred: LastSchema,
@@ -56,9 +56,9 @@ pub(crate) struct SessionContext {
     /// Tables on which the session may have temporary triggers, in lowercase. These triggers are not in the schema, so a write to such
     /// a table may have any effect.
     pub(crate) triggered: Mutex<BTreeSet<String>>,
-    /// Of the open transaction.
+    /// The keys to check before the open transaction commits.
     pub(crate) pending_keys: PendingKeys,
-    /// Of the row that a statement writes.
+    /// The keys to check once the row that REPLACE is writing exists.
     pub(crate) replace_orphans: PendingKeys,
     /// Set only by tests that switch rules off or record them.
     pub(crate) trace: OnceLock<Trace>,
@@ -66,13 +66,13 @@ pub(crate) struct SessionContext {
 
 struct Active {
     client: Arc<SessionContext>,
-    /// Where the text stands in memory. It is only compared.
+    /// The address of the statement's text. It is only compared.
     text: usize,
-    /// Of the run that begins.
+    /// The state of the top-N sort in the current run.
     first: TopNKeys,
 }
 
-/// Ends the wish, also when the engine panics.
+/// Restores the previously active session, also when the engine panics.
 struct Restore(Option<Active>);
 
 impl Drop for Restore {
@@ -102,7 +102,7 @@ impl SessionContext {
         })
     }
 
-    /// A name as it is written into the schema now.
+    /// Returns a name as it is currently written into the schema.
     pub(crate) fn spelled(&self, name: &str) -> String {
         if self.rewritten.has_small_names() {
             name.to_ascii_lowercase()
@@ -111,7 +111,7 @@ impl SessionContext {
         }
     }
 
-    /// What the client has set.
+    /// Returns the client's settings.
     pub(crate) fn settings(&self) -> MutexGuard<'_, Settings> {
         self.settings.lock()
     }
@@ -123,12 +123,12 @@ impl SessionContext {
             .store(settings.matter(), Ordering::Relaxed);
     }
 
-    /// Whether the client has switched something on that is off for others, and matters.
+    /// Whether the client has switched on a setting that affects statements and is off by default.
     pub(crate) fn is_on(&self, setting: &str) -> bool {
         self.settings_matter.load(Ordering::Relaxed) && self.settings().is_on(setting)
     }
 
-    /// Whether all foreign keys are deferred at the moment.
+    /// Whether all foreign keys are currently deferred.
     pub(crate) fn defers_keys(&self) -> bool {
         !self.connection.get_auto_commit() && self.is_on(settings::DEFER_FOREIGN_KEYS)
     }
@@ -145,12 +145,12 @@ impl SessionContext {
         temporary.unwrap_or_else(|| self.connection.current_schema())
     }
 
-    /// Whether the rewrites that only save time are applied to the client's statements.
+    /// Whether optimizations are applied to the client's statements.
     pub(crate) fn optimizes(&self) -> bool {
         !self.settings_matter.load(Ordering::Relaxed) || self.settings().is_on(settings::OPTIMIZER)
     }
 
-    /// Does something during which the engine may parse the text at address `text` for this client.
+    /// Runs `act` with this session active on the thread. The engine may parse the text at address `text` for it.
     pub(crate) fn enter<T>(self: &Arc<Self>, text: usize, act: impl FnOnce() -> T) -> T {
         let active = Active {
             client: Arc::clone(self),
@@ -161,7 +161,7 @@ impl SessionContext {
         act()
     }
 
-    /// Whether the trees of this schema are known to be exchanged; see [`kept`](crate::dialect::stored_ast).
+    /// Whether the [stored ASTs](crate::dialect) of this schema are known to be rewritten.
     pub(crate) fn is_rewritten(&self, schema: &Arc<Schema>) -> bool {
         let mut last = self.last.lock();
         if Weak::as_ptr(&last) == Arc::as_ptr(schema) {
@@ -174,13 +174,13 @@ impl SessionContext {
         is_known
     }
 
-    /// Says so, also to other sessions.
+    /// Records that they are, for all sessions of the database.
     pub(crate) fn mark_rewritten(&self, schema: &Arc<Schema>) {
         self.rewritten.add(schema);
     }
 }
 
-/// For whom this text is to be understood as SQLite does.
+/// Returns the session that sent this text, or `None` if the text is the engine's own.
 pub(crate) fn client(text: &str) -> Option<Arc<SessionContext>> {
     ACTIVE.with_borrow(|active| {
         let active = active.as_ref()?;
@@ -188,12 +188,12 @@ pub(crate) fn client(text: &str) -> Option<Arc<SessionContext>> {
     })
 }
 
-/// For whom the engine is at work on this thread.
+/// Returns the session that is active on this thread.
 pub(crate) fn current() -> Option<Arc<SessionContext>> {
     ACTIVE.with_borrow(|active| Some(Arc::clone(&active.as_ref()?.client)))
 }
 
-/// Does something with what the query that runs has noted of its first rows. There is nothing once it has given one.
+/// Runs `act` on the top-N state of the running query. The state is empty once the query has returned a row.
 pub(crate) fn with_top_n_keys<T>(act: impl FnOnce(&mut TopNKeys) -> T) -> Option<T> {
     ACTIVE.with_borrow_mut(|active| Some(act(&mut active.as_mut()?.first)))
 }

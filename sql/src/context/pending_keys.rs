@@ -1,4 +1,4 @@
-//! Foreign key values that remain to be checked.
+//! Pending keys: foreign key values that may be violated and remain to be checked.
 
 use std::collections::BTreeSet;
 use std::num::NonZero;
@@ -9,17 +9,17 @@ use parking_lot::Mutex;
 
 use super::Result;
 
-/// Keys that are remembered one by one. Of more than these, all children are looked through.
+/// The maximum number of keys that are recorded individually. Beyond it, all child rows are scanned.
 const MAX_KEYS: usize = 100_000;
 
 /// The keys of one transaction.
 #[derive(Default)]
 pub(crate) struct PendingKeys(Mutex<Keys>);
 
-/// What was noted.
+/// The recorded keys.
 #[derive(Default)]
 pub(crate) struct Keys {
-    /// The query for a child without its parent, and the key that it is asked with.
+    /// Each query for an orphan, with the key that is bound to it.
     noted: BTreeSet<(String, Vec<Value>)>,
     is_incomplete: bool,
 }
@@ -34,13 +34,13 @@ impl PendingKeys {
         }
     }
 
-    /// Something was done for which the engine may have counted wrong, and of which nothing is noted.
+    /// Records that the engine's count of violations may be wrong for keys that were not recorded.
     pub(crate) fn mark_incomplete(&self) {
         let mut keys = self.0.lock();
         keys.is_incomplete = true;
     }
 
-    /// The transaction is over.
+    /// Discards all keys, because the transaction has ended.
     pub(crate) fn forget(&self) {
         let mut keys = self.0.lock();
         if !keys.noted.is_empty() || keys.is_incomplete {
@@ -48,24 +48,24 @@ impl PendingKeys {
         }
     }
 
-    /// Takes what was noted so far, so that what a statement notes stands by itself.
+    /// Takes the keys recorded so far, so that those of the next statement can be checked separately.
     pub(crate) fn set_aside(&self) -> Keys {
         std::mem::take(&mut *self.0.lock())
     }
 
-    /// Adds it again.
+    /// Restores keys that were set aside.
     pub(crate) fn put_back(&self, aside: Keys) {
         let mut keys = self.0.lock();
         keys.is_incomplete |= aside.is_incomplete;
         keys.noted.extend(aside.noted);
     }
 
-    /// Whether there are children without parents by one of the keys. None if there were too many to say.
+    /// Whether any recorded key has an orphan. Returns `None` if the record is incomplete and shows none.
     pub(crate) fn has_orphans(&self, connection: &Arc<Connection>) -> Result<Option<bool>> {
         self.look_up(connection, |_| true)
     }
 
-    /// The same for those that were noted with one of these queries.
+    /// Like [`has_orphans`](Self::has_orphans), for the keys that were recorded with one of these queries.
     pub(crate) fn has_orphans_of(
         &self,
         connection: &Arc<Connection>,
@@ -76,7 +76,7 @@ impl PendingKeys {
         })
     }
 
-    /// The same as a part of the statement that has noted them.
+    /// Like [`has_orphans`](Self::has_orphans), but runs as part of the statement that recorded the keys.
     pub(crate) fn has_orphans_within(&self, connection: &Arc<Connection>) -> Result<bool> {
         let keys = self.set_aside();
         let found = is_any_found(connection, &keys.noted, |_| true, true)?;
@@ -94,15 +94,15 @@ impl PendingKeys {
         };
         let found = is_any_found(connection, &keys.noted, is_asked, false);
         let is_incomplete = keys.is_incomplete;
-        // The transaction may go on, and try again.
+        // The transaction may continue and try again.
         *self.0.lock() = keys;
         let found = found?;
         Ok(found.filter(|found| *found || !is_incomplete))
     }
 }
 
-/// Whether one of the queries finds something. Those with the same words come one after the other, and are prepared once. None if one cannot
-/// be asked any more, because its tables are others now.
+/// Whether any of the queries returns a row. Equal queries are adjacent and are prepared once. Returns `None` if a
+/// query no longer compiles because its tables have changed.
 fn is_any_found(
     connection: &Arc<Connection>,
     noted: &BTreeSet<(String, Vec<Value>)>,

@@ -1,4 +1,4 @@
-//! Values that are remembered for one version of the schema.
+//! Caches that are keyed by the identity of a schema version.
 
 use std::any::Any;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,34 +7,34 @@ use std::sync::{Arc, Weak};
 use limbo_core::schema::Schema;
 use parking_lot::Mutex;
 
-/// Remembers a schema that something was done for.
+/// The last schema version for which some work was done.
 #[derive(Default)]
 pub(crate) struct LastSchema(Mutex<Weak<Schema>>);
 
 impl LastSchema {
-    /// Whether the schema is another than the last time.
+    /// Whether `schema` differs from the one of the last call.
     pub(crate) fn is_replaced_by(&self, schema: &Arc<Schema>) -> bool {
         let mut seen = self.0.lock();
         let is_new = Weak::as_ptr(&seen) != Arc::as_ptr(schema);
         if is_new {
-            // As long as somebody remembers where it stands, no other can stand there.
+            // The weak reference keeps the address from being reused by another schema.
             *seen = Arc::downgrade(schema);
         }
         is_new
     }
 
-    /// Has the next one be another.
+    /// Makes the next schema count as different.
     pub(crate) fn forget(&self) {
         *self.0.lock() = Weak::new();
     }
 }
 
-/// What the sessions of one database know of its schema.
+/// Schema state that all sessions of one database share.
 #[derive(Debug, Default)]
 pub(crate) struct RewrittenSchemas {
-    /// The schemas whose trees are exchanged.
+    /// The schemas whose stored ASTs are rewritten.
     schemas: Mutex<Vec<Weak<Schema>>>,
-    /// New names are written in small letters; see [`names`](crate::ddl::name_case).
+    /// New names are written in lower case; see [`name_case`](crate::ddl::name_case).
     small_names: AtomicBool,
 }
 
@@ -56,7 +56,7 @@ impl RewrittenSchemas {
 
     pub(crate) fn add(&self, schema: &Arc<Schema>) {
         let mut known = self.schemas.lock();
-        // As long as somebody remembers where one stands, no other can stand there.
+        // A weak reference keeps the address from being reused by another schema.
         known.retain(|known| known.strong_count() > 0);
         known.push(Arc::downgrade(schema));
     }

@@ -1,9 +1,10 @@
-//! The session's temporary tables and views, which hide permanent ones of the same name.
+//! Temporary schema: the session's temporary tables and views, which hide permanent ones of the same name.
 //!
-//! The engine does not expose its temporary schema, so each session that creates a temporary object keeps a copy, built from
-//! `sqlite_temp_schema`. Rewrites receive one *visible* schema: the main schema with the temporary objects laid over it. An
-//! unqualified name is looked up in its root namespace, as in a session without temporary objects; [`locate`] resolves qualified
-//! names. The engine's own temporary schema gets its [`temporary_schema`] by a reload.
+//! The engine does not expose its temporary schema, so each session that creates a temporary object keeps a copy, built
+//! from `sqlite_temp_schema`. Rules receive one *visible* schema: the main schema with the temporary objects laid over
+//! it. An unqualified name is looked up in its root namespace, as in a session without temporary objects; [`locate`]
+//! resolves qualified names. The engine's own temporary schema receives its [corrections](super::corrections) through a
+//! reload.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
@@ -150,7 +151,7 @@ pub(crate) fn creates(stmt: &Stmt) -> bool {
     }
 }
 
-/// Whether a statement creates a temporary trigger; `on_temporary` says whether its table is temporary.
+/// Whether a statement creates a temporary trigger. `on_temporary` is whether its table is temporary.
 pub(crate) fn creates_trigger(stmt: &Stmt, on_temporary: bool) -> bool {
     matches!(stmt, Stmt::CreateTrigger { .. }) && (on_temporary || creates(stmt))
 }

@@ -1,26 +1,26 @@
-//! The heap of sort keys for a query with ORDER BY and LIMIT.
+//! Bounded heap of sort keys for the [top-N sort](crate::optimizer::top_n_sort).
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
 use limbo_core::Value;
 
-/// If more rows are wanted, all are sorted.
+/// If more rows are requested, all rows are sorted.
 const MAX_ROWS: usize = 10_000;
 
-/// If a key has more bytes, too.
+/// If a key is longer, all rows are sorted.
 const MAX_KEY_BYTES: usize = 1_000;
 
-/// The keys of rows that are sorted, as far as they are wanted.
+/// The first N sort keys seen so far.
 #[derive(Debug, Default)]
 pub(crate) struct TopNKeys {
     keys: BinaryHeap<Key>,
-    /// No row is left out.
+    /// No row is filtered out.
     is_disabled: bool,
     is_full: bool,
 }
 
-/// The one that comes last is the greatest.
+/// A sort key. The key that sorts last is the greatest.
 #[derive(Debug, PartialEq, Eq)]
 struct Key {
     value: Value,

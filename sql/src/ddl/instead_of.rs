@@ -1,4 +1,4 @@
-//! Creates and drops INSTEAD OF triggers.
+//! Execution of [DDL for INSTEAD OF triggers](crate::compat::instead_of_ddl).
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::transaction::Nested;
 
 fn insert(connection: &Arc<Connection>, database: &str, texts: [&str; 3]) -> Result {
     let mut insert = {
-        // Clients are kept from this table.
+        // Only a nested statement may write to this table.
         let _nested = Nested::part(connection);
         connection.prepare(format!(
             "INSERT INTO {database}.sqlite_schema(type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)",
@@ -29,7 +29,7 @@ fn insert(connection: &Arc<Connection>, database: &str, texts: [&str; 3]) -> Res
 }
 
 impl ViewTriggers {
-    /// Makes the change, in the transaction that is open.
+    /// Applies the change in the open transaction.
     pub(crate) fn run(&self, client: &SessionContext) -> Result {
         let connection = &client.connection;
         let temporary = client.temporary.schema().filter(|_| self.is_temporary);

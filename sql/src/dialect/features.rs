@@ -1,4 +1,5 @@
-//! What there is in a statement at all. One look at it spares most statements the rewrites, which ask what names mean.
+//! Feature detection: one cheap traversal that determines which rules can apply. It spares most statements the rules,
+//! which resolve names.
 
 use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 
@@ -12,47 +13,47 @@ use crate::compat::{
 use crate::optimizer::{keep_correlated_subquery, prefer_filter_index};
 use crate::workarounds::{blob_concat, expression_column_names, having_subquery};
 
-/// What a statement has that may need a rewrite.
+/// The constructs in a statement that may need a rewrite.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Features {
-    /// A word in double quotes where a column or a value stands.
+    /// A word in double quotes in place of a column or value.
     pub(super) double_quoted: bool,
-    /// A view in a FROM.
+    /// A view in FROM.
     pub(super) views: bool,
     /// An ON that may name a table further to the right.
     pub(super) forward_reference: bool,
     /// A function that fails for some values.
     pub(super) fallible_call: bool,
-    /// Columns whose declared types the engine may not know: there is a query inside of another.
+    /// Columns whose declared types the engine may not know, because one query is nested in another.
     pub(super) indirect: bool,
     /// A name of the rowid.
     pub(super) rowid: bool,
-    /// A `max()` or `min()` that may have columns beside it.
+    /// A `max()` or `min()` that may be accompanied by bare columns.
     pub(super) min_max: bool,
-    /// A subquery in a FROM or behind an IN, one that works out a value, or a WITH.
+    /// A subquery in FROM or after IN, a scalar subquery that computes a value, or a WITH.
     pub(super) subqueries: bool,
     /// A `*` in a result.
     pub(super) star: bool,
-    /// An `||` of what may be blobs.
+    /// A `||` whose operands may be blobs.
     pub(super) blob_concat: bool,
-    /// Rows that a condition chooses, and that are sorted or grouped.
+    /// A query that filters, and sorts or groups.
     pub(super) sorted: bool,
-    /// A column of a result that may need a name.
+    /// A result column that may need a name.
     pub(super) unnamed_column: bool,
-    /// A table behind an IN.
+    /// A table name after IN.
     pub(super) in_table: bool,
-    /// An ORDER BY with an expression where the result gives names.
+    /// A result alias together with HAVING or with an expression in ORDER BY.
     pub(super) order_by_names: bool,
-    /// A query in an expression, or a `max()` or `min()`, and names that a result gives; or such a name in ON.
+    /// A result alias together with a subquery, `max()` or `min()`; or a result alias in ON.
     pub(super) alias_reference: bool,
-    /// Groups that a condition chooses, beside another query.
+    /// HAVING together with a subquery in an expression.
     pub(super) having_subquery: bool,
-    /// A WITH, and a query in an expression.
+    /// A WITH together with a subquery in an expression.
     pub(super) cte_and_subquery: bool,
-    /// A CASE that compares its value with columns.
+    /// A CASE that compares its base value with columns.
     pub(super) case_affinity: bool,
     queries: usize,
-    /// A WITH.
+    /// A WITH clause.
     pub(super) has_with: bool,
     /// A HAVING clause.
     pub(super) has_having: bool,

@@ -1,16 +1,19 @@
-//! SQL as SQLite has it.
+//! SQL dialect: makes the engine behave like SQLite.
 //!
-//! The engine asks a [dialect](limbo_core::Dialect) for the tree of each statement before it compiles it. Where it understands a
-//! statement otherwise than SQLite does, or not at all, ours gives it another tree that means to the engine what the statement
-//! means to SQLite. Nothing else in the engine has to change, and what is stored stays readable for stock `sqlite3`.
+//! The engine calls a [dialect](limbo_core::Dialect) to parse each statement before it compiles it. Where the engine
+//! would interpret a statement differently from SQLite, or not at all, this dialect returns an AST that means to the
+//! engine what the statement means to SQLite. The engine itself is unchanged, and stock `sqlite3` can read what is
+//! stored.
 //!
-//! Each rewrite is a file of its own. It begins with the rule of SQLite that it keeps, the smallest statement before and after, and
-//! what it must leave alone. Rewrites find their way with [`visit`], learn from [`scope`] what a name means, and are spared what
-//! they do not concern by the [`features`]. They run in the order of the [`pipeline`]; each takes what the ones before it leave.
+//! Each check or rewrite is a named [rule](crate::rule), and the [`pipeline`] lists them in order. A rule's module
+//! begins with the behaviour of SQLite that it preserves, a minimal statement before and after, and what it must not
+//! change. Rules traverse the AST with a [visitor](crate::ast::visit) and resolve names with a
+//! [`Scope`](crate::ast::scope::Scope). The statement's [`features`] determine which rules apply.
 //!
-//! Whose session a statement belongs to is known from [`context`]. What the engine parses for itself is left as it is. Of triggers,
-//! indexes and tables it keeps trees, which go the same way: see [`stored_ast`]. The session's
-//! [`temporary`] objects hide permanent ones. Before anything is expanded, [`expansion`] checks the size of the result.
+//! The [`context`] identifies the session that sent a statement. Statements that the engine parses for itself are not
+//! rewritten, but the ASTs that it keeps for triggers, indexes and tables are; see [`stored_ast`]. The session's
+//! [temporary](crate::context::temporary) objects hide permanent ones. The
+//! [size of the expansion](crate::checks::expansion) is checked before anything is expanded.
 
 mod features;
 mod inspect;
@@ -74,20 +77,21 @@ pub(crate) use temporary_schema::{
 
 type Result<T> = std::result::Result<T, LimboError>;
 
-/// The text that is kept of a table, from the CREATE TABLE that asks for it: SQLite's own way of writing WITHOUT ROWID and STORED is
-/// exchanged for what the engine does in their place. So is the name, if there is to be another. All else stays as it is written.
+/// Returns the text to store for a CREATE TABLE. WITHOUT ROWID and STORED are replaced by their emulations, and the
+/// table's name by `name` if one is given. Everything else remains as written.
 ///
 /// # Errors
-/// What SQLite says of a table that cannot be, and when the text is not that of a table.
+/// Returns SQLite's error for an invalid table, and `Corrupt` if the text is not a CREATE TABLE.
 pub(crate) fn kept_table(sql: &str, name: Option<&str>) -> Result<String> {
     let kept = create_table_text::kept_as(sql, name)?;
     kept.ok_or_else(|| LimboError::Corrupt(format!("this makes no table: {sql}")))
 }
 
-/// SQLite's own dialect for the engine. It stands between the two; see the [module](self).
+/// The engine's hooks; see the [module documentation](self).
 pub(crate) struct Dialect;
 
-/// The tables to which a client's statement may write, if by its foreign keys it [may have failed too early](replace_reinsert::may_resolve_violation).
+/// Returns the tables that a client's statement may write to, if it
+/// [may violate a foreign key only temporarily](replace_reinsert::may_resolve_violation).
 pub(crate) fn may_resolve_violation(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
     match balance_and_or::parse(sql).ok()?.0? {
         Cmd::Stmt(stmt) => {
@@ -97,7 +101,8 @@ pub(crate) fn may_resolve_violation(client: &SessionContext, sql: &str) -> Optio
     }
 }
 
-/// The tables to which a client's statement may write, if it [may hurt](replace_reinsert::may_violate) foreign keys there.
+/// Returns the tables that a client's statement may write to, if it [may violate](replace_reinsert::may_violate) a
+/// foreign key.
 pub(crate) fn may_violate(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
     match balance_and_or::parse(sql).ok()?.0? {
         Cmd::Stmt(stmt) => replace_reinsert::may_violate(&client.schema_of_target(&stmt), &stmt),
@@ -105,7 +110,7 @@ pub(crate) fn may_violate(client: &SessionContext, sql: &str) -> Option<Vec<Stri
     }
 }
 
-/// The table whose rows a client's statement deletes, if it does nothing else by itself, and whether that table is temporary.
+/// If a client's statement is a DELETE, returns its table and whether that table is temporary.
 pub(crate) fn deleted_from(client: &SessionContext, sql: &str) -> Option<(Arc<BTreeTable>, bool)> {
     let stmt = definition(sql)?;
     let Stmt::Delete { tbl_name, .. } = &stmt else {
@@ -168,7 +173,7 @@ impl Dialect {
 
 impl limbo_core::Dialect for Dialect {
     fn name(&self) -> &'static str {
-        // Files and the engine's registry know databases of SQLite's dialect by this name.
+        // Files and the engine's registry identify databases of SQLite's dialect by this name.
         SqliteDialect.name()
     }
 
@@ -209,8 +214,8 @@ impl limbo_core::Dialect for Dialect {
         name: &QualifiedName,
         body: &CreateTableBody,
     ) -> Result<String> {
-        // What the engine makes without rowid, because no client asks for it, stays that. What it would not read again stays in its own
-        // words.
+        // A real WITHOUT ROWID table, which only the engine's own statements create, remains one. If the engine could
+        // not read the text back, the text is generated from the AST.
         let kept = schema_text::kept(input).filter(|_| !is_without_rowid(body));
         let kept = kept.and_then(|text| create_table_text::kept_as(&text, None).ok()?);
         let kept = kept.filter(|text| stored_ast::fits(text, name, body));

@@ -1,8 +1,10 @@
-//! Keeps the [checks](crate::functions::bytecode) in a statement that is compiled again after the schema has changed.
+//! Recompilation: keeps the [function guards](crate::functions::guard_functions) in a statement that is compiled again
+//! after a schema change.
 //!
-//! The engine recompiles an outdated statement inside `step` and runs the new program at once, without checks. A program can only be
-//! exchanged together with its statement, whose bound parameters cannot be read. So when the engine asks the dialect to parse the outdated
-//! statement, it gets `VALUES (?1), (?2), …` instead. Those rows are bound to a new statement, which is compiled and guarded as usual.
+//! The engine recompiles an outdated statement inside `step` and runs the new program at once, without guards. A
+//! program can only be replaced together with its statement, whose bound parameters cannot be read. When the engine
+//! calls the dialect to parse the outdated statement, it therefore receives `VALUES (?1), (?2), …` instead. Those rows
+//! are bound to a new statement, which is compiled and guarded as usual.
 
 use std::cell::Cell;
 use std::num::NonZero;
@@ -47,7 +49,7 @@ pub(crate) fn parse(sql: &str) -> Option<Result<(Option<Cmd>, usize)>> {
     Some(SqliteDialect.parse(&format!("VALUES {}", rows.join(","))))
 }
 
-/// Steps a client's statement. If it had to be compiled again, the new findings are returned as well.
+/// Steps a client's statement. If it had to be compiled again, also returns the new [`StatementInfo`].
 pub(crate) fn step(
     client: &Arc<SessionContext>,
     statement: &mut Statement,

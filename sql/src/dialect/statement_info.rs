@@ -1,4 +1,4 @@
-//! What the rules find out about a statement, and its way back to the session.
+//! Statement metadata that the rules collect for the session.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -16,24 +16,25 @@ thread_local! {
     static REPORTED: Cell<Option<StatementInfo>> = const { Cell::new(None) };
 }
 
-/// What was found out about a statement while it was parsed.
+/// What the rules have determined about a statement.
 #[derive(Debug, Default)]
 pub(crate) struct StatementInfo {
-    /// The columns of the schema that its result shows, where the engine does not know them.
+    /// The origins of the result columns, where the engine does not know them.
     pub(crate) declared: Option<Vec<Option<ColumnOrigin>>>,
-    /// It inserts into a table without rowid, so that the session's last rowid stays as it is.
+    /// The statement inserts into a WITHOUT ROWID table, so the session's last rowid does not change.
     pub(crate) keeps_rowid: bool,
-    /// A change that the session is to make itself. Then the statement is not for the engine.
+    /// A change that the session applies itself, instead of running the statement.
     pub(crate) triggers: Option<ViewTriggers>,
-    /// What it does to the schema.
+    /// The schema change that the statement makes.
     pub(crate) definition: Option<Arc<Definition>>,
-    /// Foreign keys that are deferred may act because of it.
+    /// The statement may cause actions of deferred foreign keys.
     pub(crate) has_deferred_actions: bool,
-    /// It deletes rows that refer to others of their table.
+    /// The statement deletes rows from a self-referencing table, or changes their keys.
     pub(crate) tree: Option<Arc<Tree>>,
-    /// The counter that it leaves, if [its name is to be seen to](crate::schema::sqlite_sequence).
+    /// The AUTOINCREMENT counter that the statement updates, if
+    /// [its name must be corrected](crate::schema::sqlite_sequence).
     pub(crate) counter: Option<Counter>,
-    /// It changes counters by itself.
+    /// The statement writes to `sqlite_sequence` directly.
     pub(crate) changes_counters: bool,
 }
 

@@ -1,15 +1,16 @@
-//! Trees that the engine keeps: those of tables, triggers and indexes.
+//! Stored ASTs: rewrites the ASTs that the engine keeps for tables, triggers and indexes.
 //!
-//! The engine reads the schema by itself. For a table it asks the dialect, and its tree goes the way of all statements. Triggers and
-//! indexes it parses alone; so their trees are exchanged in the schema that it has in memory:
+//! The engine loads the schema itself. It calls the dialect for a table, whose AST then passes through the pipeline. It
+//! parses triggers and indexes without the dialect, so their ASTs are replaced in its in-memory schema:
 //!
 //! - when the database is opened, and
-//! - after each change of the schema, before it commits.
+//! - after each schema change, before it commits.
 //!
-//! What is committed is what all sessions get, so there is one copy for all. A session that finds a schema of which nobody knows
-//! whether that was done, sees to it before it writes.
+//! All sessions receive the committed schema, so they share one copy. A session that finds a schema which is not known
+//! to be rewritten rewrites it before it writes.
 //!
-//! ALTER TABLE makes the text of some triggers from the trees in memory. It finds them as they are written.
+//! ALTER TABLE generates the text of some triggers from their in-memory ASTs, so these are first restored to their
+//! written form.
 
 mod rename_column;
 mod rename_table;
@@ -33,7 +34,7 @@ pub(crate) use rename_table::rename_table;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// Reads a table's text. What it says can only be about itself.
+/// Parses the text of a table. Its expressions can refer only to the table itself.
 pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
     match SqliteDialect.parse_table_sql_ast(sql) {
         Ok(stmt) => rewritten_table(stmt, root_page),
@@ -41,15 +42,16 @@ pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
     }
 }
 
-/// Whether the engine can read a table's text, and finds the same rowid in it as in the tree that it builds the table from. The two
-/// differ when VACUUM copies a table whose type a client's statement would [have respelled](crate::schema::create_table_text).
+/// Whether the engine can parse a table's text, and finds the same rowid alias in it as in the AST that it builds the
+/// table from. The two differ when VACUUM copies a table whose key type a client's statement would
+/// [have respelled](crate::schema::create_table_text).
 pub(crate) fn fits(sql: &str, name: &QualifiedName, body: &CreateTableBody) -> bool {
     let rowid = |table: BTreeTable| table.get_rowid_alias_column().map(|(nth, _)| nth);
     let built = BTreeTable::from_create_table_ast(name, body, 1, false);
     table(sql, 1).is_ok_and(|read| built.ok().is_none_or(|built| rowid(built) == rowid(read)))
 }
 
-/// The table that a CREATE TABLE makes.
+/// Builds the table that a CREATE TABLE defines, with rewritten expressions.
 pub(crate) fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
     stages::for_schema(&mut stmt, &Scope::of(&EMPTY_SCHEMA))?;
     match &stmt {
@@ -60,7 +62,7 @@ pub(crate) fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTab
     }
 }
 
-/// Gives a definition words that mean the same to everybody who reads it: those in double quotes that name nothing become texts.
+/// Makes a definition unambiguous: words in double quotes that name nothing become string literals.
 pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
     let scope = Scope::of(schema);
     match stmt {
@@ -89,7 +91,8 @@ pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
     }
 }
 
-/// To be called with the first connection of a database. Answers whether those made later have another schema.
+/// Rewrites the schema through the first connection of a database. Returns whether later connections get a changed
+/// schema.
 pub(crate) fn on_open(connection: &Arc<Connection>) -> Result<bool> {
     let is_exchanged = exchange(connection, rewritten_triggers, rewritten_indexes)?;
     let is_changed = parent_affinity::install(connection)? || is_exchanged;
@@ -99,13 +102,13 @@ pub(crate) fn on_open(connection: &Arc<Connection>) -> Result<bool> {
     Ok(is_changed)
 }
 
-/// To be called before a change of the schema is carried out.
+/// Restores the written form of the triggers before a schema change.
 pub(crate) fn before_change(client: &SessionContext) -> Result {
     parent_affinity::take_out(&client.connection)?;
     exchange(&client.connection, written_triggers, |_| Vec::new()).map(drop)
 }
 
-/// To be called after a change of the schema, before it commits.
+/// Rewrites the schema after a change, before it commits.
 pub(crate) fn after_change(client: &SessionContext) -> Result {
     let schema = client.connection.current_schema();
     if client.is_rewritten(&schema) {
@@ -118,7 +121,7 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
     Ok(())
 }
 
-/// Before a statement is compiled.
+/// Brings the stored ASTs into the form that a statement needs, before it is compiled.
 pub(crate) fn before(client: &SessionContext, stmt: &Stmt) -> Result {
     match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client),
@@ -127,7 +130,7 @@ pub(crate) fn before(client: &SessionContext, stmt: &Stmt) -> Result {
     }
 }
 
-/// Exchanges what is to be another in the schema that a connection has. Answers whether anything was.
+/// Replaces triggers and indexes in a connection's schema. Returns whether any was replaced.
 fn exchange(
     connection: &Arc<Connection>,
     triggers: impl FnOnce(&Schema) -> Vec<(String, Trigger)>,
@@ -135,7 +138,7 @@ fn exchange(
 ) -> Result<bool> {
     let schema = connection.current_schema();
     let (triggers, indexes) = (triggers(&schema), indexes(&schema));
-    // It would have to be copied if somebody else had it, too.
+    // With a second reference, the change would copy the schema.
     drop(schema);
     if triggers.is_empty() && indexes.is_empty() {
         return Ok(false);
@@ -156,7 +159,7 @@ fn exchange(
     Ok(true)
 }
 
-/// Triggers that are to be others, with the names under which they are kept.
+/// Returns the triggers that need rewriting, with the names under which the engine keeps them.
 fn rewritten_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
     other_triggers(schema, |trigger| trigger_bodies::rewritten(trigger, schema))
 }
@@ -185,7 +188,7 @@ fn rewritten_indexes(schema: &Schema) -> Vec<Index> {
         .collect()
 }
 
-/// The index with other trees, if it needs any. One that makes no sense stays as it is.
+/// Returns the index with rewritten expressions, or `None` if they are unchanged or invalid.
 fn rewritten_index(kept: &Index, schema: &Schema) -> Option<Index> {
     let exprs = kept
         .columns
@@ -236,7 +239,7 @@ mod tests {
     use crate::database::{connect, open_engine};
     use limbo_core::MemoryIO;
 
-    /// Protects: the memory of a node with a thousand sessions and a schema of some hundred triggers.
+    /// Bounds the memory of a node with a thousand sessions and a schema of several hundred triggers.
     #[test]
     fn sessions_share_the_schema() {
         let engine = open_engine(Arc::new(MemoryIO::new()), ":memory:").unwrap();

@@ -1,7 +1,7 @@
-//! Changes the engine's in-memory temporary schema.
+//! Reload of the engine's in-memory temporary schema.
 //!
-//! The engine has no function for that, but it has instructions: one that forgets a table, and one that loads the objects which a
-//! query returns. A program made of these reads and writes no page.
+//! The engine has no function for this, but it has two instructions: one removes a table from the schema, and one loads
+//! the objects that a query returns. A program made of these reads and writes no page.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ impl Drop for Loading {
     }
 }
 
-/// Objects that the engine is to forget, and those that it is to load instead.
+/// The objects to remove from the engine's schema, and those to load instead.
 #[derive(Default)]
 pub(crate) struct Reload {
     forgotten: Vec<Insn>,
@@ -53,7 +53,7 @@ pub(crate) struct Reload {
 }
 
 impl Reload {
-    /// Forgets a table, its indexes, and the triggers on any table or view of this name.
+    /// Removes a table, its indexes, and the triggers on any table or view of this name.
     pub(crate) fn forget_table(&mut self, name: &str) {
         self.forgotten.push(Insn::DropTable {
             db: TEMP_DB_ID,
@@ -99,7 +99,7 @@ impl Reload {
         self.others.push(load(&row, Some(target)));
     }
 
-    /// Makes the change. Statements that were prepared before are compiled again.
+    /// Applies the change. Statements that were prepared earlier are compiled again.
     pub(crate) fn run(self, connection: &Arc<Connection>) -> Result {
         let tables = (!self.rows.is_empty()).then(|| load(&self.rows.join(", "), None));
         let instructions = self.forgotten.into_iter().chain(tables).chain(self.others);

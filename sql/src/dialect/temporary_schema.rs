@@ -1,9 +1,11 @@
-//! Gives temporary tables the corrections that permanent ones get in the engine's schema.
+//! Maintenance of the temporary schema: keeps the session's copy current, and gives temporary tables the corrections
+//! that permanent ones get in the engine's schema.
 //!
-//! Those are the triggers of ours for [foreign keys](parent_affinity), keys that are [deferred](crate::foreign_keys::defer_pragma) or hidden for a
-//! while, and the tables that [stand for views](instead_of_triggers). For the temporary schema they are a function of the statement. They are
-//! computed from the session's copy before each compilation, and if they are not what the engine has, it [reloads](Reload) its tables
-//! and triggers. A session that never needs a correction never reloads.
+//! The corrections are the internal triggers for [foreign keys](parent_affinity), keys that are
+//! [deferred](crate::foreign_keys::defer_pragma) or temporarily hidden, and the [stand-in tables](instead_of_triggers)
+//! of views. For the temporary schema they depend on the statement. They are computed from the session's copy before
+//! each compilation, and if they differ from what the engine has, the engine [reloads](Reload) its tables and triggers.
+//! A session that never needs a correction never reloads.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -103,7 +105,8 @@ pub(crate) fn without_keys<T>(
     done
 }
 
-/// Has the engine load the rows of the temporary schema table, which were edited. Of the views, only those named have changed.
+/// Makes the engine reload the temporary schema table after its rows were edited. `views` are the views that have
+/// changed.
 pub(crate) fn reload(client: &SessionContext, views: &[String]) -> Result {
     client.temporary.read(&client.connection)?;
     let schemas = client.temporary.over(client.connection.current_schema())?;
@@ -120,7 +123,7 @@ fn keys(own: &Schema, is_selected: impl Fn(&BTreeTable, &ForeignKey) -> bool) ->
     selected
 }
 
-/// The foreign keys that refer to a table and to none of its keys.
+/// Returns the foreign keys that refer to a table but not to one of its unique keys.
 fn mismatched_keys(own: &Schema, table: &str) -> Vec<KeyId> {
     let Some(parent) = own.get_btree_table(ROOT, table) else {
         return Vec::new();
@@ -179,7 +182,8 @@ fn for_alter(
             AlterTableBody::DropColumn(_) => TriggerForm::WithStrings,
             _ => TriggerForm::Written,
         },
-        // The engine refuses to drop a child key. If the table still declares one afterwards, the new text is refused.
+        // The engine refuses to drop a child key column. If the table still declares the key afterwards, the new text
+        // is rejected.
         hidden_keys: match &alter.body {
             AlterTableBody::DropColumn(column) if on_temporary => keys(own, |child, key| {
                 let mut columns = key.child_columns.iter();
@@ -192,7 +196,7 @@ fn for_alter(
     }
 }
 
-/// Makes the engine's schema have these corrections. With `edited_views` it is reloaded in any case.
+/// Applies these corrections to the engine's schema. With `edited_views` it is reloaded in any case.
 fn load(
     client: &SessionContext,
     schemas: &Schemas,
@@ -237,14 +241,14 @@ impl Corrections {
         Ok(schema)
     }
 
-    /// What the engine has to forget and load. `rows` are those of the schema table, oldest first.
+    /// Builds the reload. `rows` are those of the schema table, oldest first.
     fn reload(&self, schemas: &Schemas, rows: &[Vec<Value>], views: &[String]) -> Result<Reload> {
         let mut reload = Reload::default();
         let Some(own) = schemas.temporary() else {
             return Ok(reload);
         };
         let mut schema = self.with_keys(own)?;
-        // A trigger is on a permanent table unless a temporary one of that name was there before it.
+        // A trigger is on a permanent table unless a temporary one of that name existed before it.
         let mut older = Vec::new();
         for row in rows {
             let [kind, name, table, root_page, sql] = row.as_slice() else {
@@ -310,7 +314,7 @@ impl Corrections {
         Ok(reload)
     }
 
-    /// One of the client's triggers, in the form that the engine is to get.
+    /// Builds one of the client's triggers in the form that the engine needs.
     fn trigger(&self, name: &str, sql: &str, schemas: &Schemas) -> Result<Trigger> {
         let mut stmt = crate::parser::definition(sql).ok_or_else(|| lost(name))?;
         match self.trees {
@@ -334,7 +338,7 @@ impl Corrections {
     }
 }
 
-/// The text from which the engine parses a temporary trigger with these trees.
+/// Returns the text from which the engine parses a temporary trigger with these ASTs.
 fn text(trigger: &Trigger) -> String {
     let exact = |name: &str| Name::exact(name.to_owned());
     let mut table = QualifiedName::single(exact(&trigger.table_name));

@@ -1,6 +1,6 @@
-//! What rewrites make of statements, in words.
+//! Unit tests that compare the rewritten SQL of statements.
 //!
-//! Whether the engine then answers as SQLite does is what the cases of `tests/sql` are for.
+//! The cases in `tests/sql` check that the engine then returns the same results as SQLite.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) fn set_optimizer(client: &super::SessionContext, is_on: bool) {
     });
 }
 
-/// An empty database in memory, with this schema.
+/// Creates an in-memory database with this schema.
 pub(crate) fn database(schema: &[&str]) -> Arc<Connection> {
     let engine = open_engine(Arc::new(MemoryIO::new()), ":memory:").unwrap();
     let connection = connect(&engine).unwrap();
@@ -33,7 +33,7 @@ pub(crate) fn database(schema: &[&str]) -> Arc<Connection> {
     connection
 }
 
-/// What is compiled in place of a statement.
+/// Returns the SQL that is compiled for a statement.
 pub(crate) fn rewritten(connection: &Arc<Connection>, sql: &str) -> String {
     let client = super::SessionContext::new(Arc::clone(connection), Arc::default());
     let parse = || limbo_core::Dialect::parse(&super::Dialect, sql);
@@ -44,7 +44,7 @@ pub(crate) fn rewritten(connection: &Arc<Connection>, sql: &str) -> String {
     }
 }
 
-/// Checks pairs of what is sent and what is compiled.
+/// Checks pairs of a statement and its rewritten form.
 pub(crate) fn check(schema: &[&str], pairs: &[(&str, &str)]) {
     let connection = database(schema);
     for (sent, compiled) in pairs {

@@ -1,14 +1,15 @@
-//! What triggers say means what it means to SQLite, too.
+//! Trigger bodies: sends the commands and the WHEN condition of a trigger through the pipeline.
 //!
-//! The engine compiles the commands of a trigger into the statements that set it off. Each command is a statement, and goes the way
-//! of one; NEW and OLD are in sight around it. So does WHEN, as the condition that it is:
+//! The engine compiles the commands of a trigger into the statements that fire it. Each command is rewritten like a
+//! statement, with NEW and OLD in scope. WHEN is rewritten as a condition:
 //!
 //! ```sql
 //! … WHEN NEW.a != "no" …
 //! SELECT CASE WHEN NEW.a != "no" THEN 1 END
 //! ```
 //!
-//! The text of a trigger stays as it is, and the trees are always made from it: what a view or a table is may have changed.
+//! The text of a trigger is not changed, and the ASTs are always rebuilt from it, because the views and tables that it
+//! refers to may have changed.
 
 use limbo_core::schema::{Schema, Trigger};
 use limbo_core::{Dialect, SqliteDialect};
@@ -16,7 +17,7 @@ use turso_parser::ast::{Cmd, Stmt};
 
 use crate::ast::triggers::{as_statement, scope, when};
 
-/// The trigger with the trees that its text has.
+/// Returns the trigger with the ASTs of its text.
 pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
     let (cmd, _) = SqliteDialect.parse(&trigger.sql).ok()?;
     let Some(Cmd::Stmt(Stmt::CreateTrigger {
@@ -28,7 +29,7 @@ pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
         return None;
     };
     Some(Trigger {
-        // The engine finds it by this name, in small letters.
+        // The engine looks it up by its lowercase name.
         name: trigger.name.to_lowercase(),
         when_clause: when_clause.map(|when| *when),
         commands,
@@ -36,8 +37,7 @@ pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
     })
 }
 
-/// The trigger with trees that mean to the engine what its text means to SQLite. One that makes no sense stays as it is written, and
-/// fails when it is set off.
+/// Returns the trigger with rewritten ASTs. An invalid trigger remains as written, and fails when it fires.
 pub(crate) fn rewritten(trigger: &Trigger, schema: &Schema) -> Option<Trigger> {
     let written = as_written(trigger)?;
     let scope = scope(schema, &trigger.table_name, &trigger.event);
@@ -59,7 +59,7 @@ pub(crate) fn rewritten(trigger: &Trigger, schema: &Schema) -> Option<Trigger> {
     })
 }
 
-/// Whether the engine would do the same for both.
+/// Whether two triggers have the same name and ASTs.
 pub(crate) fn is_same(one: &Trigger, other: &Trigger) -> bool {
     one.name == other.name && one.commands == other.commands && one.when_clause == other.when_clause
 }

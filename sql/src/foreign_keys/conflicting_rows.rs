@@ -1,7 +1,7 @@
-//! Rows that are in the way of a new one, because they have a key that no two rows may have in common.
+//! Conflicting rows: the rows that REPLACE deletes because they share a unique key with the new row.
 //!
-//! Rows that REPLACE deletes set off no triggers. So a trigger of ours that is about them is one of the row that comes, and looks for them
-//! before they go:
+//! These deletions fire no triggers. An internal trigger that needs those rows therefore fires for the new row, and
+//! looks them up before they are deleted:
 //!
 //! ```sql
 //! CREATE TABLE t(id INTEGER PRIMARY KEY, name TEXT NOT NULL DEFAULT 'a');
@@ -20,15 +20,15 @@ use crate::ast::visit::{self, Descend, Result, Visitor};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// A key that no two rows of a table may have in common.
+/// A unique key of a table.
 pub(crate) struct Unique {
-    /// Its columns, in quotes.
+    /// Its columns, quoted.
     pub(crate) columns: Vec<String>,
-    /// `FROM` and `WHERE` of a query for the row that has the same as NEW.
+    /// The `FROM` and `WHERE` of a query for the row that has the same key as NEW.
     pub(crate) lookup: String,
 }
 
-/// Those of a table.
+/// Returns the unique keys of a table.
 pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Result<Vec<Unique>> {
     let Some(known) = schema.get_btree_table(MAIN, table) else {
         return Ok(Vec::new());
@@ -62,7 +62,7 @@ pub(crate) fn unique_keys(schema: &Schema, table: &str, names_rowid: bool) -> Re
     Ok(keys)
 }
 
-/// Conditions of a row that has the same in an index as NEW.
+/// Returns the conditions for a row that has the same index entry as NEW.
 fn same(table: &BTreeTable, index: &Index) -> Result<Vec<String>> {
     let mut same = Vec::new();
     for column in &index.columns {
@@ -75,7 +75,7 @@ fn same(table: &BTreeTable, index: &Index) -> Result<Vec<String>> {
         };
         same.push(format!("{lookup} = {new}{}", collation(table, column)));
     }
-    // Whether NEW is in the index as well is not asked: who has the same without that is looked at in vain.
+    // Whether NEW itself belongs to the partial index is not tested. If it does not, a row is checked needlessly.
     if let Some(condition) = &index.where_clause {
         same.push(format!("({condition})"));
     }
@@ -94,7 +94,7 @@ fn collation(table: &BTreeTable, column: &IndexColumn) -> String {
     }
 }
 
-/// What NEW is going to have in a column. Where NULL must not be, REPLACE takes the default.
+/// Returns the value that NEW will have in a column. REPLACE substitutes the default for NULL in a NOT NULL column.
 fn given(table: &BTreeTable, column: &str) -> String {
     let new = format!("NEW.{}", literal::identifier(column));
     let own = table.get_column(column).map(|(_, own)| own);
@@ -105,7 +105,7 @@ fn given(table: &BTreeTable, column: &str) -> String {
     }
 }
 
-/// An expression of the table's columns with those of NEW.
+/// Returns an expression with the table's columns replaced by those of NEW.
 fn of_new(table: &BTreeTable, expr: &Expr) -> Result<String> {
     struct New<'t>(&'t BTreeTable);
 
@@ -131,7 +131,7 @@ fn of_new(table: &BTreeTable, expr: &Expr) -> Result<String> {
     Ok(expr.to_string())
 }
 
-/// Whether a statement, or a trigger, gives rows of a table their rowid by that name.
+/// Whether a statement, or any trigger, assigns the rowid of a table by one of its built-in names.
 pub(crate) fn names_rowid(stmt: &Stmt, schema: &Schema, table: &str) -> bool {
     let is_given = |name: &str, columns: &[Name]| {
         name.eq_ignore_ascii_case(table) && columns.iter().any(|column| is_rowid(column.as_str()))

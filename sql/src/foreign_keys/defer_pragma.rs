@@ -1,8 +1,8 @@
-//! `PRAGMA defer_foreign_keys = ON`: until its transaction ends, a child may be without its parent.
+//! `PRAGMA defer_foreign_keys = ON`: a child row may lack its parent until the transaction ends.
 //!
-//! The engine asks each foreign key whether it is DEFERRABLE INITIALLY DEFERRED. So in the engine's tree of the schema, as the session
-//! has it, all of them are so for as long. Nobody else may see that: before a transaction commits, which may hand its schema to
-//! others, the tree is again as it was [declared](restore).
+//! The engine checks whether each foreign key is DEFERRABLE INITIALLY DEFERRED. While the pragma is on, all keys are
+//! therefore marked as deferred in the session's in-memory schema. Other sessions must not see that: a commit may
+//! publish the schema, so the keys are first [restored](restore) to their declared state.
 
 use std::sync::Arc;
 
@@ -15,10 +15,11 @@ use crate::context::SessionContext;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// In the number of a foreign key: what it is declared as stands in the lowest bit, and the number behind it.
+/// Marks the `decl_order` of a key that the pragma has deferred. The lowest bit then holds the declared state, and the
+/// bits above it the original number.
 const MARK: usize = 1 << (usize::BITS - 1);
 
-/// Defers the foreign keys of a schema, if the client has asked for it.
+/// Defers all foreign keys in the session's schema, if the pragma is on.
 pub(crate) fn install(client: &SessionContext) -> Result {
     let connection = &client.connection;
     if !client.defers_keys() {
@@ -37,7 +38,7 @@ pub(crate) fn install(client: &SessionContext) -> Result {
     Ok(())
 }
 
-/// Has the session's schema say of all foreign keys what was declared.
+/// Restores the declared state of all foreign keys in the session's schema.
 pub(crate) fn restore(client: &SessionContext) -> Result {
     client.deferred.forget();
     change(client, |_, key| {
@@ -49,7 +50,7 @@ pub(crate) fn restore(client: &SessionContext) -> Result {
     })
 }
 
-/// Whether keys that lead to a table are deferred.
+/// Whether a deferred foreign key refers to a table.
 pub(crate) fn has_children(schema: &Schema, table: &str) -> bool {
     let tables = schema.tables(MAIN).filter_map(|table| table.btree());
     tables.into_iter().any(|child| {
@@ -58,7 +59,7 @@ pub(crate) fn has_children(schema: &Schema, table: &str) -> bool {
     })
 }
 
-/// Has a table be without some of its foreign keys.
+/// Removes the selected foreign keys of a table from the session's schema.
 pub(crate) fn remove(
     client: &SessionContext,
     table: &str,
@@ -86,7 +87,7 @@ fn put(client: &SessionContext, table: Arc<BTreeTable>) -> Result {
     })
 }
 
-/// Does something while the engine sees none of the deferred keys by which rows of a table refer to others.
+/// Runs `act` while the deferred keys from `table` to other tables are hidden from the engine.
 pub(crate) fn without<T>(
     client: &SessionContext,
     table: &str,
@@ -107,8 +108,8 @@ pub(crate) fn without<T>(
     Ok(done)
 }
 
-/// Has the engine see none of the foreign keys that are counted by others, and do nothing to anybody. For each parent that goes it
-/// would look for children, through the whole table if there is no index. The tables are returned as they were.
+/// Hides the foreign keys that have no action and whose violations the caller counts itself. For each deleted parent
+/// the engine would look for children, with a table scan if there is no index. Returns the original tables.
 pub(crate) fn take_counted(
     client: &SessionContext,
     is_counted: impl Fn(&BTreeTable, &ForeignKey) -> bool,
@@ -135,12 +136,12 @@ pub(crate) fn is_passive(key: &ForeignKey) -> bool {
     key.on_delete == RefAct::NoAction && key.on_update == RefAct::NoAction
 }
 
-/// Has the engine see these tables again.
+/// Restores these tables in the session's schema.
 pub(crate) fn put_back(client: &SessionContext, tables: Vec<Arc<BTreeTable>>) -> Result {
     tables.into_iter().try_for_each(|table| put(client, table))
 }
 
-/// Exchanges the foreign keys for which there is another.
+/// Replaces each foreign key for which `another` returns a replacement.
 pub(crate) fn change(
     client: &SessionContext,
     another: impl Fn(&BTreeTable, &ForeignKey) -> Option<ForeignKey>,

@@ -1,4 +1,4 @@
-//! Children that a transaction still owes their parents.
+//! Deferred foreign key violations: records the keys that must be checked at COMMIT.
 //!
 //! ```sql
 //! CREATE TABLE child(p REFERENCES parent(id) DEFERRABLE INITIALLY DEFERRED);
@@ -6,16 +6,18 @@
 //! BEGIN; DELETE FROM parent WHERE id = 1; …; COMMIT;
 //! ```
 //!
-//! When a parent goes before its children, SQLite counts all of them, and less when they follow: what is left at the end keeps the
-//! transaction from its COMMIT. The engine finds them by the index, and counts one. With the first child that follows, the others would
-//! stay without a parent; with the second, those of another one.
+//! When a parent is deleted before its children, SQLite counts one violation per child, and subtracts one as each child
+//! is deleted; a remainder makes COMMIT fail. The engine finds the children through the index and counts only one.
+//! Deleting the first child would then hide the remaining orphans, and deleting the second would hide those of another
+//! parent.
 //!
-//! So a trigger of ours, of which only the engine's tree of the schema knows, notes the keys of parents that leave children.
-//! [Before COMMIT](PendingKeys::has_orphans) they are looked up.
+//! An internal trigger, which exists only in the engine's in-memory schema, therefore records the keys of deleted
+//! parents that have children. They are looked up
+//! [before COMMIT](crate::context::pending_keys::PendingKeys::has_orphans).
 //!
-//! Where a deferred key has an action, ON DELETE CASCADE for instance, the engine's count says nothing: for each child that goes with its
-//! parent it counts one less, though it has not counted one more. There all children that are without a parent for a moment are noted,
-//! by their rowids.
+//! If a deferred key has an action such as ON DELETE CASCADE, the engine's count is meaningless: it subtracts one for
+//! each cascaded child that it never counted. In that case every child that lacks a parent at any time is recorded by
+//! its rowid.
 
 use ferrolite_sql_text::literal;
 use limbo_core::NamespaceId;
@@ -47,7 +49,7 @@ pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     Ok(triggers)
 }
 
-/// The triggers that a table needs while a statement may delete its rows to make room for others: those set off none.
+/// Returns the triggers that a table needs while REPLACE may delete its rows. Those deletions fire no triggers.
 pub(crate) fn triggers_of_replaced(
     schema: &Schema,
     parent: &str,
@@ -67,7 +69,7 @@ pub(crate) fn triggers_of_replaced(
     Ok(triggers)
 }
 
-/// The foreign keys of a schema that are deferred. One that leads nowhere is for others to refuse.
+/// Returns the deferred foreign keys of a schema. Keys that do not resolve are rejected elsewhere.
 fn deferred(schema: &Schema) -> impl Iterator<Item = ResolvedFkRef> {
     let tables = schema.tables(MAIN).filter_map(|table| table.btree());
     let children = tables.filter(|table| table.foreign_keys.iter().any(|key| key.deferred));
@@ -78,7 +80,7 @@ fn deferred(schema: &Schema) -> impl Iterator<Item = ResolvedFkRef> {
     })
 }
 
-/// Whether the engine counts children wrong because something is done to them.
+/// Whether a deferred key has an action, which makes the engine's count wrong.
 pub(crate) fn has_deferred_actions(schema: &Schema) -> bool {
     let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
     tables.any(|table| {
@@ -101,21 +103,22 @@ pub(crate) fn is_found_by_index(schema: &Schema, key: &ResolvedFkRef) -> bool {
     })
 }
 
-/// The trigger that notes children of deleted rows by a key of their own table, which is not deferred.
+/// Returns the trigger that records the children of deleted rows for an immediate, self-referencing key.
 pub(crate) fn of_tree(schema: &Schema, key: &ResolvedFkRef) -> Result<Trigger> {
     let noted = OrphanRecorder::new(schema, key, true, RECORD_DEFERRED)?;
     let old = |column: &str| format!("OLD.{column}");
     noted.trigger("tree", "DELETE", &key.fk.parent_table, "TRUE", old)
 }
 
-/// What is noted of children that are left by a parent.
+/// Builds triggers that record the children which lose their parent.
 pub(crate) struct OrphanRecorder<'k> {
     key: &'k ResolvedFkRef,
-    /// The function that notes it.
+    /// The SQL function that records a key.
     note: &'static str,
-    /// The query that is noted, as a text in SQL.
+    /// The query that is recorded with the key, as an SQL string literal.
     query: String,
-    /// By the parent's key, which an index finds. Then one child stands for all.
+    /// Records the parent's key, which an index can look up, instead of each child's rowid. One child then represents
+    /// all.
     by_key: bool,
 }
 
@@ -138,7 +141,7 @@ impl<'k> OrphanRecorder<'k> {
         })
     }
 
-    /// Triggers that note children of rows that are in the way of a new one, unless that has the same key for them.
+    /// Adds triggers that record the children of conflicting rows, unless the new row has the same parent key.
     pub(crate) fn replaced(
         &self,
         parent: &str,
@@ -177,7 +180,8 @@ impl<'k> OrphanRecorder<'k> {
         Ok(())
     }
 
-    /// A trigger that notes children before something happens to their parent. `old` is where a column of the parent's key is found.
+    /// Builds a trigger that records children before their parent changes. `old` returns the expression for a column of
+    /// the parent key.
     fn trigger(
         &self,
         name: &str,
@@ -221,7 +225,7 @@ fn name_of(key: &ResolvedFkRef, what: &str) -> String {
     format!("{PREFIX}{child}_{number}_owed_{what}")
 }
 
-/// The query for a child that has a key which no parent has.
+/// Returns the query for a child with a given key that no parent has.
 pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
     let list = |name: &str, columns: &mut dyn Iterator<Item = &String>| {
         let same = columns.zip(1..);
@@ -238,13 +242,13 @@ pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
     )
 }
 
-/// The query for the child with a rowid, if it has no parent.
+/// Returns the query for the child with a given rowid, if it has no parent.
 fn of_child(schema: &Schema, key: &ResolvedFkRef) -> Result<String> {
     let orphans = orphan_queries::orphans_of(schema, &key.child_table, &key.fk)?;
     Ok(format!("{orphans} AND child.rowid = ?1"))
 }
 
-/// Notes children that are written without a parent.
+/// Adds triggers that record children which are written without a parent.
 pub(crate) fn note_children(
     schema: &Schema,
     key: &ResolvedFkRef,
@@ -271,7 +275,7 @@ pub(crate) fn note_children(
         given.collect::<Vec<_>>().join(" AND "),
         same.collect::<Vec<_>>().join(" AND "),
     );
-    // With another rowid it would not be found.
+    // A child whose rowid changes must be recorded again.
     let alias = child.columns().iter().filter(|it| it.is_rowid_alias());
     let alias = alias.filter_map(|column| Some(literal::identifier(column.name.as_deref()?)));
     let changed: Vec<String> = columns().chain(alias).collect();
@@ -289,7 +293,7 @@ pub(crate) fn note_children(
     Ok(())
 }
 
-/// Notes children whose parents go, or get another key.
+/// Adds triggers that record children whose parent is deleted or gets another key.
 pub(crate) fn note_parents(
     schema: &Schema,
     key: &ResolvedFkRef,
@@ -305,7 +309,7 @@ pub(crate) fn note_parents(
     };
     let changed = columns().map(|column| format!("OLD.{column} IS NOT NEW.{column}"));
     let changed = changed.collect::<Vec<_>>().join(" OR ");
-    // The engine and SQLite take the rowid for another column than the one that is it.
+    // In UPDATE OF, both the engine and SQLite distinguish `rowid` from its alias.
     let update = format!(
         "UPDATE OF {}, rowid",
         columns().collect::<Vec<_>>().join(", ")

@@ -1,5 +1,5 @@
-//! Keeps the engine away from what it gets wrong when a statement removes a parent key: [partial indexes](partial_indexes) and
-//! [names with quotes](quoted_names).
+//! Hazards of removing a parent key: keeps the engine away from [partial indexes](partial_indexes) and
+//! [names with quotes](quoted_names), which it handles incorrectly.
 
 use std::sync::Arc;
 

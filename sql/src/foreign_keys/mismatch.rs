@@ -1,4 +1,4 @@
-//! Foreign keys that lead to columns which are no key.
+//! Foreign key mismatch: a foreign key whose parent columns are not a unique key.
 //!
 //! ```sql
 //! CREATE TABLE parent(a);
@@ -6,8 +6,9 @@
 //! DELETE FROM parent;                         -- foreign key mismatch - "child" referencing "parent"
 //! ```
 //!
-//! SQLite says so where a child or such columns of a parent are changed. The engine does for children; a parent it would change without a
-//! look at them. DROP TABLE pays no heed to such keys in SQLite. The engine refuses it, so it does not see them meanwhile.
+//! SQLite reports the mismatch when a child row or those columns of a parent row change. The engine reports it for
+//! children, but would change a parent without any check. DROP TABLE ignores such keys in SQLite. The engine rejects
+//! it, so the keys are hidden from the engine for that statement.
 
 use std::sync::Arc;
 
@@ -20,14 +21,14 @@ use crate::ast::visit::Result;
 use crate::context::{SessionContext, settings};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-/// Before the name of a parent that the engine is not to find.
+/// Precedes the name of a parent table to hide it from the engine.
 const HIDDEN: char = '\0';
 
-/// A key that leads to no key of a table that is there.
+/// A foreign key whose parent table exists but has no matching unique key.
 struct Mismatch {
     child: String,
     parent: String,
-    /// Those that it names, or the primary key.
+    /// The parent columns that the key names, or else the primary key.
     columns: Vec<String>,
     deferred: bool,
 }
@@ -63,7 +64,7 @@ fn columns(parent: &BTreeTable, key: &ForeignKey) -> Vec<String> {
     primary.map(|(column, _)| column.clone()).collect()
 }
 
-/// Whether no two rows of the parent can have the same in the columns that a key leads to.
+/// Whether the parent columns of a foreign key are unique.
 pub(crate) fn leads_to_key(schema: &Schema, parent: &BTreeTable, key: &ForeignKey) -> bool {
     let columns = columns(parent, key);
     if columns.is_empty() || columns.len() != key.child_columns.len() {
@@ -98,7 +99,7 @@ pub(crate) fn leads_to_key(schema: &Schema, parent: &BTreeTable, key: &ForeignKe
         })
 }
 
-/// Refuses what SQLite refuses, before the engine compiles a statement.
+/// Rejects a statement that SQLite rejects for a mismatch, before the engine compiles it.
 pub(crate) fn check(client: &SessionContext, stmt: &Stmt) -> Result {
     let is_concerned = matches!(
         stmt,
@@ -128,13 +129,13 @@ pub(crate) fn check(client: &SessionContext, stmt: &Stmt) -> Result {
 }
 
 impl Mismatch {
-    /// Whether a statement does something to parents for which SQLite would look for their children.
+    /// Whether a statement changes parent rows such that SQLite would look for their children.
     fn is_touched(&self, client: &SessionContext, schema: &Schema, stmt: &Stmt) -> bool {
         let is_parent = |name: &str| name.eq_ignore_ascii_case(&self.parent);
         let is_itself = match stmt {
             Stmt::Delete { tbl_name, .. } => is_parent(tbl_name.name.as_str()),
             Stmt::Update(update) if is_parent(update.tbl_name.name.as_str()) => {
-                // So it is where the row's own parents have to be looked for.
+                // This includes changes for which the row's own parents must be looked up.
                 let table = schema.get_btree_table(MAIN, &self.parent);
                 let own = table.iter().flat_map(|table| &table.foreign_keys);
                 let own = own.flat_map(|key| key.child_columns.iter());
@@ -151,7 +152,7 @@ impl Mismatch {
                 body,
                 ..
             } if is_parent(tbl_name.name.as_str()) => {
-                // A new row can have no children, unless they were there before.
+                // A new row has no children, unless they existed before it.
                 let table = tbl_name.name.as_str();
                 let mut triggers = schema.get_triggers_for_table(MAIN, table);
                 self.deferred
@@ -179,7 +180,7 @@ pub(crate) fn is_one_row(body: &InsertBody) -> bool {
     }
 }
 
-/// Prepares for dropping a table: the engine does not see the keys that lead to it and to none of its keys.
+/// Prepares for dropping a table: hides the mismatched keys that refer to it from the engine.
 pub(crate) fn hide(client: &SessionContext, table: &str) -> Result {
     hazards::before_drop(client, table)?;
     let schema = client.connection.current_schema();
@@ -196,8 +197,7 @@ pub(crate) fn hide(client: &SessionContext, table: &str) -> Result {
     })
 }
 
-/// Has a table be without those of its own keys that lead to none, or to itself, before its rows are deleted because it is dropped: all of
-/// them go.
+/// Removes a table's own mismatched and self-referencing keys, before all of its rows are deleted for DROP TABLE.
 pub(crate) fn drop_own(client: &SessionContext, table: &str) -> Result {
     let schema = client.connection.current_schema();
     defer_pragma::remove(client, table, |key| {
@@ -205,14 +205,14 @@ pub(crate) fn drop_own(client: &SessionContext, table: &str) -> Result {
     })
 }
 
-/// Whether one of a table's own keys is such a key.
+/// Whether [`drop_own`] removes this key of a table.
 pub(crate) fn is_dropped_with_table(schema: &Schema, table: &str, key: &ForeignKey) -> bool {
     let parent = schema.get_btree_table(MAIN, &key.parent_table);
     key.parent_table.eq_ignore_ascii_case(table) && key.on_delete != RefAct::Restrict
         || parent.is_none_or(|parent| !leads_to_key(schema, &parent, key))
 }
 
-/// Has the engine see all keys again.
+/// Makes the hidden keys visible to the engine again.
 pub(crate) fn show(client: &SessionContext) -> Result {
     defer_pragma::change(client, |_, key| {
         let name = key.parent_table.strip_prefix(HIDDEN)?;
@@ -223,7 +223,7 @@ pub(crate) fn show(client: &SessionContext) -> Result {
     })
 }
 
-/// Whether keys lead to a table and to none of its keys, or such a key is its own.
+/// Whether a table is the parent or the child of a mismatched key.
 pub(crate) fn has_mismatch(client: &SessionContext, schema: &Arc<Schema>, table: &str) -> bool {
     let found = mismatches(client, schema);
     let mut found = found.iter();

@@ -1,18 +1,19 @@
-//! Children go with their parent, however their keys are written.
+//! Parent affinity: child rows match their parent by the affinity of the parent's column.
 //!
 //! ```sql
 //! CREATE TABLE parent(id INTEGER PRIMARY KEY);
 //! CREATE TABLE child(parent TEXT REFERENCES parent(id) ON DELETE CASCADE);
 //! ```
 //!
-//! To SQLite a child belongs to the parent whose key is equal by the type of the parent's column: one with `'01'` belongs to the
-//! parent 1, and so does one with the text `'1'` in a column without a type. The engine knows that when a child is written. But when
-//! a parent goes, or gets another key, it compares by the type of the child's column, and leaves such children behind.
+//! In SQLite a child with `'01'` belongs to the parent 1, and so does one with the string `'1'` in a column without a
+//! type. The engine applies that rule when a child is written. When a parent is deleted or its key changes, however, it
+//! compares by the affinity of the child's column, and misses such children.
 //!
-//! So a trigger of ours, of which only the engine's tree of the schema knows, writes their keys as the parent has its own, just
-//! before. What is then done to them, or because of them, is the engine's part. There is no trigger where the types are such that
-//! both compare alike. Rows that REPLACE deletes set off no triggers, so for them the trigger is one of the row that comes, and is
-//! there for such statements alone. A generated key cannot be written, so a child that the engine would miss fails the statement.
+//! An internal trigger, which exists only in the engine's in-memory schema, therefore rewrites their keys to the
+//! parent's value just before the change. The engine then runs the action or reports the violation. No trigger is
+//! needed where both affinities compare in the same way. Rows that REPLACE deletes fire no triggers, so for them the
+//! trigger fires for the new row, and is installed only for such statements. A generated key cannot be written, so a
+//! child that the engine would miss fails the statement.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::functions::foreign_keys::ENFORCED;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// The engine's letters for the types of columns, from those that take anything to those of numbers.
+/// The engine's affinity codes, from no affinity to the numeric ones.
 const NONE: char = '@';
 const BLOB: char = 'A';
 const TEXT: char = 'B';
@@ -39,28 +40,28 @@ const NUMERIC: char = 'C';
 const INTEGER: char = 'D';
 const REAL: char = 'E';
 
-/// What the names of these triggers begin with.
+/// The prefix of the names of internal triggers.
 pub(crate) const PREFIX: &str = "ferrolite_children_";
 
-/// Whether a trigger is one of these.
+/// Whether a trigger is an internal one.
 pub(crate) fn is_internal(trigger: &Trigger) -> bool {
     trigger.name.starts_with(PREFIX)
 }
 
-/// Whether the engine's DROP TABLE may leave children behind: it does not see them, or gives them a default key whose parent is
-/// dropped as well.
+/// Whether the engine's DROP TABLE may leave orphans: it misses children, or sets their key to a default whose parent
+/// is dropped as well.
 pub(crate) fn may_miss_children(schema: &Schema, parent: &str) -> bool {
     let referring = schema.resolved_fks_referencing(MAIN, parent);
     let mut referring = referring.iter().flatten();
     referring.any(|key| key.fk.on_delete == RefAct::SetDefault) || differ_in_type(schema, parent)
 }
 
-/// Whether rows may refer to those of a table in a way that the engine does not see.
+/// Whether the engine may miss children of a table because their affinity differs.
 pub(crate) fn differ_in_type(schema: &Schema, parent: &str) -> bool {
     keys(schema, Some(parent)).next().is_some()
 }
 
-/// A foreign key by which the engine may miss children. Names are as SQL has them.
+/// A foreign key for which the engine may miss children. Table and column names are quoted.
 struct Key {
     name: String,
     child: String,
@@ -70,40 +71,40 @@ struct Key {
     is_generated: bool,
 }
 
-/// A column of the child, and the one that it refers to.
+/// A child column and the parent column that it refers to.
 struct Pair {
     child: String,
     parent: String,
     compared: Comparison,
 }
 
-/// How SQLite compares the two.
+/// How SQLite compares the two columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Comparison {
-    /// As the engine does.
+    /// In the same way as the engine.
     Same,
-    /// As numbers, though the child may have a text.
+    /// As numbers, although the child may hold a string.
     AsNumbers {
-        /// The child's column has no type, so that its texts stand behind all numbers.
+        /// The child column has no type, so its strings sort after all numbers.
         untyped: bool,
     },
-    /// As texts, though the child may have a number.
+    /// As strings, although the child may hold a number.
     AsTexts,
 }
 
-/// Has the engine know the triggers that its schema needs. Answers whether it did not.
+/// Installs the internal triggers that the schema needs. Returns whether the schema changed.
 pub(crate) fn install(connection: &Arc<Connection>) -> Result<bool> {
     let wanted = triggers(&connection.current_schema())?;
     exchange(connection, wanted)
 }
 
-/// Takes them out, before the engine looks into all triggers for what is to be altered.
+/// Removes the internal triggers, before ALTER TABLE examines all triggers.
 pub(crate) fn take_out(connection: &Arc<Connection>) -> Result {
     exchange(connection, Vec::new()).map(drop)
 }
 
-/// Adds those that a statement needs because it may delete rows to make room for others. The session keeps them as long as its
-/// schema.
+/// Adds the triggers that a statement needs because REPLACE may delete rows. The session keeps them as long as it keeps
+/// its schema.
 pub(crate) fn before_replace(client: &SessionContext, stmt: &Stmt) -> Result {
     let schema = client.connection.current_schema();
     let mut wanted = for_replace(stmt, &schema)?;
@@ -115,7 +116,7 @@ pub(crate) fn before_replace(client: &SessionContext, stmt: &Stmt) -> Result {
     Ok(())
 }
 
-/// Has the engine know these triggers of ours, and no others. Answers whether it did not.
+/// Installs exactly these internal triggers. Returns whether the schema changed.
 fn exchange(connection: &Arc<Connection>, wanted: Vec<Trigger>) -> Result<bool> {
     let schema = connection.current_schema();
     let there = || schema.triggers(MAIN).filter(|trigger| is_internal(trigger));
@@ -146,7 +147,7 @@ pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
             .clone()
             .map(|column| format!("OLD.{column} IS NOT NEW.{column}"))
             .collect();
-        // The engine and SQLite take the rowid for another column than the one that is it.
+        // In UPDATE OF, both the engine and SQLite distinguish `rowid` from its alias.
         let columns: Vec<&str> = columns.chain(["rowid"]).collect();
         let update = format!("UPDATE OF {}", columns.join(", "));
         let old = |column: &str| format!("OLD.{column}");
@@ -156,7 +157,7 @@ pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     Ok(triggers)
 }
 
-/// The triggers that a statement needs because it may delete rows to make room for others.
+/// Returns the triggers that a statement needs because REPLACE may delete rows.
 pub(crate) fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> {
     let mut triggers = Vec::new();
     for replacing in replace_reinsert::replacing(schema, stmt) {
@@ -186,7 +187,7 @@ pub(crate) fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> 
     Ok(triggers)
 }
 
-/// The keys of a schema by which the engine may miss children, or those that lead to one parent.
+/// Returns the keys for which the engine may miss children, optionally only those that refer to `parent`.
 fn keys<'a>(schema: &'a Schema, parent: Option<&'a str>) -> impl Iterator<Item = Key> + 'a {
     let is_asked = move |key: &ForeignKey| {
         parent.is_none_or(|parent| key.parent_table.eq_ignore_ascii_case(parent))
@@ -194,7 +195,7 @@ fn keys<'a>(schema: &'a Schema, parent: Option<&'a str>) -> impl Iterator<Item =
     let tables = schema.tables(MAIN).filter_map(|table| table.btree());
     let children = tables.filter(move |table| table.foreign_keys.iter().any(|key| is_asked(key)));
     children.flat_map(move |child| {
-        // One that leads nowhere is for the engine to refuse.
+        // The engine rejects a key that does not resolve.
         let found = schema.resolved_fks_for_child(MAIN, &child.name, None);
         let found = found.iter().flatten().filter(|key| is_asked(&key.fk));
         let keys: Vec<Key> = found.filter_map(|key| Key::of(key, schema)).collect();
@@ -203,14 +204,14 @@ fn keys<'a>(schema: &'a Schema, parent: Option<&'a str>) -> impl Iterator<Item =
 }
 
 impl Key {
-    /// The key, if the engine may miss children by it.
+    /// Returns the key if the engine may miss children for it.
     fn of(key: &ResolvedFkRef, schema: &Schema) -> Option<Self> {
         let parent = schema.get_btree_table(key.fk.parent_namespace, &key.fk.parent_table)?;
         let pairs = key.fk.child_columns.iter().zip(key.parent_cols.iter());
         let pairs = pairs.map(|(child, column)| {
             let own = key.child_table.get_column(child);
             let own = own.map_or(NONE, |(_, own)| own.affinity().aff_mask());
-            // A name that no column has is that of the rowid.
+            // A name that matches no column refers to the rowid.
             let parents = parent.get_column(column);
             let parents = parents.map_or(INTEGER, |(_, column)| column.affinity().aff_mask());
             Pair {
@@ -234,8 +235,8 @@ impl Key {
         })
     }
 
-    /// A trigger that writes the keys of children anew before something happens to their parent. `old` is where a column of the
-    /// parent's key is found.
+    /// Builds a trigger that rewrites the keys of children before their parent changes. `old` returns the expression
+    /// for a column of the parent key.
     fn trigger(
         &self,
         name: &str,
@@ -277,7 +278,7 @@ impl Key {
 }
 
 impl Comparison {
-    /// Of the types of a child's column and of the parent's, in the engine's letters for them.
+    /// Classifies the affinity codes of a child column and its parent column.
     fn of(child: char, parent: char) -> Self {
         match (child, parent) {
             (TEXT, NUMERIC..=REAL) => Self::AsNumbers { untyped: false },
@@ -289,7 +290,7 @@ impl Comparison {
 }
 
 impl Pair {
-    /// Whether the child's key is the parent's.
+    /// Returns the condition under which SQLite matches the child's key to the parent's.
     fn to_sqlite(&self, old: &str) -> String {
         let (found, child) = (self.to_engine(old), &self.child);
         match self.compared {
@@ -303,13 +304,13 @@ impl Pair {
         }
     }
 
-    /// Whether the engine would see that. To it, the value of OLD in a command has no type.
+    /// Returns the condition under which the engine does. In a trigger command, a value of OLD has no affinity.
     fn to_engine(&self, old: &str) -> String {
         format!("{old} = {}", self.child)
     }
 }
 
-/// The engine's tree of a trigger.
+/// Parses the text of an internal trigger.
 pub(crate) fn parsed(name: &str, sql: String) -> Result<Trigger> {
     match SqliteDialect.parse(&sql)?.0 {
         Some(Cmd::Stmt(stmt)) => trigger_of(name, stmt, sql),
@@ -317,7 +318,7 @@ pub(crate) fn parsed(name: &str, sql: String) -> Result<Trigger> {
     }
 }
 
-/// The trigger that a CREATE TRIGGER with the text `sql` makes.
+/// Builds the trigger that a CREATE TRIGGER with the text `sql` defines.
 pub(crate) fn trigger_of(name: &str, stmt: Stmt, sql: String) -> Result<Trigger> {
     let Stmt::CreateTrigger {
         time,

@@ -1,4 +1,4 @@
-//! A partial index is not used to look for the children of a parent row.
+//! Partial indexes must not be used to look for the children of a parent row.
 //!
 //! ```sql
 //! CREATE TABLE post(author REFERENCES author(id), deleted_at);
@@ -6,12 +6,13 @@
 //! DELETE FROM author WHERE id = 5;            -- must also find the posts that the index omits
 //! ```
 //!
-//! The engine searches the first index whose columns are named like the child key, even if it is partial. While a statement that
-//! may remove a parent key is compiled, the session's schema therefore describes such an index as one on `+author`. That index has
-//! the same entries and is maintained as usual, but the engine passes over it, to a full index or a scan. All other statements see
-//! the index as declared.
+//! The engine searches the first index whose columns are named like the child key, even if it is partial. While a
+//! statement that may remove a parent key is compiled, the session's schema therefore describes such an index as one on
+//! `+author`. That index has the same entries and is maintained as usual, but the engine skips it in favour of a full
+//! index or a scan. All other statements see the index as declared.
 //!
-//! The engine loads temporary indexes only from their texts, so such an index on a temporary table is created on `+author`.
+//! The engine loads temporary indexes only from their texts, so such an index on a temporary table is created on
+//! `+author`.
 
 use std::sync::Arc;
 
@@ -65,7 +66,7 @@ fn declared_name(column: &IndexColumn) -> &str {
 fn misleads(key: &ForeignKey, columns: &[&str], condition: &Expr) -> bool {
     let mut pairs = key.child_columns.iter().zip(columns);
     let is_key_column = |expr: &Expr| matches!(expr, Expr::Id(name) if columns.iter().any(|it| it.eq_ignore_ascii_case(name.as_str())));
-    // A row with NULL in its key is no child.
+    // A row with NULL in its key is not a child.
     let keeps_children = |term: &Expr| match term {
         Expr::NotNull(column) => is_key_column(column),
         Expr::Binary(column, Operator::IsNot, null) => {

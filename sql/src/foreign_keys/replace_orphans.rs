@@ -1,4 +1,4 @@
-//! Children that are left behind when REPLACE deletes their parent.
+//! Orphans of REPLACE: child rows that remain when REPLACE deletes their parent.
 //!
 //! ```sql
 //! CREATE TABLE parent(id INTEGER PRIMARY KEY, name UNIQUE);
@@ -7,13 +7,15 @@
 //! REPLACE INTO parent VALUES (2, 'a');        -- where 2 and 'a' belong to two rows
 //! ```
 //!
-//! The engine counts one for each parent that goes and has children, and takes one off for each child of the row that comes. So two
-//! children of the new row make up for those that another row leaves, or for whatever else was hurt by then.
+//! The engine counts one violation for each deleted parent that has children, and subtracts one for each child of the
+//! new row. Two children of the new row therefore cancel the orphans of another deleted row, or any other earlier
+//! violation.
 //!
-//! So triggers of ours [note](super::deferred_violations) what is without a parent when a row comes: children of rows that are in its way, and rows that
-//! lack a parent themselves where the engine only counts them. As soon as the row is there they are looked up, and the statement fails by its
-//! foreign keys if some are left. Whether a later row would have made them whole is found out as for all statements that
-//! [fail in this way](crate::session).
+//! Internal triggers therefore [record](super::deferred_violations) the rows that may lack a parent when a row is
+//! inserted: the children of conflicting rows, and rows without a parent that the engine only counts. They are looked
+//! up as soon as the row exists, and the statement fails with a foreign key error if an orphan remains. The
+//! [session](crate::session) then determines whether a later row would have resolved the violation, as for every
+//! statement that fails in this way.
 
 use std::collections::BTreeSet;
 
@@ -31,8 +33,8 @@ use crate::functions::foreign_keys::{CHECK_REPLACED, ENFORCED, RECORD_REPLACED};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// The triggers that a table needs while its rows may be replaced by an INSERT. What is noted has to be there before it is looked up, and
-/// of two triggers the later one comes first.
+/// Returns the triggers that a table needs while an INSERT may replace its rows. Keys must be recorded before they are
+/// checked, and of two triggers the later one runs first.
 pub(crate) fn triggers(
     schema: &Schema,
     replacing: &Replacing,
@@ -79,7 +81,7 @@ pub(crate) fn triggers(
     Ok(noting)
 }
 
-/// Notes rows of a table that come without a parent.
+/// Adds triggers that record rows of a table which are written without a parent.
 fn note_others(schema: &Schema, table: &str, triggers: &mut Vec<Trigger>) -> Result {
     let keys = schema.resolved_fks_for_child(MAIN, table, None);
     for key in keys.iter().flatten().filter(|key| !key.fk.deferred) {
@@ -88,7 +90,8 @@ fn note_others(schema: &Schema, table: &str, triggers: &mut Vec<Trigger>) -> Res
     Ok(())
 }
 
-/// The keys that lead to a table, do nothing when a row of it goes, and are not deferred. One that leads nowhere is for others to refuse.
+/// Returns the immediate keys that refer to a table and have no delete action. Keys that do not resolve are rejected
+/// elsewhere.
 fn to(schema: &Schema, table: &str) -> impl Iterator<Item = ResolvedFkRef> {
     let keys = schema.resolved_fks_referencing(MAIN, table);
     let keys = keys.into_iter().flatten();
@@ -97,7 +100,8 @@ fn to(schema: &Schema, table: &str) -> impl Iterator<Item = ResolvedFkRef> {
     })
 }
 
-/// The tables to which triggers write before they write to `table`. What that hurts is counted together.
+/// Returns the tables that triggers write to before they insert into `table`. The engine counts their violations
+/// together.
 fn written_before(schema: &Schema, table: &str) -> BTreeSet<String> {
     let mut tables = BTreeSet::new();
     for trigger in schema

@@ -1,12 +1,12 @@
-//! A row that REPLACE has made room for, and that a trigger puts back.
+//! Write analysis for triggers and foreign key actions, and the check that REPLACE cannot reinsert a deleted key.
 //!
-//! REPLACE deletes the rows that are in its way. Foreign keys then delete or change those that refer to them, triggers run for
-//! these, and one may write a row with the very key that was to become free. SQLite looks again, and the statement fails. The
-//! engine has looked before: it leaves two rows with one key in a unique index.
+//! REPLACE deletes the conflicting rows. Foreign key actions then delete or update their children, triggers fire for
+//! those, and a trigger may write a row with the very key that was to be freed. SQLite checks again, and the statement
+//! fails. The engine checks only once, and leaves two rows with the same key in a unique index.
 //!
-//! Whether it comes to that depends on the rows. So a statement is refused that would replace rows of a table to which triggers
-//! can lead back in this way. They are followed from table to table as the schema has them, without a look at their conditions; and
-//! again whenever the statement is compiled anew, because the schema is another one.
+//! Whether that happens depends on the data. A statement is therefore rejected if it replaces rows of a table that
+//! triggers can write back to in this way. The analysis follows triggers from table to table and ignores their
+//! conditions. It is repeated whenever the statement is compiled again after a schema change.
 
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use limbo_core::{LimboError, NamespaceId};
@@ -27,26 +27,26 @@ enum Operation {
     Delete,
 }
 
-/// Something that is done to rows of a table.
+/// A write to a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Write {
     table: String,
     operation: Operation,
-    /// It may give a row a key.
+    /// It may assign a unique key.
     gives_key: bool,
-    /// It deletes rows that are in its way.
+    /// It deletes conflicting rows.
     replaces: bool,
-    /// What the statement says of conflicts. It holds for all that triggers do because of it, whatever they say.
+    /// The statement's conflict clause. It overrides the clauses of all triggers that the statement fires.
     on_conflict: Option<ResolveType>,
 }
 
-/// Rows that come to a table in the place of others.
+/// A write that may replace rows of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Replacing {
     pub(crate) table: String,
-    /// By an INSERT, else by an UPDATE.
+    /// True for an INSERT, false for an UPDATE.
     pub(crate) inserts: bool,
-    /// There may be several at once.
+    /// It may write several rows.
     pub(crate) is_multi_row: bool,
 }
 
@@ -70,7 +70,7 @@ impl Write {
         }
     }
 
-    /// Whether it is what the trigger waits for. Those that are of our making do not count.
+    /// Whether this write fires the trigger. Internal triggers are ignored.
     fn fires(&self, trigger: &Trigger) -> bool {
         let operation = match trigger.event {
             TriggerEvent::Delete => Operation::Delete,
@@ -83,7 +83,7 @@ impl Write {
     }
 }
 
-/// Refuses a statement that may leave two rows with one key.
+/// Rejects a statement that may leave two rows with the same key.
 pub(crate) fn check(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
     let Some(statement) = written(schema, stmt) else {
         return Ok(());
@@ -109,8 +109,8 @@ pub(crate) fn check(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
     Ok(())
 }
 
-/// Refuses a statement that sets off triggers which can set themselves off again, where the client has switched that on. The engine
-/// runs no trigger inside of itself, nor those of rows that REPLACE deletes.
+/// With `PRAGMA recursive_triggers`, rejects a statement that fires triggers which can fire themselves again. The
+/// engine runs no trigger recursively, and none for the rows that REPLACE deletes.
 pub(crate) fn check_recursion(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
     let refuse = |trigger: &Trigger| {
         Err(LimboError::ParseError(format!(
@@ -140,7 +140,7 @@ pub(crate) fn check_recursion(schema: &Schema, stmt: &Stmt) -> Result<(), LimboE
     Ok(())
 }
 
-/// Where rows may come in the place of others because of a statement.
+/// Returns the writes of a statement, including indirect ones, that may replace rows.
 pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
     let Some(statement) = written(schema, stmt) else {
         return Vec::new();
@@ -149,7 +149,7 @@ pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
     let triggers = schema.triggers(MAIN).any(|trigger| !is_internal(trigger));
     let writes = match triggers {
         true => with_consequences(schema, vec![statement]),
-        // What foreign keys do adds no rows.
+        // Foreign key actions insert no rows.
         false => vec![complete(schema, statement)],
     };
     let mut found: Vec<Replacing> = Vec::new();
@@ -176,8 +176,8 @@ pub(crate) fn replacing(schema: &Schema, stmt: &Stmt) -> Vec<Replacing> {
     found
 }
 
-/// Whether triggers and foreign keys may add rows to `table` or delete some because of a statement. What they may update need not be a
-/// key.
+/// Whether a statement may insert into or delete from `table` through triggers and foreign keys. Updates are ignored,
+/// because they need not change a key.
 pub(crate) fn causes(schema: &Schema, stmt: &Stmt, table: &str) -> bool {
     let Some(statement) = written(schema, stmt) else {
         return false;
@@ -189,8 +189,8 @@ pub(crate) fn causes(schema: &Schema, stmt: &Stmt, table: &str) -> bool {
     })
 }
 
-/// Whether a statement may have a foreign key that is deferred do something to children, or replace their parents: then the engine counts
-/// them wrong.
+/// Whether a statement may cause an action of a deferred foreign key, or replace a parent row of one. The engine then
+/// miscounts the violations.
 pub(crate) fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
     let Some(statement) = written(schema, stmt) else {
         return false;
@@ -210,7 +210,7 @@ pub(crate) fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
     })
 }
 
-/// Whether triggers and foreign keys may do something to the table of a statement because of it.
+/// Whether a statement may write to its own table again through triggers and foreign keys.
 pub(crate) fn leads_back(schema: &Schema, stmt: &Stmt) -> bool {
     let Some(statement) = written(schema, stmt) else {
         return false;
@@ -220,8 +220,8 @@ pub(crate) fn leads_back(schema: &Schema, stmt: &Stmt) -> bool {
     all.iter().skip(1).any(|write| write.table == table)
 }
 
-/// The tables to whose rows a statement may do something, if it may hurt a foreign key that is not deferred with one row, and make it
-/// whole with another.
+/// Returns the tables that a statement may write to, if it may violate an immediate foreign key with one row and
+/// resolve the violation with another.
 pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
     let statement = written(schema, stmt)?;
     let (mut is_one_row, mut rewrites) = (false, false);
@@ -245,11 +245,11 @@ pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<
     let may_resolve_violation = tables.any(|child| {
         let mut keys = child.foreign_keys.iter().filter(|key| !key.deferred);
         keys.any(|key| {
-            // A later row of the statement may take the place of an earlier one, or of the parent that this has taken away.
+            // A later row of the statement may replace an earlier one, or the parent that an earlier one has removed.
             let is_own = |name: &str| rewrites && name.eq_ignore_ascii_case(&own);
             is_own(&child.name)
                 || is_own(&key.parent_table)
-                // What is done to a child first may be undone by what is done to it then.
+                // A later write to a child may undo an earlier one.
                 || times(&child.name) > 1
                 || times(&child.name) > 0 && times(&key.parent_table) > 0
         })
@@ -257,7 +257,7 @@ pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<
     may_resolve_violation.then(|| writes.into_iter().map(|write| write.table).collect())
 }
 
-/// The tables to whose rows a statement may do something, if foreign keys that are not deferred begin or end there.
+/// Returns the tables that a statement may write to, if any of them is the parent or child of an immediate foreign key.
 pub(crate) fn may_violate(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
     let writes = with_consequences(schema, vec![written(schema, stmt)?]);
     let touched: Vec<String> = writes.into_iter().map(|write| write.table).collect();
@@ -341,7 +341,7 @@ fn assigns_key(schema: &Schema, table: &str, sets: &[Set]) -> bool {
     is_key(schema, table, columns.map(Name::as_str))
 }
 
-/// What the statement itself writes to.
+/// Returns the statement's own write.
 fn written(schema: &Schema, stmt: &Stmt) -> Option<Write> {
     let (table, operation, or_conflict) = match stmt {
         Stmt::Insert {
@@ -361,7 +361,7 @@ fn written(schema: &Schema, stmt: &Stmt) -> Option<Write> {
     })
 }
 
-/// Whether another row may have a key that the statement gives to one. A rowid that SQLite chooses is free.
+/// Whether a key that the statement assigns may already exist. A rowid that SQLite chooses is always free.
 fn may_conflict(schema: &Schema, table: &str, stmt: &Stmt) -> bool {
     match stmt {
         Stmt::Insert { columns, body, .. } => {
@@ -371,7 +371,7 @@ fn may_conflict(schema: &Schema, table: &str, stmt: &Stmt) -> bool {
         Stmt::Update(update) => {
             let mut unique = schema.get_indices(MAIN, table).filter(|index| index.unique);
             let set = update.sets.iter().flat_map(|set| &set.col_names);
-            // Such a key may be another because of any column.
+            // The key of a partial or expression index may depend on any column.
             unique.any(|index| {
                 let mut columns = index.columns.iter();
                 index.where_clause.is_some() || columns.any(|column| column.expr.is_some())
@@ -390,7 +390,7 @@ fn may_be_there(schema: &Schema, table: &str, columns: &[Name], has_values: bool
         || columns.is_empty() && has_alias && has_values
 }
 
-/// The write with what the table's own constraints say.
+/// Applies the table's own conflict clauses to a write.
 fn complete(schema: &Schema, write: Write) -> Write {
     Write {
         replaces: write.replaces
@@ -399,9 +399,9 @@ fn complete(schema: &Schema, write: Write) -> Write {
     }
 }
 
-/// These writes, and all that triggers and foreign keys may do because of them.
+/// Returns these writes, and all writes that they may cause through triggers and foreign keys.
 fn with_consequences(schema: &Schema, writes: Vec<Write>) -> Vec<Write> {
-    // Each is found once: it has to be complete before it is compared with others.
+    // Each write is listed once, so it must be completed before it is compared with others.
     let complete = |write| complete(schema, write);
     let mut writes: Vec<Write> = writes.into_iter().map(complete).collect();
     let mut next = 0;
@@ -426,7 +426,7 @@ fn with_consequences(schema: &Schema, writes: Vec<Write>) -> Vec<Write> {
     writes
 }
 
-/// What a command of a trigger does. `on_conflict` is what the statement that sets it off says of conflicts.
+/// Returns the write of a trigger command. `on_conflict` is the conflict clause of the statement that fires it.
 fn command(
     schema: &Schema,
     command: &TriggerCmd,
@@ -471,7 +471,7 @@ fn command(
     }
 }
 
-/// What foreign keys do to the rows that refer to some of `table`, when these are deleted or updated.
+/// Returns the writes of the foreign key actions that run when rows of `table` are deleted or updated.
 fn actions(schema: &Schema, table: &str, operation: Operation) -> Vec<Write> {
     if operation == Operation::Insert {
         return Vec::new();
@@ -493,7 +493,7 @@ fn actions(schema: &Schema, table: &str, operation: Operation) -> Vec<Write> {
     referring.iter().flatten().filter_map(write).collect()
 }
 
-/// What a foreign key does to children when something is done to their parent, if it does.
+/// Returns the action of a foreign key for an operation on its parent, if it changes the children.
 fn action(key: &ResolvedFkRef, operation: Operation) -> Option<RefAct> {
     let action = match operation {
         Operation::Insert => return None,

@@ -1,4 +1,4 @@
-//! Rows that refer to others of their own table.
+//! Self-referencing tables: deletes and key updates without a table scan per row.
 //!
 //! ```sql
 //! CREATE TABLE tree(id INTEGER PRIMARY KEY, up REFERENCES tree(id));
@@ -6,10 +6,11 @@
 //! DELETE FROM tree WHERE id = 7;
 //! ```
 //!
-//! For each row that is deleted the engine looks for its children through the whole table, in spite of the index. So while rows of a
-//! large tree are deleted, the engine sees none of its keys, and a trigger of ours [notes](super::deferred_violations) those that leave children, as the
-//! index has them. What they come to is looked up at the end. Without an index, or where all rows go or get other keys, the whole table is
-//! looked through then, once for the statement. Of a single row that is found by its key, the engine sees to the children itself.
+//! For each deleted row the engine scans the whole table for children, despite the index. While rows of a large tree
+//! are deleted, its keys are therefore hidden from the engine, and an internal trigger uses the index to
+//! [record](super::deferred_violations) the rows that leave children. These are checked at the end. Without an index,
+//! or if all rows are deleted or keys change, the table is scanned once at the end instead. For a single row that is
+//! found by its key, the engine checks the children itself.
 
 use std::sync::Arc;
 
@@ -23,12 +24,12 @@ use crate::context::SessionContext;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// The tree whose rows a statement deletes or gives other keys, and does nothing else to.
+/// A self-referencing table whose rows a statement deletes or gives new keys, without writing to it in any other way.
 #[derive(Debug)]
 pub(crate) struct Tree {
-    /// Its name.
+    /// The name of the table.
     pub(crate) table: String,
-    /// All rows that are left are looked at afterwards.
+    /// All remaining rows are checked afterwards.
     scans_table: bool,
 }
 
@@ -100,7 +101,8 @@ impl Tree {
         })
     }
 
-    /// Does something while the engine sees none of the tree's keys, and what that leaves is noted.
+    /// Runs `act` with the self-referencing keys hidden from the engine, and records the rows that leave children. The
+    /// schema must already be rewritten.
     pub(crate) fn without_keys<T>(
         &self,
         client: &SessionContext,
@@ -122,7 +124,7 @@ impl Tree {
             let mut triggers = triggers.into_iter();
             triggers.try_for_each(|trigger| schema.add_trigger(MAIN, trigger, &self.table))
         })??;
-        // Else the triggers would be taken for outdated ones.
+        // Otherwise the triggers would be removed as outdated.
         client.mark_rewritten(&connection.current_schema());
         client.recompile_statements();
         let done = act();
@@ -135,7 +137,7 @@ impl Tree {
         Ok(done)
     }
 
-    /// Whether rows have lost their parents, by what was noted since.
+    /// Determines whether rows have lost their parents.
     pub(crate) fn orphans(&self, client: &SessionContext) -> Result<Orphans> {
         if self.scans_table {
             return Ok(match self.count_orphans(client)? {
@@ -158,7 +160,7 @@ impl Tree {
         })
     }
 
-    /// How many rows there are without their parents.
+    /// Counts the rows that have no parent.
     pub(crate) fn count_orphans(&self, client: &SessionContext) -> Result<i64> {
         let is_asked = |child: &BTreeTable, key: &ForeignKey| {
             child.name == self.table && is_own(key, &child.name)
@@ -167,18 +169,18 @@ impl Tree {
     }
 }
 
-/// Rows of a tree without their parents.
+/// The rows of a self-referencing table that have no parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Orphans {
     None,
-    /// The statement has left some.
+    /// The statement has orphaned some rows.
     New,
-    /// So many are there now. There may have been some before.
+    /// The current number of orphans. Some may have existed before.
     Left(i64),
     Unknown,
 }
 
-/// Whether a condition asks for a key that no two rows have in common.
+/// Whether a condition selects at most one row by a unique key.
 fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> bool {
     match condition {
         Expr::Binary(left, Operator::And, right) => {
@@ -206,7 +208,7 @@ fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> bool 
     }
 }
 
-/// What a statement that deletes from a tree has to know of it.
+/// Returns the self-referencing table that a statement deletes from or updates, if this optimization applies.
 pub(crate) fn of(stmt: &Stmt, schema: &Schema) -> Option<Arc<Tree>> {
     Tree::of(stmt, schema).map(Arc::new)
 }

@@ -1,5 +1,5 @@
-//! `ferrolite_as_number(x)` and `ferrolite_as_text(x)`: what a comparison with a column of numbers, or of texts, makes of a value
-//! that is no column.
+//! Explicit affinity conversions. `ferrolite_as_number(x)` and `ferrolite_as_text(x)` convert a value as a comparison
+//! with a numeric or a text column does.
 
 use limbo_core::schema::Column;
 use limbo_core::{LimboError, Value};
@@ -7,7 +7,7 @@ use limbo_core::{LimboError, Value};
 pub(super) const NUMBER: &str = "ferrolite_as_number";
 pub(super) const TEXT: &str = "ferrolite_as_text";
 
-/// The function for comparisons with a column, if these convert anything.
+/// Returns the function that applies a column's affinity, or `None` if that affinity converts nothing.
 pub(crate) fn conversion(column: &Column) -> Option<&'static str> {
     let affinity = column.affinity();
     if affinity.is_numeric() {
@@ -33,7 +33,7 @@ pub(super) fn as_text(value: &Value) -> Result<Value, LimboError> {
 
 fn is_number(text: &str) -> bool {
     let text = text.trim_matches(|c: char| c.is_ascii_whitespace());
-    // Rust reads words as well, "inf" and "nan".
+    // Rust also parses words such as "inf" and "nan".
     let is_of_number = |c: char| matches!(c, '0'..='9' | '.' | '+' | '-' | 'e' | 'E');
     text.chars().all(is_of_number) && text.parse::<f64>().is_ok()
 }

@@ -1,4 +1,4 @@
-//! The arguments of a call, and the sizes of values.
+//! Function arguments, and size checks for values.
 
 use limbo_core::{LimboError, Register, Value};
 
@@ -109,8 +109,8 @@ pub(super) fn admit_growth<const FACTOR: usize>(arguments: Arguments<'_>) -> Res
     admit_scratch(sum(arguments.iter().map(|it| bytes(it).len())).saturating_mul(FACTOR))
 }
 
-/// Checks for an interrupt in a loop that has processed `size` bytes. Each [`check_interrupt`] stands for a short step, so a long step makes
-/// several.
+/// Checks for an interrupt in a loop that has processed `size` bytes. Each [`check_interrupt`] counts as a short step,
+/// so a long step makes several calls.
 pub(super) fn account(size: usize) -> Result {
     const STEP_BYTES: usize = 16 << 10;
 

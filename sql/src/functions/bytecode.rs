@@ -1,8 +1,9 @@
-//! Adds the checks of the function [table](super::table) to a compiled program.
+//! Bytecode patching: adds the checks of the function [table](super::table) to a compiled program.
 //!
-//! The engine has no hook for operators and aggregates, and some functions need state that only the engine has. By the time a statement
-//! is compiled, its views, triggers, defaults, constraints, generated columns and index expressions are all instructions, so one pass over
-//! them reaches every use. An instruction is either swapped for a call of ours, or moved to the end of the program between two checks:
+//! The engine has no hook for operators and aggregates, and some functions need state that only the engine has. By the
+//! time a statement is compiled, its views, triggers, defaults, constraints, generated columns and index expressions
+//! are all instructions, so one pass over them reaches every use. An instruction is either replaced by a call of a
+//! function of this crate, or moved to the end of the program between two checks:
 //!
 //! ```text
 //!  7 Function strftime        7 Goto 20        20 Function (admit the arguments)
@@ -54,7 +55,7 @@ pub(crate) fn guard(statement: Statement) -> Result<Statement> {
     Ok(Statement::new(program, pager, mode, tail))
 }
 
-/// A function of ours in the form in which the engine calls extensions. It reads its arguments in place.
+/// Wraps a function of this crate in the form in which the engine calls extensions. It reads its arguments in place.
 pub(super) fn native(name: &str, run: Run) -> Result<Func> {
     Native::Run(run).into_function(name)
 }

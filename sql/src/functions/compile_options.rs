@@ -1,13 +1,13 @@
-//! `sqlite_compileoption_used(name)`: whether an option that SQLite is built with holds for the engine, too.
+//! `sqlite_compileoption_used(name)`: whether one of SQLite's compile-time options also holds for the engine.
 
 use limbo_core::Value;
 
 pub(super) const USED: &str = "sqlite_compileoption_used";
 
-/// What programs may rely on.
+/// The options that applications may rely on.
 const OPTIONS: &[&str] = &["ENABLE_JSON1", "ENABLE_MATH_FUNCTIONS", "THREADSAFE=1"];
 
-/// NULL is no name. `SQLITE_` may stand in front, and a value may be left out.
+/// Returns NULL for NULL. The prefix `SQLITE_` and the option's value are optional.
 pub(super) fn is_used(name: &Value) -> Value {
     if matches!(name, Value::Null) {
         return Value::Null;

@@ -1,17 +1,17 @@
-//! The functions that internal foreign key triggers call.
+//! SQL functions for the internal foreign key triggers.
 
 use limbo_core::{Connection, LimboError, Value};
 
 use super::arguments::Result;
 use crate::context::{self, settings};
 
-/// A function that says whether foreign keys are enforced for the connection.
+/// Returns whether foreign keys are enforced for the connection.
 pub(crate) const ENFORCED: &str = "ferrolite_foreign_keys";
 
-/// Notes a key.
+/// Records a key to check at the end of the transaction or statement.
 pub(crate) const RECORD_DEFERRED: &str = "ferrolite_owed";
 
-/// Notes what one of the functions is called with: a query, something of a child, and the key.
+/// Executes one of the recording functions. Its arguments are a query, a column of a child row, and the key.
 pub(crate) fn note(connection: &Connection, function: &str, arguments: &[Value]) {
     let client = context::current().filter(|client| std::ptr::eq(&*client.connection, connection));
     if let (Some(client), [Value::Text(query), _, key @ ..]) = (client, arguments) {
@@ -24,19 +24,19 @@ pub(crate) fn note(connection: &Connection, function: &str, arguments: &[Value])
     }
 }
 
-/// Notes a key.
+/// Records a key to check once the row that REPLACE is writing exists.
 pub(crate) const RECORD_REPLACED: &str = "ferrolite_left";
 
-/// Fails if a key that was noted has children, and no parent.
+/// Fails if such a key has children and no parent.
 pub(crate) const CHECK_REPLACED: &str = "ferrolite_none_left";
 
-/// Fails if something that was noted is left.
+/// Executes [`CHECK_REPLACED`].
 pub(crate) fn look_up(connection: &Connection) -> Result<Value> {
     let client = context::current().filter(|client| std::ptr::eq(&*client.connection, connection));
     let Some(client) = client else {
         return Ok(Value::Null);
     };
-    // Where all keys are deferred, they are looked up at the end.
+    // If all keys are deferred, they are checked at the end of the transaction.
     let are_deferred = client.is_on(settings::DEFER_FOREIGN_KEYS);
     if !are_deferred
         && client

@@ -1,7 +1,7 @@
-//! The sizes of JSON results.
+//! Size checks for JSON functions.
 //!
-//! The size of a result is computed from the arguments and admitted before the call. Where only parsing would tell it, the call is
-//! admitted for the most memory that it can need, and the size is checked afterwards.
+//! The size of a result is computed from the arguments and admitted before the call. Where only parsing would reveal
+//! it, the call is admitted for the most memory that it can need, and the size is checked afterwards.
 
 mod binary;
 mod edit;

@@ -1,16 +1,16 @@
-//! `last_insert_rowid()` where there are tables without rowid.
+//! `last_insert_rowid()` in the presence of WITHOUT ROWID tables.
 //!
-//! To SQLite an insert into such a table has no rowid, and the session's last one stays what it was. To the engine the table is an
-//! ordinary one, and the row has a rowid. So the session remembers what its last rowid was when the engine's went astray, and both
-//! its answers and the SQL function give that.
+//! In SQLite an insert into such a table has no rowid, and the session's last rowid is unchanged. For the engine the
+//! table is an ordinary one, and the row has a rowid. The session therefore remembers its previous last rowid while the
+//! engine's differs, and both its API and the SQL function return that value.
 
 use limbo_core::{Connection, LimboError, Value};
 
 pub(crate) const FUNCTION: &str = "last_insert_rowid";
 
-/// What the SQL function answers.
+/// Executes the SQL function.
 pub(crate) fn execute(connection: &Connection) -> Result<Value, LimboError> {
-    // A trigger may ask before the statement's first insert.
+    // A trigger may call it before the statement's first insert.
     crate::budget::restart_now()?;
     let client = crate::context::current();
     let last = client.map_or_else(

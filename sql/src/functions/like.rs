@@ -1,20 +1,20 @@
-//! LIKE tells capitals apart where the client has asked for it with `PRAGMA case_sensitive_like = ON`.
+//! Case-sensitive LIKE, for `PRAGMA case_sensitive_like = ON`.
 //!
 //! ```sql
 //! SELECT a LIKE 'x%' FROM t
 //! SELECT ferrolite_like('x%', a) FROM t
 //! ```
 //!
-//! So does the function `like`. GLOB always does.
+//! The pragma also applies to the function `like`. GLOB is always case-sensitive.
 
 use limbo_core::{LimboError, Value};
 
 use super::{Case, MAX_PATTERN_BYTES, Pattern};
 
-/// The function that stands for it.
+/// The name of the case-sensitive function.
 pub(crate) const FUNCTION: &str = "ferrolite_like";
 
-/// Runs the function: the pattern, the text, and the character that takes away the meaning of the one behind it.
+/// Executes the function. Its arguments are the pattern, the string, and an optional escape character.
 pub(crate) fn run(arguments: &[Value]) -> std::result::Result<Value, LimboError> {
     let fail = |words: &str| Err(LimboError::ParseError(words.to_owned()));
     let texts: Vec<Option<String>> = arguments

@@ -1,18 +1,19 @@
-//! `ferrolite_beside(max(ferrolite_max(key, value)))`: the value of the row that has the largest key; and the same for the smallest.
+//! Arg-max and arg-min: `ferrolite_beside(max(ferrolite_max(key, value)))` returns the value of the row with the
+//! largest key, and likewise for the smallest.
 //!
-//! `ferrolite_max` and `ferrolite_min` make a blob of both that sorts as the key does among others of its kind, and
-//! `ferrolite_beside` takes the value out again. The engine's own `max()` and `min()` find the blob: aggregates of one's own panic
-//! in it where they have two arguments, or stand in a query further in.
+//! `ferrolite_max` and `ferrolite_min` pack the key and the value into a blob that sorts like the key, and
+//! `ferrolite_beside` unpacks the value. The engine's own `max()` and `min()` select the blob, because the engine
+//! panics on custom aggregates that have two arguments or appear in a subquery.
 //!
-//! NULL is no extreme: it comes last on either side, and any other key is found before it. Of equal keys SQLite takes the first row,
-//! and of rows with nothing but NULL the last. So behind the key there is a number that grows from row to row.
+//! NULL is never the extreme: any other key is preferred in either direction. Among equal keys SQLite takes the first
+//! row, and if all keys are NULL, the last. The key is therefore followed by a row number.
 //!
 //! ```text
 //! 0 or 9                                                    NULL
-//! 1, the nearest double (8 bytes), what it lacks (8 bytes)  a number
-//! 2 or 3, the bytes, 0 0                                    a text or a blob; a 0 in it is written 0 1
-//! the number of the row (8 bytes)
-//! 0 | 1 and 8 bytes | 2 and 8 bytes | 3 and a text | 4 and a blob    the value
+//! 1, the nearest double (8 bytes), the remainder (8 bytes)  a number
+//! 2 or 3, the bytes, 0 0                                    a string or a blob; a 0 in it is written 0 1
+//! the row number (8 bytes)
+//! 0 | 1 and 8 bytes | 2 and 8 bytes | 3 and a string | 4 and a blob    the value
 //! ```
 
 use std::sync::atomic::{self, AtomicU64};
@@ -25,14 +26,14 @@ pub(super) const MAX: &str = "ferrolite_max";
 pub(super) const MIN: &str = "ferrolite_min";
 pub(crate) const BESIDE: &str = "ferrolite_beside";
 
-/// Which row is looked for.
+/// Whether the row with the largest or the smallest key is selected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extreme {
     Max,
     Min,
 }
 
-/// How texts compare.
+/// A built-in collation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Collation {
     Binary,
@@ -41,7 +42,7 @@ pub(crate) enum Collation {
 }
 
 impl Extreme {
-    /// The aggregate of this name.
+    /// Returns the aggregate of this name.
     pub(crate) fn named(name: &str) -> Option<Self> {
         let mut all = [Self::Max, Self::Min].into_iter();
         all.find(|extreme| extreme.name().eq_ignore_ascii_case(name))
@@ -54,7 +55,7 @@ impl Extreme {
         }
     }
 
-    /// The function that puts a key and a value together.
+    /// Returns the name of the function that packs a key and a value.
     pub(crate) fn packing(self) -> &'static str {
         match self {
             Self::Max => MAX,
@@ -79,7 +80,7 @@ impl Collation {
     }
 }
 
-/// Puts a key and a value together. A third argument names the key's collation.
+/// Packs a key and a value. A third argument names the key's collation.
 pub(super) fn pack(extreme: Extreme, arguments: &[Value]) -> Value {
     static ROWS: AtomicU64 = AtomicU64::new(0);
 
@@ -152,11 +153,11 @@ fn push_number(packed: &mut Vec<u8>, number: &Numeric) {
     let (nearest, lacks) = match number {
         Numeric::Integer(integer) => {
             let nearest = *integer as f64;
-            // Of the largest integers the nearest double is one more than an integer can be.
+            // For the largest integers, the nearest double is one more than the maximum integer.
             let lacks = i128::from(*integer) - nearest as i128;
             (nearest, lacks as i64)
         }
-        // Adding 0 makes -0 the same.
+        // Adding 0 normalizes -0.
         Numeric::Float(float) => (f64::from(*float) + 0.0, 0),
     };
     let bits = nearest.to_bits();
@@ -180,7 +181,7 @@ fn push_bytes(packed: &mut Vec<u8>, bytes: impl Iterator<Item = u8>) {
     packed.extend([0, 0]);
 }
 
-/// Takes the value out again. What was not packed here has none.
+/// Unpacks the value. Returns NULL for a blob that was not packed here.
 pub(super) fn unpack(packed: &Value) -> Value {
     let Value::Blob(packed) = packed else {
         return Value::Null;
@@ -212,7 +213,7 @@ mod tests {
     use super::{Extreme, pack, unpack};
     use limbo_core::Value;
 
-    /// A value that is often near others.
+    /// Generates a value from a small domain, so that values are often close or equal.
     fn any(random: &mut fastrand::Rng) -> Value {
         let letters = |random: &mut fastrand::Rng| -> Vec<u8> {
             let count = random.usize(..4);
@@ -231,7 +232,7 @@ mod tests {
         }
     }
 
-    /// Protects: the right row where keys are of all kinds, and its value as it was.
+    /// The correct row is selected for keys of all types, and its value is preserved.
     #[test]
     fn packed_values_sort_as_their_keys_do() {
         let mut random = fastrand::Rng::with_seed(7);
@@ -242,7 +243,7 @@ mod tests {
                 pack(Extreme::Max, &[other.clone(), Value::Null]),
             );
             match one.cmp(&other) {
-                // Of equal keys the first row counts, of NULLs the last.
+                // Among equal keys the first row is selected, among NULLs the last.
                 std::cmp::Ordering::Equal => {
                     assert_eq!(first > second, !matches!(one, Value::Null), "{one:?}");
                 }
@@ -252,7 +253,7 @@ mod tests {
         }
     }
 
-    /// Protects: a node from clients that call the function themselves.
+    /// Clients can call the function with arbitrary blobs.
     #[test]
     fn what_was_not_packed_has_no_value() {
         let mut random = fastrand::Rng::with_seed(8);

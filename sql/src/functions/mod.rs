@@ -1,12 +1,13 @@
-//! SQL functions: which exist, the limits on them, and our own.
+//! SQL functions: which exist, their resource limits, and those that this crate adds.
 //!
-//! The engine allocates the results of functions without a check, and a failed allocation aborts the process. So every function is in a
-//! [table] that says how it is kept within the statement's [budget](crate::budget): not at all if its result is bounded, by resolving its
-//! name to a function of ours, or by [changing the compiled program](bytecode), which also reaches operators and aggregates. None of
-//! this touches a statement's syntax tree, so column names, query plans and schema text do not depend on it.
+//! The engine allocates the results of functions without a check, and a failed allocation aborts the process. Every
+//! function is therefore listed in a [table] that specifies how it is kept within the statement's
+//! [budget](crate::budget): not at all if its result is bounded, by resolving its name to a replacement, or by
+//! [patching the compiled program](bytecode), which also reaches operators and aggregates. None of this changes a
+//! statement's AST, so column names, query plans and schema text do not depend on it.
 //!
-//! Our own functions are those that rewrites call, which begin with `ferrolite_`, and those that SQLite has and the engine lacks. A
-//! client can call all of them, with any arguments.
+//! The added functions are those that rewrites call, which begin with `ferrolite_`, and those that SQLite has and the
+//! engine lacks. A client can call all of them, with any arguments.
 
 mod affinity;
 mod arguments;
@@ -43,7 +44,7 @@ pub(crate) use min_max_row::{BESIDE, Collation, Extreme};
 pub(crate) use pattern::{Case, MAX_PATTERN_BYTES, Pattern};
 pub(crate) use table::exists as function_exists;
 
-/// Functions that stand for what the engine has not, or has otherwise.
+/// Added functions that accept any number of arguments.
 const OWN_FUNCTIONS: [&str; 5] = [
     foreign_keys::ENFORCED,
     foreign_keys::CHECK_REPLACED,
@@ -52,7 +53,7 @@ const OWN_FUNCTIONS: [&str; 5] = [
     foreign_keys::RECORD_DEFERRED,
 ];
 
-/// All functions of our own, and how many arguments they take.
+/// Added functions with their numbers of arguments.
 const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 9] = [
     (affinity::NUMBER, 1..=1),
     (affinity::TEXT, 1..=1),
@@ -65,7 +66,7 @@ const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 9] = [
     (top_n::RECORD, 3..=4),
 ];
 
-/// A call of a function.
+/// Builds a function call.
 pub(crate) fn expr(function: &str, arguments: Vec<Expr>) -> Expr {
     Expr::FunctionCall {
         name: Name::exact(function.to_owned()),
@@ -155,7 +156,7 @@ fn execute_own(
         .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))
 }
 
-/// The function of this name, if it is one of ours.
+/// Resolves a name in [`FUNCTIONS`].
 fn resolve_own(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
     let mut known = FUNCTIONS.iter();
     let Some((name, takes)) = known.find(|(known, _)| known.eq_ignore_ascii_case(name)) else {
@@ -167,7 +168,7 @@ fn resolve_own(name: &str, arguments: usize) -> Result<Option<Func>, LimboError>
     Ok(Some(Func::Dialect((*name).to_owned())))
 }
 
-/// Calls one of these functions; none if there is none of this name.
+/// Calls one of [`FUNCTIONS`]. Returns `None` if there is none of this name.
 fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
     let first = arguments.first()?;
     match name {

@@ -167,7 +167,7 @@ mod tests {
         }
     }
 
-    /// Protects: the result of LIKE and GLOB from depending on the length of their operands.
+    /// The result of LIKE and GLOB does not depend on which matcher the length of the operands selects.
     #[test]
     fn results_are_those_of_the_engine() {
         let mut random = fastrand::Rng::with_seed(1);

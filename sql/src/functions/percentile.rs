@@ -1,7 +1,8 @@
 //! `median()` and the percentile aggregates.
 //!
-//! These keep all values of a group. The engine's own versions never free them if the statement fails or is stopped, so a client
-//! could fill the node's memory by interrupting them. Ours give the same results, and are dropped with their statement.
+//! These keep all values of a group. The engine's own versions never free them if the statement fails or is stopped, so
+//! a client could fill the node's memory by interrupting them. These replacements give the same results, and are
+//! dropped with their statement.
 
 use limbo_core::native_ext::{Aggregate, AggregateFunction};
 use limbo_core::types::IOResultOr;

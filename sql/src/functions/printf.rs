@@ -1,20 +1,21 @@
-//! `printf()` and `format()` give all that was asked for, or nothing.
+//! `printf()` and `format()`: a result is never truncated silently.
 //!
 //! ```sql
 //! SELECT printf('%.*c', 3000000, 'x')
 //! ```
 //!
-//! SQLite takes any width and precision. The engine takes a million for all that are greater, and says nothing. So its function is called from
-//! here, and a text that has been cut short is refused. One that is merely long, or that a great precision leaves as it is, is not.
+//! SQLite accepts any width and precision. The engine silently caps both at one million. Its function is therefore
+//! called from here, and a truncated result is an error. A result that is merely long, or that a large precision leaves
+//! intact, is not.
 
 use limbo_core::{LimboError, Value, exec_printf_values};
 
 use crate::budget::{admit_value, check_interrupt};
 
-/// The greatest width and precision that the engine heeds.
+/// The largest width and precision that the engine supports.
 const MAX_BYTES: u64 = 1_000_000;
 
-/// Makes the text.
+/// Formats the string.
 pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
     let Some((format, values)) = arguments.split_first() else {
         return Ok(Value::Null);
@@ -28,7 +29,7 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
         admit(&text, values)?;
     }
     let made = exec_printf_values(format, &values.iter().collect::<Vec<_>>())?;
-    // A text is cut in front of the character that does not fit, which has four bytes at most.
+    // A string is truncated before the character that does not fit, which has at most four bytes.
     let may_be_cut =
         matches!(&made, Value::Text(text) if text.as_str().len() as u64 + 4 > MAX_BYTES);
     if may_be_cut && greatest > MAX_BYTES {
@@ -103,7 +104,7 @@ fn conversions<'a>(
 }
 
 impl Conversion<'_> {
-    /// The greater of its width and precision.
+    /// Returns the larger of its width and precision.
     fn greatest(&self) -> Result<u64, LimboError> {
         let mut greatest = 0;
         let written = self.text.split(|sign: char| !sign.is_ascii_digit());
@@ -117,7 +118,7 @@ impl Conversion<'_> {
     }
 }
 
-/// What a value says in the place of a `*`. Its sign is about the side on which to fill.
+/// Returns the magnitude that a value supplies for a `*`. Its sign selects the side to pad.
 fn amount(given: &Value) -> Result<u64, LimboError> {
     let number = exec_printf_values(&Value::build_text("%d"), &[given])?.to_string();
     Ok(number.parse().map_or(u64::MAX, i64::unsigned_abs))
@@ -128,7 +129,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use crate::dialect::tests::database;
 
-    /// The length of what a call makes, or why it is refused.
+    /// Returns the length of a call's result, or its error.
     fn length(call: &str) -> Result<String, String> {
         let connection = database(&[]);
         let mut statement = connection
@@ -140,7 +141,7 @@ mod tests {
         Ok(rows.concat().first().unwrap().to_string())
     }
 
-    /// Protects: long texts from being stored shorter than they were asked for.
+    /// A long string is never stored shorter than requested.
     #[test]
     fn nothing_is_cut_short_in_silence() {
         for call in [

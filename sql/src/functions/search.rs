@@ -121,7 +121,7 @@ fn trimmed(
 
 fn character_set(value: &Value) -> HashSet<char> {
     let mut set = HashSet::new();
-    // `extend` would reserve room for every occurrence.
+    // `extend` would reserve capacity for every occurrence.
     for character in value.cast_text_ref().unwrap_or_default().chars() {
         set.insert(character);
     }

@@ -1,4 +1,4 @@
-//! Resolves `ferrolite_query`, which runs a subquery of an upsert.
+//! Name resolution for `ferrolite_query`, which runs a [subquery of an upsert](crate::compat::upsert_subquery).
 
 use std::cell::Cell;
 
@@ -7,11 +7,11 @@ use limbo_core::Func;
 pub(crate) const FUNCTION: &str = "ferrolite_query";
 
 thread_local! {
-    /// A query runs for the function. None of these calls it again.
+    /// Set while such a query runs. It cannot call the function again.
     pub(crate) static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// The function, if it is called by this name.
+/// Returns the function if `name` is its name.
 pub(crate) fn function(name: &str) -> Option<Func> {
     let is_it = name.eq_ignore_ascii_case(FUNCTION) && !IS_RUNNING.get();
     is_it.then(|| Func::Dialect(FUNCTION.to_owned()))

@@ -27,10 +27,11 @@ pub(super) enum Guard {
     Checked,
     /// The result is admitted before the call, and its exact size is checked afterwards.
     Admitted(Admit),
-    /// The compiled call is swapped for ours, which does not copy the arguments.
+    /// The compiled call is swapped for a replacement, which does not copy the arguments.
     Swapped(Run),
-    /// The name resolves to our function, with the least and most arguments. That holds in programs that are not patched too, so this
-    /// is for functions that can make any size out of short arguments, and for those that the engine gets wrong.
+    /// The name resolves to a replacement, with the minimum and maximum number of arguments. That also holds in
+    /// programs that are not patched, so this is for functions that can produce any size from short arguments, and for
+    /// those that the engine gets wrong.
     Replaced(Run, usize, usize),
     /// As `Replaced`, for a function that is not deterministic.
     Volatile(Run, usize, usize),
@@ -230,7 +231,7 @@ mod tests {
         assert!(GUARDED.iter().all(|(name, _)| !BOUNDED.contains(name)));
     }
 
-    /// Protects: a node from the unchecked functions of a newer engine.
+    /// A newer engine cannot expose a function without a guard.
     #[test]
     fn every_function_of_the_engine_is_classified() {
         let mut listed = database(&[]).prepare("PRAGMA function_list").unwrap();
@@ -242,7 +243,7 @@ mod tests {
         }
     }
 
-    /// Protects: the limits from an alias, under which the engine compiles a call with another name.
+    /// An alias, which the engine compiles to a call of another name, cannot bypass the limits.
     #[test]
     fn aliases_have_the_guard_of_their_function() {
         for name in GUARDED.iter().map(|(name, _)| name).chain(BOUNDED) {

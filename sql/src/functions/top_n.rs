@@ -1,16 +1,16 @@
-//! The functions that the top-N sort calls.
+//! SQL functions for the [top-N sort](crate::optimizer::top_n_sort).
 
 use limbo_core::{Numeric, Value};
 
 use crate::context;
 
-/// Whether a row may be among the first.
+/// Returns whether a row may be among the first N.
 pub(crate) const FILTER: &str = "ferrolite_in_time";
 
-/// Notes a row that is sorted: its key, whether the greatest comes first, LIMIT and OFFSET.
+/// Records a row that is sorted. The arguments are its key, whether the order is descending, LIMIT and OFFSET.
 pub(crate) const RECORD: &str = "ferrolite_sorted";
 
-/// How many rows are wanted; as good as all if that is no number.
+/// Returns LIMIT plus OFFSET, or `usize::MAX` if that is not a valid count.
 fn sum(limits: &[Value]) -> usize {
     let integer = |value: &Value| match value {
         Value::Numeric(Numeric::Integer(integer)) => Some(*integer),
@@ -26,7 +26,7 @@ fn sum(limits: &[Value]) -> usize {
     sum.unwrap_or(usize::MAX)
 }
 
-/// Answers one of the two functions; none if it is another.
+/// Executes one of the two functions. Returns `None` if `name` is another function.
 pub(crate) fn execute(name: &str, arguments: &[Value]) -> Option<Value> {
     match (name, arguments) {
         (FILTER, [key]) => {

@@ -1,7 +1,8 @@
-//! How values compare, which decides whether one condition says another.
+//! Affinity and collation of expressions, which determine whether one condition implies another.
 //!
-//! SQLite changes what it compares to the type of a column on the other side (the column's affinity), and compares texts by the
-//! collation of the column on the left, or else that on the right. What is no column has neither.
+//! SQLite converts an operand of a comparison to the affinity of a column on the other side. It compares strings by the
+//! collation of the column on the left, or else of the column on the right. An expression that is not a column has
+//! neither.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,16 +16,16 @@ use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::visit::{self, Result, Visitor};
 
-/// How a value compares: what it is changed to for that, and whether by its bytes.
+/// How a value compares: its affinity, and whether its collation is BINARY.
 pub(crate) type Kind = (char, bool);
 
-/// What SQLite calls the affinity of whole numbers, that of what is no column, of blobs and of texts.
+/// The affinity codes for INTEGER, for no affinity, for BLOB and for TEXT.
 const INTEGER: char = 'D';
 const NONE: char = '@';
 const BLOB: char = 'A';
 const TEXT: char = 'B';
 
-/// The tables that a statement asks, by the names that they have in it. Names have to be [certain](super::qualify_names).
+/// The tables of a statement, by the names that they have in it. Names must be [qualified](super::qualify_names).
 #[derive(Default)]
 pub(crate) struct Tables {
     of_schema: HashMap<String, Arc<Table>>,
@@ -32,11 +33,11 @@ pub(crate) struct Tables {
     made: HashMap<String, HashMap<String, Option<Vec<Origin>>>>,
 }
 
-/// Where values come from: a column of a table, or an expression. A column of a compound has several.
+/// The source of a value: a table column or an expression. A column of a compound query has several.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Origin {
     affinity: char,
-    /// None if it is not declared.
+    /// `None` if no collation is declared.
     collation: Option<String>,
 }
 
@@ -60,7 +61,7 @@ impl Visitor for Collect<'_, '_> {
         Ok(())
     }
 
-    /// The tables of the subqueries are known by now.
+    /// The tables of the subqueries are known at this point.
     fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
         for from in from_clause::froms(select) {
             from_clause::tables(from, &mut |table| {
@@ -119,24 +120,24 @@ impl Tables {
         named.collect()
     }
 
-    /// The table of the schema that is called so.
+    /// Returns the schema table that has this name in the statement.
     pub(crate) fn table(&self, called: &str) -> Option<&Table> {
         self.of_schema.get(called).map(|table| &**table)
     }
 
-    /// Whether an expression is a column by which its table can be searched.
+    /// Whether an expression is the rowid or the first column of an index.
     pub(crate) fn is_indexed(&self, expr: &Expr, schema: &Schema) -> bool {
         self.leads(expr, schema, |_| true)
     }
 
-    /// Whether it is one that has no value twice.
+    /// Whether an expression is a column with unique values.
     pub(crate) fn is_key(&self, expr: &Expr, schema: &Schema) -> bool {
         self.leads(expr, schema, |index| {
             index.unique && index.columns.len() == 1
         })
     }
 
-    /// Whether it is the rowid, or the first column of an index that `counts`.
+    /// Whether an expression is the rowid, or the first column of an index that `counts` accepts.
     fn leads(&self, expr: &Expr, schema: &Schema, counts: fn(&Index) -> bool) -> bool {
         let Expr::Qualified(table, column) = expr else {
             return false;
@@ -159,7 +160,7 @@ impl Tables {
             })
     }
 
-    /// How an expression compares, if that is known and the same wherever its values come from.
+    /// Returns how an expression compares, if that is known and the same for all of its sources.
     pub(crate) fn kind(&self, expr: &Expr) -> Option<Kind> {
         match self.origins(expr)?.as_slice() {
             [only] => Some((only.affinity, only.collation.is_none())),
@@ -167,23 +168,25 @@ impl Tables {
         }
     }
 
-    /// Whether it is known that the texts of an expression compare by their bytes.
+    /// Whether the collation of an expression is known to be BINARY.
     pub(crate) fn is_binary(&self, expr: &Expr) -> bool {
         matches!(self.kind(expr), Some((_, true)))
     }
 
-    /// Whether two expressions compare alike and by their bytes, so that one may stand for the other where they are equal.
+    /// Whether two expressions have the same affinity and BINARY collation, so that one can replace the other where
+    /// they are equal.
     pub(crate) fn compare_equally(&self, one: &Expr, other: &Expr) -> bool {
         let kind = self.kind(one);
         matches!(kind, Some((_, true))) && kind == self.kind(other)
     }
 
-    /// Whether an expression compares as a parameter does: it changes nothing on the other side, and has no collation of its own.
+    /// Whether an expression compares like a parameter: it has no affinity and no collation.
     pub(crate) fn is_like_parameter(&self, expr: &Expr) -> bool {
         self.kind(expr) == Some((NONE, true))
     }
 
-    /// What such values are changed to when they are compared with an expression, if that is the same wherever its own come from.
+    /// Returns the affinity that is applied to such values in a comparison with `expr`, if it is the same for all
+    /// sources of `expr`.
     pub(crate) fn affinity(&self, expr: &Expr, values: Values) -> Option<char> {
         let origins = self.origins(expr)?;
         let mut all = origins
@@ -192,7 +195,8 @@ impl Tables {
         all.next().filter(|first| all.all(|other| other == *first))
     }
 
-    /// Whether a number that one of two equal columns is, the other is too: the first takes it as it is, and the second is one of numbers.
+    /// Whether a number that `one` equals is also equal to `other`, given that the two columns are equal: `one` does
+    /// not convert it, and `other` is numeric.
     pub(crate) fn is_same_number(&self, one: &Expr, other: &Expr) -> bool {
         self.affinity(one, Values::Numbers) == Some(NONE)
             && self
@@ -200,7 +204,7 @@ impl Tables {
                 .is_some_and(|(affinity, _)| is_number(affinity))
     }
 
-    /// How the texts of a subquery's column compare that is this expression.
+    /// Returns the collation of a subquery's column that is defined as this expression.
     pub(crate) fn collation(&self, expr: &Expr) -> Option<String> {
         let first = self.origins(expr)?.into_iter().next()?;
         Some(first.collation.unwrap_or_else(|| "BINARY".to_owned()))
@@ -236,8 +240,8 @@ impl Tables {
     }
 }
 
-/// Whether what equals one of the first kind equals any value that this one is known to equal. So it is where nothing has been changed to compare
-/// that one, and texts are not made of numbers, which can be written in several ways.
+/// Whether an expression of kind `other` that equals one of kind `one` also equals every value that the latter equals.
+/// This holds if `one` converts nothing and `other` does not convert numbers to strings, which have several spellings.
 pub(crate) fn is_same_value(one: Kind, other: Option<Kind>) -> bool {
     one == (NONE, true) && matches!(other, Some((affinity, true)) if affinity != TEXT)
 }
@@ -246,19 +250,20 @@ fn is_number(affinity: char) -> bool {
     ![TEXT, BLOB, NONE].contains(&affinity)
 }
 
-/// Whether an index on a column of this kind finds what is equal to a value: neither is changed for the comparison, or the value alone.
+/// Whether an index on a column of this kind can find the rows that equal a value: the comparison converts neither, or
+/// only the value.
 pub(crate) fn is_found_by(column: Option<Kind>, value: Option<Kind>) -> bool {
     column.zip(value).is_none_or(|(column, value)| {
         value.0 == NONE || column.1 == value.1 && (is_number(column.0) || !is_number(value.0))
     })
 }
 
-/// Whether a column of this kind is compared with a number as a number.
+/// Whether a column of this kind compares with a number numerically.
 pub(crate) fn keeps_numbers((affinity, _): Kind) -> bool {
     affinity != TEXT
 }
 
-/// What a condition compares a column with, if that is written down.
+/// The type of the values that a condition compares a column with, as far as they are literals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Values {
     Numbers,
@@ -267,7 +272,7 @@ pub(crate) enum Values {
 }
 
 impl Values {
-    /// None if it does something else than to compare a column with literals and parameters.
+    /// Returns `None` unless the condition compares a column with literals and parameters.
     pub(crate) fn of(condition: &Expr) -> Option<Self> {
         let is_column =
             |expr: &Expr| matches!(properties::without_collation(expr), Expr::Qualified(..));
@@ -299,8 +304,8 @@ impl Values {
         }
     }
 
-    /// The affinity of no column, if such a value compares with this one as with that: a number is changed for columns of texts only, and a text for
-    /// those of numbers.
+    /// Reduces an affinity to none if it does not convert such values: only TEXT converts a number, and only a numeric
+    /// affinity converts a string.
     fn simplest(self, affinity: char) -> char {
         let changes = match self {
             Self::Numbers => affinity == TEXT,

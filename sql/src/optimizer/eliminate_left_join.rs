@@ -1,12 +1,13 @@
-//! A LEFT JOIN that finds one row at most, of which nothing is wanted, is left out.
+//! Join elimination: removes a LEFT JOIN that matches at most one row and whose columns are unused.
 //!
 //! ```sql
 //! SELECT a.name FROM a LEFT JOIN kind AS k ON k.id = a.kind
 //! SELECT a.name FROM a
 //! ```
 //!
-//! Views join much that a query does not ask for. ON has to compare a key of the table with a column of another, both alike and by their
-//! bytes, and to say nothing else: what is wrong with it would go unnoticed. Names have to be [certain](super::qualify_names).
+//! Views often join tables that a query does not need. ON must compare a unique key of the table with a column of
+//! another table, with the same affinity and BINARY collation, and must contain nothing else: an error in it would go
+//! unnoticed. Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, JoinConstraint, JoinedSelectTable, Select, SelectTable};
@@ -16,11 +17,11 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, properties};
 
-/// Takes such joins out.
+/// Removes such joins.
 pub(crate) struct EliminateLeftJoin<'s> {
     schema: &'s Schema,
     tables: &'s Tables,
-    /// How many have gone.
+    /// The number of removed joins.
     pub(crate) done: usize,
 }
 
@@ -33,7 +34,7 @@ impl<'s> EliminateLeftJoin<'s> {
         }
     }
 
-    /// What a table is called that a join finds by its key.
+    /// Returns the name of a join's table if the join looks it up by a unique key.
     fn found_by_key(&self, join: &JoinedSelectTable) -> Option<String> {
         let (SelectTable::Table(_, _, None), Some(JoinConstraint::On(on)), true) = (
             &*join.table,
@@ -65,7 +66,7 @@ impl Visitor for EliminateLeftJoin<'_> {
         let froms = from_clause::froms(select).filter(|from| !properties::has_right(from));
         let joins = froms.flat_map(|from| &from.joins);
         let found: Vec<String> = joins.filter_map(|join| self.found_by_key(join)).collect();
-        // From the right: one may be needed only by the next.
+        // From right to left: a table may be needed only by the next join.
         for called in found.iter().rev() {
             let mut uses = Uses { called, count: 0 };
             visit::select(select, scope, &mut uses)?;
@@ -82,7 +83,7 @@ impl Visitor for EliminateLeftJoin<'_> {
     }
 }
 
-/// Counts the columns of a table in a query.
+/// Counts the references to a table's columns in a query.
 struct Uses<'c> {
     called: &'c str,
     count: usize,

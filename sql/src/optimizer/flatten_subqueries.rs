@@ -1,20 +1,22 @@
-//! A subquery in a FROM becomes part of the query around it.
+//! Subquery flattening: merges a subquery in FROM into the outer query.
 //!
 //! ```sql
 //! SELECT v.n FROM (SELECT t.id AS id, t.name AS n FROM t WHERE t.kind = 1) AS v WHERE v.id = 7
 //! SELECT t.name AS n FROM t WHERE t.kind = 1 AND t.id = 7
 //! ```
 //!
-//! So a view, too, is asked by the indexes of its tables. As in SQLite, this is for subqueries that take rows as they come: without
-//! aggregates, windows, GROUP BY, DISTINCT, LIMIT and compounds, and with a FROM. On the right side of a LEFT JOIN it has one table, and
-//! its condition becomes part of ON; others are [asked row by row](super::subquery_to_lateral). Where there is a RIGHT or FULL JOIN, nothing moves.
-//! Its ORDER BY is that of the query around if this has none, and counts for nothing in a join or a compound.
+//! A query on a view can then use the indexes of the view's tables. As in SQLite, the subquery must have a FROM clause
+//! and no aggregates, windows, GROUP BY, DISTINCT, LIMIT or compound operators. On the right side of a LEFT JOIN it
+//! must have a single table, and its condition becomes part of ON; other such subqueries
+//! [become LATERAL](super::subquery_to_lateral). Nothing is flattened if there is a RIGHT or FULL JOIN. The outer query
+//! takes over the subquery's ORDER BY if it has none; in a join or a compound query that ORDER BY is dropped.
 //!
-//! An expression that is written once is then evaluated wherever its column stood. So what is not the same each time stays in its
-//! subquery, and a statement does not grow beyond [`MAX_GROWTH`]. In a comparison a column that is an expression compares by bytes;
-//! an expression leaves that to the other side. Where tables have columns that compare otherwise, only columns move.
+//! The expression of a column is then evaluated at each reference. A volatile expression therefore stays in its
+//! subquery, and a statement grows by at most [`MAX_GROWTH`]. In a comparison, a subquery column that is an expression
+//! has BINARY collation, whereas the expression itself takes the collation of the other side. If any table has columns
+//! with another collation, only plain columns are substituted.
 //!
-//! Names have to be [certain](super::qualify_names).
+//! Names must be [qualified](super::qualify_names).
 
 mod joins;
 mod substitute;
@@ -34,19 +36,19 @@ use joins::{left_last, make_inner};
 use substitute::{Flattened, substitute, substitute_in_order};
 use uses::{Counted, Uses};
 
-/// By how many operators, names and values a statement may grow.
+/// The maximum number of operators, names and values by which a statement may grow.
 const MAX_GROWTH: usize = 20_000;
 
-/// How many tables the engine joins, less some.
+/// The maximum number of tables in a join, somewhat below the engine's limit.
 pub(crate) const MAX_TABLES: usize = 60;
 
-/// Joins subqueries into the queries around them.
+/// Merges subqueries into their outer queries.
 pub(crate) struct Flatten<'s> {
     schema: &'s Schema,
-    /// There are columns that do not compare by bytes.
+    /// Some column has a collation other than BINARY.
     has_collations: bool,
     remaining_growth: usize,
-    /// How many subqueries have gone.
+    /// The number of flattened subqueries.
     pub(crate) done: usize,
 }
 
@@ -84,14 +86,14 @@ impl Visitor for Flatten<'_> {
 }
 
 impl Flatten<'_> {
-    /// Joins the subqueries of one query into it. `order_by` is none for a part of a compound.
+    /// Flattens the subqueries of one query. `order_by` is `None` for an arm of a compound query.
     fn one(&mut self, one: &mut OneSelect, mut order_by: Option<&mut Vec<SortedColumn>>) -> Result {
-        // What has come in may have a LEFT JOIN that is an inner one here.
+        // A flattened subquery may contain a LEFT JOIN that is an inner join here.
         while self.once(one, order_by.as_deref_mut())? {}
         Ok(())
     }
 
-    /// Whether there was one to join is the result.
+    /// Makes one pass over the subqueries. Returns whether any was flattened.
     fn once(
         &mut self,
         one: &mut OneSelect,
@@ -183,7 +185,7 @@ impl Flatten<'_> {
                 }
             }
             substitute(one, &gone, &scope)?;
-            // A condition may be about tables that were further in.
+            // A condition may now refer to tables that were inside a subquery.
             if let OneSelect::Select {
                 from: Some(from),
                 where_clause,
@@ -197,7 +199,7 @@ impl Flatten<'_> {
         Ok(!gone.is_empty())
     }
 
-    /// Takes a subquery apart, if it may be joined into the query around.
+    /// Takes a subquery apart if it can be flattened.
     fn fits(
         &mut self,
         table: &mut JoinedSelectTable,
@@ -285,7 +287,7 @@ impl Flatten<'_> {
     }
 }
 
-/// Whether an expression is a number for certain, or NULL. To compare one, nobody asks for a collation.
+/// Whether an expression is certainly a number or NULL, so that no collation applies to it.
 fn is_number(expr: &Expr) -> bool {
     match expr {
         Expr::Literal(Literal::Numeric(_) | Literal::Null) | Expr::FunctionCallStar { .. } => true,
@@ -308,7 +310,7 @@ fn is_number(expr: &Expr) -> bool {
     }
 }
 
-/// What a subquery consists of.
+/// The parts of a subquery.
 struct Inner {
     name: String,
     columns: Vec<(String, Expr)>,
@@ -317,11 +319,11 @@ struct Inner {
     order_by: Vec<SortedColumn>,
 }
 
-/// What the query around a subquery does with the subquery's ORDER BY.
+/// How the outer query treats the ORDER BY of a subquery.
 struct Outer {
-    /// It has the subquery's, having none.
+    /// It has no ORDER BY, and takes over the subquery's.
     takes_order: bool,
-    /// It makes no difference.
+    /// The subquery's order has no effect.
     drops_order: bool,
 }
 
@@ -358,7 +360,7 @@ impl Outer {
     }
 }
 
-/// Gives a term of ORDER BY that is the place of a column the column's expression.
+/// Replaces a term of ORDER BY that is a column position with that column's expression.
 fn resolve_position(term: &mut Expr, columns: &[ResultColumn]) {
     if let Expr::Literal(Literal::Numeric(place)) = term
         && let Ok(place) = place.parse::<usize>()
@@ -368,7 +370,8 @@ fn resolve_position(term: &mut Expr, columns: &[ResultColumn]) {
         *term = (**expr).clone();
     }
 }
-/// An expression without what leaves a number one.
+/// Strips the unary operators, COLLATE and parentheses around an expression; a number inside them is still a column
+/// position.
 fn unsigned(expr: &Expr) -> &Expr {
     match expr {
         Expr::Unary(_, inner) | Expr::Collate(inner, _) => unsigned(inner),

@@ -1,15 +1,16 @@
-//! `IN (SELECT …)` asks an index, where few rows ask.
+//! `IN (SELECT …)` becomes EXISTS where few rows evaluate it and an index serves it.
 //!
 //! ```sql
 //! SELECT name FROM book WHERE id = 7 AND id IN (SELECT loan.book FROM loan)
 //! SELECT name FROM book WHERE id = 7 AND EXISTS (SELECT 1 FROM loan WHERE book.id = loan.book)
 //! ```
 //!
-//! The engine collects what the query on the right gives before it looks at the first row. That is well where its rows are sought in
-//! the table on the left; it is not where another condition leaves only a few there. Both sides have to compare alike, and the
-//! condition has to be one that a row needs to be in the result: there it makes no difference whether it is false or NULL.
+//! The engine materializes the subquery before it reads the first row. That is efficient if its values are looked up in
+//! the table on the left, but not if another condition leaves only a few rows there. Both sides must have the same
+//! affinity and collation, and the condition must be a conjunct that filters rows, where false and NULL have the same
+//! effect.
 //!
-//! Names have to be [certain](super::qualify_names).
+//! Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -21,11 +22,11 @@ use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Result, Visitor};
 
-/// Makes EXISTS of IN.
+/// Rewrites IN to EXISTS.
 pub(crate) struct InToExists<'s> {
     schema: &'s Schema,
     tables: &'s Tables,
-    /// How many it has changed.
+    /// The number of rewritten conditions.
     pub(crate) done: usize,
 }
 

@@ -1,4 +1,4 @@
-//! A join begins with the table of which an index leaves the fewest rows, and goes on along indexes.
+//! Join ordering: a join starts with the table for which an index leaves the fewest rows, and continues along indexes.
 //!
 //! ```sql
 //! SELECT b.name FROM (SELECT kind, count(*) FROM t GROUP BY kind) AS v JOIN b ON b.id = v.kind WHERE v.kind = 7
@@ -6,15 +6,16 @@
 //!     WHERE b.id = v.kind AND v.kind = 7 AND b.id = 7
 //! ```
 //!
-//! Schemas and views are written for the order that SQLite chooses. The engine may read a whole table into a hash table where a key would find
-//! the rows, and it does not see [what follows](super::value_ranges) from the conditions. So the order is [chosen](cost) here, and CROSS JOIN has the
-//! engine keep to it. A subquery is [asked row by row](super::subquery_to_lateral) where that costs less than to build it.
+//! Schemas and views are written for the order that SQLite chooses. The engine may read a whole table into a hash table
+//! where a key would find the rows, and it does not derive [implied conditions](super::value_ranges). The order is
+//! therefore [chosen](cost) here, and CROSS JOIN makes the engine keep it. A subquery
+//! [becomes LATERAL](super::subquery_to_lateral) where that costs less than materializing it.
 //!
-//! The right sides of LEFT JOINs stay behind the others, as they stand. The choice is left to the engine where it knows more: after ANALYZE,
-//! where no index joins two tables, where a table would be read whole that an OR or a partial index may spare, and where an index may give the first rows of an ORDER BY. It is
-//! left to the client who writes CROSS JOIN or INDEXED BY.
+//! The right sides of LEFT JOINs come last, in their written order. The choice is left to the engine where it has more
+//! information: after ANALYZE, where no index joins two tables, where an OR or a partial index may avoid a table scan,
+//! and where an index may provide the first rows of an ORDER BY. A client's CROSS JOIN or INDEXED BY is respected.
 //!
-//! Names have to be [certain](super::qualify_names).
+//! Names must be [qualified](super::qualify_names).
 
 mod cost;
 mod sources;
@@ -31,14 +32,14 @@ use crate::ast::{chains, properties};
 use cost::{Plan, Step};
 use sources::Join;
 
-/// Gives the tables of joins their order.
+/// Orders the tables of joins.
 pub(crate) struct JoinOrder<'s> {
     push: PushDown<'s>,
-    /// The tables and subqueries that a join comes to once at most: keys find all that is before them.
+    /// The tables and subqueries that a join reaches at most once, because all earlier tables are found by unique keys.
     pub(crate) reached_once: HashSet<String>,
-    /// The way is inside of a query in an expression.
+    /// The traversal is inside a subquery of an expression.
     in_expression: bool,
-    /// How many joins have got an order.
+    /// The number of changes.
     pub(crate) done: usize,
 }
 
@@ -55,7 +56,7 @@ impl Visitor for JoinOrder<'_> {
         Ok(Descend::No)
     }
 
-    /// From the outside inwards: what a subquery is asked decides how it begins.
+    /// Top-down: the conditions that are pushed into a subquery determine its first table.
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
         let sorted = sorted_first(select);
         properties::members(select).try_for_each(|one| self.one(one, sorted.as_deref()))
@@ -80,7 +81,7 @@ impl<'s> JoinOrder<'s> {
             return Ok(());
         };
         let mut plan = Plan::best(&join);
-        // The engine keeps nothing from one run to the next that has a LATERAL inside.
+        // The engine does not reuse the results of a subquery that contains LATERAL across its runs.
         if self.in_expression && plan.is_long() {
             let terms = join.sources.iter_mut().flat_map(|source| &mut source.terms);
             terms.for_each(|term| term.can_push_down = false);
@@ -100,7 +101,7 @@ impl<'s> JoinOrder<'s> {
         self.follow(&plan, one)
     }
 
-    /// Writes a query down as a plan has it.
+    /// Rewrites a query to follow a plan.
     fn follow(&mut self, plan: &Plan<'_>, one: &mut OneSelect) -> Result {
         let OneSelect::Select {
             from, where_clause, ..
@@ -159,7 +160,8 @@ impl<'s> JoinOrder<'s> {
     }
 }
 
-/// Writes down what follows for a table, and keeps the engine from the lists that a step does not ask: it would go through all of one for each row.
+/// Adds the implied conditions of a table, and keeps the engine from using IN lists that the step does not use: it
+/// would iterate over the whole list for each row.
 fn guide(step: &Step<'_>, conditions: &mut Vec<Expr>) {
     for term in &step.source.terms {
         if term.is_implied {
@@ -179,7 +181,7 @@ fn guide(step: &Step<'_>, conditions: &mut Vec<Expr>) {
     }
 }
 
-/// The table by which rows are sorted of which only the first are wanted.
+/// Returns the table of the first ORDER BY term of a query with LIMIT.
 fn sorted_first(select: &Select) -> Option<String> {
     let (OneSelect::Select { columns, .. }, Some(_)) = (&select.body.select, &select.limit) else {
         return None;

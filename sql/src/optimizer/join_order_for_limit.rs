@@ -1,15 +1,16 @@
-//! A join of which the first rows are wanted begins with the table that has the order.
+//! Join order for LIMIT: a join starts with the table whose index provides the requested order.
 //!
 //! ```sql
 //! SELECT a.id, k.name FROM address AS a JOIN kind AS k ON k.id = a.kind ORDER BY a.id LIMIT 5
 //! SELECT a.id, k.name FROM address AS a CROSS JOIN kind AS k ON k.id = a.kind ORDER BY a.id LIMIT 5
 //! ```
 //!
-//! The engine weighs what all rows of a join cost, and not the first ones. So it may read one table into memory, look up each row of the
-//! other, and sort what comes out. To the engine as to SQLite, CROSS JOIN says that tables are asked in the order in which they stand.
+//! The engine optimizes the cost of all rows of a join, not of the first ones. It may therefore read one table into
+//! memory, look up each row of the other, and sort the result. In the engine as in SQLite, CROSS JOIN fixes the join
+//! order.
 //!
-//! It is said where an index of the first table gives the order, and others find the rows that belong to one of its rows; and where no index
-//! finds rows by a value that is given, which may leave fewer. Only the query itself is concerned, not those inside of it.
+//! The rule applies if an index of the first table provides the order, indexes find the matching rows of the other
+//! tables, and no index can filter by a constant, which might leave fewer rows. It applies only to the outermost query.
 
 use turso_parser::ast::{
     Expr, FromClause, JoinOperator, JoinType, OneSelect, Select, SortOrder, Stmt,
@@ -22,7 +23,7 @@ use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::{ResolvedColumn, Scope};
 use crate::ast::visit::Result;
 
-/// Has the engine ask the tables of such a join in their order.
+/// Fixes the order of such a join.
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     let Stmt::Select(select) = stmt else {
         return Ok(());
@@ -87,7 +88,7 @@ fn may_gain(select: &Select, schema: &Schema) -> Result<bool> {
         && are_found(&scope, from, where_clause.as_deref())?)
 }
 
-/// Whether a join takes the rows of its left side as they come, and a condition of its own.
+/// Whether a join is an ordinary inner or LEFT JOIN: not NATURAL, RIGHT, FULL or CROSS.
 fn is_plain(operator: JoinOperator) -> bool {
     let others = JoinType::NATURAL | JoinType::RIGHT | JoinType::CROSS;
     match operator {
@@ -98,7 +99,7 @@ fn is_plain(operator: JoinOperator) -> bool {
     }
 }
 
-/// Whether an index of the first table begins with the columns that sort.
+/// Whether an index of the first table begins with the sort columns.
 fn has_order(sorted: &[ResolvedColumn<'_>], scope: &Scope<'_>) -> bool {
     let Some(first) = scope.sources.first() else {
         return false;
@@ -124,7 +125,7 @@ fn has_order(sorted: &[ResolvedColumn<'_>], scope: &Scope<'_>) -> bool {
         })
 }
 
-/// Whether each table is found by an index that the tables on its left ask, and none by a value that is given.
+/// Whether each table is found through an index from the tables on its left, and none by a constant.
 fn are_found(scope: &Scope<'_>, from: &FromClause, condition: Option<&Expr>) -> Result<bool> {
     let Some(parts) = properties::all_parts(from, condition) else {
         return Ok(false);

@@ -1,15 +1,16 @@
-//! A value that is worked out from the rows that belong to a row around is looked up by an index.
+//! Prevents the decorrelation of an aggregate subquery that an index serves.
 //!
 //! ```sql
 //! SELECT name, (SELECT count(*) FROM loan WHERE loan.book = book.id) FROM book WHERE shelf = 7
 //! SELECT name, (SELECT count(*) FROM loan WHERE loan.book = book.id LIMIT 1 OFFSET 0) FROM book WHERE shelf = 7
 //! ```
 //!
-//! The engine would rather group the whole table once and then join it, which is well where most of the groups are asked for, and it
-//! cannot know that. SQLite asks anew for each row. With an index that costs little, and never more than the rows that are asked for.
-//! The engine leaves a query with an OFFSET as it is. There is one row in any case.
+//! The engine prefers to group the whole table once and then join it. That is efficient if most groups are needed,
+//! which the engine cannot know. SQLite runs the subquery for each row. With an index that is cheap, and never reads
+//! more than the rows that are needed. The engine does not decorrelate a subquery with OFFSET, and the subquery returns
+//! one row in any case.
 //!
-//! Names have to be [certain](super::qualify_names).
+//! Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Limit, Literal, OneSelect, ResultColumn, Select};
@@ -20,11 +21,11 @@ use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
 
-/// Keeps subqueries where they stand.
+/// Keeps such subqueries correlated.
 pub(crate) struct KeepCorrelated<'s> {
     schema: &'s Schema,
     tables: &'s Tables,
-    /// How many it has changed.
+    /// The number of changed subqueries.
     pub(crate) done: usize,
 }
 
@@ -60,7 +61,7 @@ impl<'s> KeepCorrelated<'s> {
         }
     }
 
-    /// Whether a query compares a column by which its own tables can be searched with one from outside.
+    /// Whether a query compares an indexed column of its own tables with an outer column.
     fn is_looked_up(&self, query: &mut Select) -> Result<bool> {
         let mut own = Vec::new();
         for from in from_clause::froms(query) {

@@ -1,4 +1,4 @@
-//! A subquery in a join is built once, and not at all if no row asks for it.
+//! Subquery materialization: a joined subquery is computed once, and not at all if no row needs it.
 //!
 //! ```sql
 //! SELECT a.id, v.n FROM a LEFT JOIN (SELECT x, count(*) AS n FROM t GROUP BY x) AS v ON v.n = a.n WHERE a.kind = 7
@@ -6,12 +6,13 @@
 //! SELECT a.id, v.n FROM a CROSS JOIN (VALUES (0)) LEFT JOIN "v:once" AS v ON v.n = a.n WHERE a.kind = 7
 //! ```
 //!
-//! SQLite builds it when the first row comes to it. The engine builds it before anything else, or anew for each row if it takes these to be
-//! few. The EXISTS has the tables with which the join [is known to begin](super::join_order), and ends at their first row: it reads nothing
-//! that the join would not read. A subquery with which the join begins is built for that, too, as far as conditions leave rows of it.
+//! SQLite materializes it when the first row reaches it. The engine does so before anything else, or again for each row
+//! if it expects few rows. The EXISTS contains the tables that the join [is known to start with](super::join_order),
+//! and stops at their first row, so it reads nothing that the join would not read. A subquery that the join starts with
+//! is also materialized for this purpose, restricted by the conditions on it.
 //!
-//! A subquery stays where it is if it depends on a row around it, if the join comes to it once at most, and in sight of a client's WITH, which
-//! may be recursive. Names have to be [certain](super::qualify_names), and are not so afterwards.
+//! A subquery is left in place if it is correlated, if the join reaches it at most once, or if a client's WITH is in
+//! scope, which may be recursive. Names must be [qualified](super::qualify_names), and no longer are afterwards.
 
 use std::collections::HashSet;
 
@@ -27,13 +28,13 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{Result, Visitor};
 use crate::ast::{chains, from_clause};
 
-/// Makes tables of subqueries.
+/// Turns subqueries into materialized common table expressions.
 pub(crate) struct Materialize<'s> {
     schema: &'s Schema,
     reached_once: HashSet<String>,
-    /// How many of the queries around have a WITH.
+    /// The number of enclosing queries that have a WITH.
     withs: usize,
-    /// How many it has made.
+    /// The number of materialized subqueries.
     pub(crate) done: usize,
 }
 
@@ -70,7 +71,7 @@ impl Visitor for Materialize<'_> {
 }
 
 impl<'s> Materialize<'s> {
-    /// `in_with` says that the statement has a WITH in front of its query.
+    /// `in_with` is whether the statement has a WITH before its query.
     pub(crate) fn new(schema: &'s Schema, reached_once: HashSet<String>, in_with: bool) -> Self {
         Self {
             schema,
@@ -80,7 +81,7 @@ impl<'s> Materialize<'s> {
         }
     }
 
-    /// A query `is_repeated` if it runs for each row of another.
+    /// `is_repeated` is whether the query runs for each row of another.
     fn one(
         &self,
         one: &mut OneSelect,
@@ -148,7 +149,8 @@ impl<'s> Materialize<'s> {
         Ok(())
     }
 
-    /// Builds the subquery with which a join begins, if conditions may leave no row before the join at `first_built`.
+    /// Materializes the subquery that a join starts with, if conditions may leave no row before the join at
+    /// `first_built`.
     fn beginning(
         &self,
         from: &mut FromClause,
@@ -159,7 +161,7 @@ impl<'s> Materialize<'s> {
             .take(first_built + 1)
             .take_while(|(_, operator)| !properties::is_left(*operator))
             .any(|(table, _)| about(known, &[table]).is_some());
-        // The engine plans a WITH anew wherever it is named, and so all that are inside of it.
+        // The engine plans a common table expression again for each reference, including all that are nested in it.
         let first = self.independent(&mut from.select)?;
         if !may_be_empty || first.is_none_or(|look| look.defines || look.volatile) {
             return Ok(None);
@@ -168,7 +170,7 @@ impl<'s> Materialize<'s> {
         Ok(build(&mut from.select, own))
     }
 
-    /// What there is in a subquery that depends on no row around it.
+    /// Returns the properties of a subquery if it is uncorrelated.
     fn independent(&self, table: &mut SelectTable) -> Result<Option<ExprProperties>> {
         let SelectTable::Select {
             select,
@@ -191,7 +193,8 @@ fn name(subquery: &Name) -> Name {
     Name::exact(format!("{}:once", subquery.as_str()))
 }
 
-/// Puts a table in the place of a subquery. The result defines it: the rows that meet a condition.
+/// Replaces a subquery with a table name. Returns the definition of that table: the subquery's rows that meet
+/// `condition`.
 fn build(table: &mut SelectTable, condition: Option<Box<Expr>>) -> Option<CommonTableExpr> {
     let called = properties::called(table)?.clone();
     let tbl_name = name(&called);
@@ -212,7 +215,8 @@ fn build(table: &mut SelectTable, condition: Option<Box<Expr>>) -> Option<Common
     })
 }
 
-/// One row, which the engine takes for a large table. So it makes an index for what comes behind; if it expects few rows, it reads all of that for each.
+/// A single row that the engine treats as a large table. It then builds an index for the next table; if it expects few
+/// rows, it scans that table for each.
 fn seemingly_many() -> JoinedSelectTable {
     let row = OneSelect::Values(vec![vec![Box::new(properties::nothing())]]);
     JoinedSelectTable {
@@ -226,7 +230,7 @@ fn seemingly_many() -> JoinedSelectTable {
     }
 }
 
-/// Asks whether the tables with which a join begins have a row, if conditions may leave none.
+/// Builds a test of whether the first tables of a join have any row, if conditions may leave none.
 fn has_rows(from: &mut FromClause, known: &[(Expr, ExprProperties)]) -> Option<Box<Expr>> {
     let first = properties::tables(from).take_while(|(table, operator)| {
         matches!(table, SelectTable::Table(..)) && !properties::is_left(*operator)
@@ -241,7 +245,7 @@ fn has_rows(from: &mut FromClause, known: &[(Expr, ExprProperties)]) -> Option<B
     Some(Box::new(Expr::Exists(Box::new(rows))))
 }
 
-/// The conditions that need no other tables than these.
+/// Returns the conjunction of the conditions that refer only to these tables.
 fn about(known: &[(Expr, ExprProperties)], tables: &[&SelectTable]) -> Option<Box<Expr>> {
     let own = known.iter().filter(|(_, look)| is_about(look, tables));
     let own = own.map(|(condition, _)| condition.clone());

@@ -1,10 +1,14 @@
-//! Queries are put together before the engine sees them.
+//! Query optimizer: rewrites that make a statement faster without changing its result.
 //!
-//! The engine builds a subquery whole before it looks at what the query around wants of it. SQLite does so only where it has to. Here
-//! a statement first gets [names that are certain](crate::optimizer::qualify_names). Then subqueries are [joined](crate::optimizer::flatten_subqueries) into the query around
-//! them, conditions [go into](crate::optimizer::push_down_predicates) those that stay, and [`IN (SELECT …)`](crate::optimizer::in_to_exists) and
-//! [values that are worked out](crate::optimizer::keep_correlated_subquery) ask an index. At last joins get [their order](crate::optimizer::join_order), and what has to be
-//! built is built [once](crate::optimizer::materialize_subqueries).
+//! The engine materializes a subquery in full before it considers what the outer query needs. SQLite does so only where
+//! it must. The optimizer first [qualifies all names](qualify_names). It then [flattens](flatten_subqueries)
+//! subqueries, [pushes conditions](push_down_predicates) into those that remain, and lets
+//! [`IN (SELECT …)`](in_to_exists) and [correlated aggregates](keep_correlated_subquery) use an index. Finally it
+//! [orders joins](join_order) and [materializes](materialize_subqueries) the remaining subqueries once. [`RULES`] lists
+//! these steps.
+//!
+//! [`prefer_filter_index`], [`join_order_for_limit`] and [`top_n_sort`] need no qualified names, and are separate rules
+//! of the pipeline.
 
 pub(crate) mod affinity;
 pub(crate) mod eliminate_left_join;

@@ -1,16 +1,17 @@
-//! Rows that a condition finds are sorted afterwards.
+//! Index selection: prefers the index that filters to the index that sorts.
 //!
 //! ```sql
 //! SELECT name FROM book WHERE isbn = ? ORDER BY shelf
 //! SELECT name FROM book WHERE isbn = ? ORDER BY +shelf
 //! ```
 //!
-//! Where one index finds the rows and another has the order, the engine may take the second and read the whole table. For SQLite, too, the `+`
-//! says that an index is not to give the order. It is put where a column is compared with a value, an index begins with it, and none goes
-//! on from there to the column that leads the order; also where a join leads from there to the table that has the order. The same holds
-//! for GROUP BY and PARTITION BY.
+//! If one index finds the rows and another provides the order, the engine may choose the second and scan the whole
+//! table. As in SQLite, a unary `+` keeps an index from providing the order. It is added where a column is compared
+//! with a value, an index begins with that column, and no index continues from there with the leading sort column; also
+//! where a join leads from that table to the one that provides the order. The same applies to GROUP BY and PARTITION
+//! BY.
 //!
-//! In front of `kind IN (1, 2)` the `+` has another condition on the table find the rows, one that leaves fewer.
+//! Before `kind IN (1, 2)`, the `+` makes the engine find the rows by another, more selective condition on the table.
 
 use limbo_core::schema::{Index, Schema};
 use turso_parser::ast::{
@@ -24,7 +25,7 @@ use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(crate) struct PreferFilterIndex;
 
-/// Whether a query may be one of these.
+/// Whether the rule may apply to a query.
 pub(crate) fn may_apply(select: &Select) -> bool {
     let OneSelect::Select {
         where_clause,
@@ -39,7 +40,7 @@ pub(crate) fn may_apply(select: &Select) -> bool {
     is_sorted && where_clause.is_some()
 }
 
-/// Whether an expression looks at a window, or in a list.
+/// Whether an expression is a window function or an IN list.
 pub(crate) fn has_part(expr: &Expr) -> bool {
     matches!(expr, Expr::InList { .. })
         || matches!(expr, Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. }
@@ -135,7 +136,7 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
     Ok(())
 }
 
-/// Whether a value is there before any row of the query is.
+/// Whether a value is known before the query reads any row.
 pub(crate) fn is_given(value: &Expr, scope: &Scope<'_>) -> Result<bool> {
     match value {
         Expr::Literal(_) | Expr::Variable(_) => Ok(true),
@@ -170,9 +171,9 @@ impl Visitor for Own<'_> {
 /// Columns that are compared with values.
 struct Compared<'a> {
     columns: Vec<ResolvedColumn<'a>>,
-    /// Those that are in a list of values.
+    /// Columns that are compared with a list of values.
     listed: Vec<ResolvedColumn<'a>>,
-    /// Those that are compared with columns of the same query.
+    /// Columns that are compared with columns of the same query.
     joined: Vec<ResolvedColumn<'a>>,
     scope: &'a Scope<'a>,
 }
@@ -188,7 +189,7 @@ impl ResolvedColumn<'_> {
         std::ptr::eq::<Source>(self.source, source)
     }
 
-    /// Whether rows can be found by it.
+    /// Whether the column is the rowid or the first column of an index.
     pub(crate) fn leads_index(&self, schema: &Schema) -> bool {
         let Some(table) = self.source.table() else {
             return false;
@@ -211,12 +212,12 @@ impl Compared<'_> {
         indexes.into_iter().flatten().map(|index| &**index)
     }
 
-    /// Whether rows can be found by a column.
+    /// Whether an index can find rows by a column.
     fn leads_index(&self, found: &ResolvedColumn<'_>) -> bool {
         self.is_key(found) || found.leads_index(self.scope.schema)
     }
 
-    /// Whether a column has no value twice.
+    /// Whether a column has unique values.
     fn is_key(&self, found: &ResolvedColumn<'_>) -> bool {
         let Some(table) = found.source.table() else {
             return false;
@@ -228,7 +229,7 @@ impl Compared<'_> {
                 .any(|index| index.unique && index.columns.len() == 1 && first(index, found.name()))
     }
 
-    /// Has no list of values find the rows of a table if something else leaves fewer.
+    /// Keeps an IN list from being used to find the rows of a table if another condition is more selective.
     fn unindex_lists(&self, condition: &mut Expr) {
         match condition {
             Expr::Binary(left, Operator::And, right) => {
@@ -262,7 +263,7 @@ impl Compared<'_> {
         }
     }
 
-    /// Has no index give the order that begins with a term, if one finds the rows.
+    /// Keeps an index from providing the order that begins with `term`, if another index finds the rows.
     fn sort_afterwards(&self, term: &mut Expr, shown: &[ResultColumn]) {
         let place = match term {
             Expr::Literal(Literal::Numeric(place)) => place.parse::<usize>().ok(),
@@ -299,7 +300,8 @@ impl Compared<'_> {
         let is_rowid = column.is_none_or(|column| column.is_rowid_alias());
         let by_bytes = column.is_none_or(|column| !column.has_explicit_collation());
         let is = |name: &str, other: &str| name.eq_ignore_ascii_case(other);
-        // Where all columns of an index are compared, rows have the order of the rowid. The engine sees that where there is no join.
+        // If all columns of an index are constrained, its rows are in rowid order. The engine detects that only without
+        // a join.
         let may_have_it = is_rowid && self.scope.sources.len() == 1;
         if !by_bytes || compared.iter().any(|name| is(name, lead)) {
             return false;
@@ -316,7 +318,7 @@ impl Compared<'_> {
                 .map(ResolvedColumn::name)
                 .collect();
         }
-        // How the columns of an index begin that are compared, and what comes behind them.
+        // Whether the first unconstrained column of an index is the leading sort column.
         let goes_on = |index: &Index| {
             let mut columns = index.columns.iter();
             let next = columns.find(|column| !compared.iter().any(|name| is(name, &column.name)));
@@ -336,7 +338,7 @@ impl Compared<'_> {
     }
 }
 
-/// The windows that stand in expressions.
+/// Applies the rule to the inline window definitions of expressions.
 struct Windows<'a>(&'a Compared<'a>);
 
 impl Visitor for Windows<'_> {

@@ -1,4 +1,4 @@
-//! Of each part of a UNION ALL no more rows are needed than of the whole.
+//! LIMIT pushdown: no arm of a UNION ALL needs to return more rows than the whole query.
 //!
 //! ```sql
 //! SELECT id FROM (SELECT id FROM t UNION ALL SELECT id FROM u) ORDER BY id LIMIT 5
@@ -6,8 +6,8 @@
 //!                 UNION ALL SELECT id FROM (SELECT id FROM u ORDER BY 1 LIMIT 5)) ORDER BY id LIMIT 5
 //! ```
 //!
-//! So an index can give the first rows of each. The columns of ORDER BY have to compare by bytes in all parts. Names have to be
-//! [certain](super::qualify_names).
+//! An index can then provide the first rows of each arm. The columns of ORDER BY must have BINARY collation in all
+//! arms. Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -20,8 +20,8 @@ use super::push_down_predicates::{column, names};
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
 
-/// Moves ORDER BY and LIMIT of a query into the parts of a compound that it asks, if it leaves out none of their rows otherwise.
-/// Whether it has is the result.
+/// Copies the ORDER BY and LIMIT of a query into the arms of the compound query that it reads, unless the query filters
+/// their rows further. Returns whether it did.
 pub(crate) fn push_down(query: &mut Select, tables: &Tables, schema: &Schema) -> Result<bool> {
     let Some(limit) = &query.limit else {
         return Ok(false);

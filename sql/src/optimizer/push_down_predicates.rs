@@ -1,23 +1,25 @@
-//! What the query around asks of a subquery is asked inside of it.
+//! Predicate pushdown: conditions of the outer query are also evaluated inside a subquery.
 //!
 //! ```sql
 //! SELECT n FROM (SELECT kind AS k, count(*) AS n FROM t GROUP BY kind) AS v WHERE v.k = 7
 //! SELECT n FROM (SELECT kind AS k, count(*) AS n FROM t WHERE kind = 7 GROUP BY kind) AS v WHERE v.k = 7
 //! ```
 //!
-//! This is for subqueries that cannot be [joined into the query around](super::flatten_subqueries). As in SQLite a condition may go down that is
-//! about columns of the subquery and values only, and not into a subquery with a LIMIT. Where rows are counted or numbered, it must
-//! leave groups and partitions whole: it is about terms of GROUP BY, or of each PARTITION BY. Into the right side of a LEFT JOIN goes
-//! nothing but what its own ON says, also [of the row on its left](super::subquery_to_lateral); where there is a RIGHT or FULL JOIN, nothing moves.
+//! This applies to subqueries that cannot be [flattened](super::flatten_subqueries). As in SQLite, a condition is
+//! pushed down only if it refers to nothing but columns of the subquery and constants, and never into a subquery with
+//! LIMIT. With aggregates or window functions it must keep groups and partitions whole, so it may refer only to terms
+//! of GROUP BY, or of every PARTITION BY. The right side of a LEFT JOIN receives only the conditions of its own ON,
+//! including those [on the row to its left](super::subquery_to_lateral). Nothing is pushed down if there is a RIGHT or
+//! FULL JOIN.
 //!
-//! `a.x = 7 AND v.k = a.x` [says](super::value_ranges) `v.k = 7`, also where `a` is a table of the query around.
+//! `a.x = 7 AND v.k = a.x` [implies](super::value_ranges) `v.k = 7`, even if `a` is a table of an enclosing query. If
+//! conditions are contradictory, as in `v.k = 7 AND v.k IN (8, 9)`, nothing is read: each subquery in FROM gets the
+//! condition `0`.
 //!
-//! Where conditions exclude each other, as `v.k = 7 AND v.k IN (8, 9)`, nothing is read: each query in the FROM gets the condition `0`.
+//! All arms of a compound query must apply the [same affinity](super::affinity) to the values of the condition. Strings
+//! use the collation of the first arm, which a COLLATE passes to the others.
 //!
-//! The parts of a compound have to [compare alike](super::affinity) with the values of the condition. Texts compare as in the first part, which
-//! a COLLATE tells the others.
-//!
-//! The condition stays outside as well. Names have to be [certain](super::qualify_names).
+//! The condition also remains in the outer query. Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -33,18 +35,19 @@ use crate::ast::properties::{self, ExprProperties, nothing};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-/// By how many operators, names and values a condition may grow when it moves one level down.
+/// The maximum number of operators, names and values by which a condition may grow when it moves down one level.
 const MAX_GROWTH: usize = 2_000;
 
-/// Moves conditions into subqueries.
+/// Pushes conditions into subqueries.
 pub(crate) struct PushDown<'s> {
     pub(crate) schema: &'s Schema,
     pub(crate) tables: &'s Tables,
-    /// What holds for every row of the result, here and further out. No name means two things, so nothing is mistaken.
+    /// The conditions that hold for every row of this query and the enclosing ones. Names are unique, so they cannot be
+    /// confused.
     known: Vec<Expr>,
-    /// How much of that was known at the queries around.
+    /// The length of `known` at each enclosing query.
     depths: Vec<usize>,
-    /// How much has moved.
+    /// The number of changes.
     pub(crate) done: usize,
 }
 
@@ -67,13 +70,13 @@ impl<'s> PushDown<'s> {
 impl Visitor for PushDown<'_> {
     const NEEDS_NAMES: bool = false;
 
-    /// From the outside inwards: what has come into a query goes on into those inside of it.
+    /// Top-down: a condition that was pushed into a query continues into its subqueries.
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
         self.depths.push(self.known.len());
         let around = self.known.len();
         let is_whole = self.one(&mut select.body.select)?;
         for part in &mut select.body.compounds {
-            // What holds for the rows of one part says nothing of another's, though both may ask the same row around.
+            // The conditions of one arm do not hold for another, although both may refer to the same outer row.
             self.known.truncate(around);
             self.one(&mut part.select)?;
         }
@@ -104,7 +107,7 @@ impl Visitor for PushDown<'_> {
 }
 
 impl PushDown<'_> {
-    /// Whether all conditions of a query are now asked inside of its subqueries, too, is the result.
+    /// Returns whether all conditions of the query are now also evaluated inside its subqueries.
     fn one(&mut self, one: &mut OneSelect) -> Result<bool> {
         let OneSelect::Select {
             from: Some(from),
@@ -198,7 +201,7 @@ impl PushDown<'_> {
         Ok(has_moved.into_iter().all(|has_moved| has_moved))
     }
 
-    /// Has a query whose conditions exclude each other read nothing. What its subqueries give makes no difference then.
+    /// Makes a query with contradictory conditions read nothing. The results of its subqueries are then irrelevant.
     fn make_empty(&mut self, from: &mut FromClause, condition: &mut Option<Box<Expr>>) {
         let add = |condition: &mut Option<Box<Expr>>| {
             let mut parts = Vec::new();
@@ -222,7 +225,8 @@ impl PushDown<'_> {
         self.done += 1;
     }
 
-    /// Puts a condition about columns of a subquery into it, if it may go there. The columns have to compare in one way, if it is given.
+    /// Pushes a condition on a subquery's columns into it, if that is allowed. If `kind` is given, the columns must
+    /// compare in that way.
     fn push(
         &mut self,
         select: &mut Select,
@@ -237,7 +241,7 @@ impl PushDown<'_> {
         Ok(true)
     }
 
-    /// Gives each part of a subquery what a condition [is there](Self::moved).
+    /// Adds the [translated](Self::moved) condition to each arm of a subquery.
     pub(crate) fn put(&mut self, select: &mut Select, moved: Vec<Expr>) {
         for (part, condition) in properties::members(select).zip(moved) {
             if let OneSelect::Select { where_clause, .. } = part {
@@ -247,7 +251,7 @@ impl PushDown<'_> {
         self.done += 1;
     }
 
-    /// What such a condition is in each part of the subquery.
+    /// Translates a condition for each arm of a subquery, if it may be pushed down.
     pub(crate) fn moved(
         &self,
         select: &mut Select,
@@ -340,7 +344,7 @@ impl PushDown<'_> {
         Ok(Some(inner))
     }
 
-    /// What the columns of these numbers are in a part of a subquery, if conditions on them may go there.
+    /// Returns the expressions of the columns at these positions in one arm, if conditions on them may be pushed down.
     fn columns(
         &self,
         part: &mut OneSelect,
@@ -370,7 +374,7 @@ impl PushDown<'_> {
             }
             term => Some(term.clone()),
         };
-        // Each must have the columns whole.
+        // The columns must be among the terms of each grouping.
         let mut wholes: Vec<Vec<Expr>> = Vec::new();
         if let Some(group_by) = group_by {
             wholes.push(
@@ -407,7 +411,7 @@ impl PushDown<'_> {
             };
             let look = self.look(column)?;
             let is_whole = wholes.iter().all(|whole| whole.contains(column));
-            // Of values that are alike but not the same, one stands for all.
+            // Of values that compare equal but are not identical, one represents all.
             let is_shared = is_distinct || !is_all || !wholes.is_empty();
             let by_bytes = self.tables.is_binary(column);
             if !is_whole
@@ -445,11 +449,11 @@ pub(crate) fn names(one: &OneSelect) -> Option<Vec<String>> {
     columns.iter().map(name).collect()
 }
 
-/// The columns of a subquery that a condition is about, each once.
+/// Collects the distinct columns of a subquery that a condition refers to.
 struct Used<'c> {
     called: &'c str,
     columns: Vec<String>,
-    /// All references to them.
+    /// The number of references to them.
     count: usize,
 }
 
@@ -469,7 +473,7 @@ impl Visitor for Used<'_> {
     }
 }
 
-/// The windows of a query, without those of the queries inside.
+/// Collects the windows of a query, without those of its subqueries.
 #[derive(Default)]
 struct Windows(Vec<Over>);
 
@@ -489,7 +493,7 @@ impl Visitor for Windows {
     }
 }
 
-/// Puts what a subquery's columns are in the place of their names.
+/// Replaces references to a subquery's columns with their expressions.
 struct Substitute<'c> {
     called: &'c str,
     names: &'c [String],

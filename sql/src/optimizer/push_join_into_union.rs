@@ -1,4 +1,4 @@
-//! A join with a UNION ALL is a UNION ALL of joins.
+//! Join distribution: a join with a UNION ALL becomes a UNION ALL of joins.
 //!
 //! ```sql
 //! SELECT t.id, v.name FROM t JOIN (SELECT id, name FROM a UNION ALL SELECT id, name FROM b) AS v ON v.id = t.id WHERE t.kind = 7
@@ -6,9 +6,10 @@
 //! UNION ALL SELECT t.id, b.name FROM t JOIN b ON b.id = t.id WHERE t.kind = 7
 //! ```
 //!
-//! So each part asks its own index for the rows that the join wants. As in SQLite, this is for queries that take rows as they come, and
-//! not where the compound is the right side of a LEFT JOIN; here also without ORDER BY, and with nothing but tables beside it. What is
-//! compared has to compare alike in all parts. Names have to be [certain](super::qualify_names).
+//! Each arm can then use its own index to find the rows that the join needs. As in SQLite, the query must only filter,
+//! join and project, and the compound query must not be the right side of a LEFT JOIN. In addition the query must have
+//! no ORDER BY, and its other sources must be tables. Compared columns must have the same affinity and collation in all
+//! arms. Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -23,12 +24,12 @@ use crate::ast::properties::{self, Clause};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-/// How many parts there may be.
+/// The maximum number of arms.
 const MAX_ARMS: usize = 8;
 
-/// Makes a compound of a statement's query, if it may be one. Whether it has is the result.
+/// Turns a statement's query into a compound query, if possible. Returns whether it did.
 ///
-/// `named` counts the names that this gives to tables, so that none is given twice.
+/// `named` counts the table aliases that have been generated, so that each is unique.
 pub(crate) fn rewrite(
     stmt: &mut Stmt,
     tables: &Tables,
@@ -79,7 +80,7 @@ pub(crate) fn rewrite(
     Ok(done)
 }
 
-/// The queries that together are this one.
+/// Returns the arms whose union equals this query.
 fn parts_of(
     one: &OneSelect,
     tables: &Tables,
@@ -102,7 +103,7 @@ fn parts_of(
     let scope = Scope::of(schema);
     properties::each(one, &mut |expr, place| {
         match (place, &*expr) {
-            // What is only shown compares with nothing.
+            // A plain result column is not compared with anything.
             (Clause::Shown, Expr::Qualified(..)) => Ok(()),
             _ => visit::expr(expr, &scope, &mut compared),
         }
@@ -116,7 +117,7 @@ fn parts_of(
     let mut widths = parts.iter().map(|part| scope.outputs(part).len());
     let first = widths.next();
     if widths.any(|width| Some(width) != first) {
-        // The engine says so of a compound, and not of what would be made of it.
+        // The engine reports differing column counts for a compound query, but would not for the rewritten one.
         return Ok(None);
     }
     let mut made = Vec::with_capacity(parts.len());
@@ -129,7 +130,7 @@ fn parts_of(
                 lateral: false,
             };
         }
-        // No two tables of a statement have one name.
+        // Table names must be unique within a statement.
         let mut renamed = Renamed(Vec::new());
         if let OneSelect::Select {
             from: Some(from), ..
@@ -155,7 +156,7 @@ fn parts_of(
     Ok(Some(made))
 }
 
-/// Which table of a query's FROM is the compound, and what it is called.
+/// Returns the position and name of the compound subquery in a query's FROM clause.
 fn compound(one: &OneSelect) -> Option<(usize, Name)> {
     let OneSelect::Select {
         from: Some(from), ..
@@ -213,7 +214,7 @@ fn table(one: &mut OneSelect, at: usize) -> Option<&mut SelectTable> {
     }
 }
 
-/// The parts of a compound, each as a query whose columns have the names that they have in the first.
+/// Returns the arms of a compound query, each as a query with the column names of the first.
 fn take_parts(one: &mut OneSelect, at: usize) -> Option<Vec<Select>> {
     let Some(SelectTable::Select { select, .. }) = table(one, at) else {
         return None;
@@ -235,7 +236,8 @@ fn take_parts(one: &mut OneSelect, at: usize) -> Option<Vec<Select>> {
     Some(parts.collect())
 }
 
-/// Looks whether the compound's columns compare alike in all parts, and nothing else is in the way.
+/// Checks that the compound query's columns compare in the same way in all arms, and that nothing else prevents the
+/// rewrite.
 struct Compared<'t> {
     called: Name,
     tables: &'t Tables,
@@ -248,7 +250,7 @@ impl Visitor for Compared<'_> {
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         self.is_alike &= match expr {
             Expr::Qualified(table, _) if *table == self.called => self.tables.is_binary(expr),
-            // Their tables would have to be named, too.
+            // Their tables would need new names too.
             Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => false,
             _ => true,
         };
@@ -256,7 +258,7 @@ impl Visitor for Compared<'_> {
     }
 }
 
-/// Calls tables by their new names.
+/// Applies the new table names.
 struct Renamed(Vec<(Name, Name)>);
 
 impl Visitor for Renamed {

@@ -1,17 +1,17 @@
-//! Every table of a statement has a name of its own, and every column says which table it is from.
+//! Name qualification: every table of a statement gets a unique name, and every column is qualified with its table.
 //!
 //! ```sql
 //! SELECT a, (SELECT max(b) FROM u) FROM t AS x JOIN u USING (k)
 //! SELECT x.a, (SELECT max("u:2".b) FROM u AS "u:2") FROM t AS x JOIN u ON x.k = u.k
 //! ```
 //!
-//! Then queries can be put together, and no name means anything else where it comes to stand. For the same reason `*` becomes the
-//! columns that it stands for, a name that the result gives a column becomes what it names, and a table that a WITH defines becomes
-//! a subquery; one that is recursive, MATERIALIZED, or asked more than once and costly, stays where it is.
+//! Expressions can then move between queries without changing meaning. For the same reason `*` is expanded, a result
+//! alias is replaced by its expression, and a common table expression is inlined as a subquery, unless it is recursive,
+//! MATERIALIZED, or both expensive and used more than once.
 //!
-//! SQLite looks for a column in the tables of the query, then among the names that its result gives, then in the query around it;
-//! only a whole term of ORDER BY is a name of the result first. Where a name could mean more than one thing, or nothing, the statement
-//! is [unclear]; it stays as it was, and the engine says what is wrong with it.
+//! SQLite looks up a column in the tables of the query, then among its result aliases, then in the enclosing query;
+//! only a whole term of ORDER BY is looked up among the aliases first. If a name has several meanings or none, the
+//! statement is [ambiguous]. It then remains unchanged, and the engine reports the error.
 
 mod expand_using;
 mod inline_ctes;
@@ -32,12 +32,12 @@ use crate::ast::visit::{self, Descend, Result, Visitor};
 use inline_ctes::Mentions;
 use scope::{Alias, Frame};
 
-/// Says of a statement that what it means is not certain.
+/// Returns the error that abandons the optimization of an ambiguous statement.
 pub(crate) fn ambiguous<T>() -> Result<T> {
     Err(LimboError::InternalError(String::new()))
 }
 
-/// Gives the tables and columns of a statement names that are certain.
+/// Gives the tables of a statement unique names, and qualifies its columns.
 pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
     let mut names = Names {
         schema,
@@ -67,21 +67,21 @@ pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
 
 struct Names<'s> {
     schema: &'s Schema,
-    /// Names of tables that the statement uses already, in small letters.
+    /// The table names that the statement already uses, in lower case.
     taken: HashSet<String>,
     copies: usize,
 }
 
-/// What the columns of a result are called.
+/// How the result columns of a query are named.
 #[derive(Clone, Copy)]
 enum ColumnNaming<'a> {
     AsWritten,
-    /// Each by a name that no other has; by these, if there are any.
+    /// With unique names; these, if the list is not empty.
     Unique(&'a [IndexedColumn]),
 }
 
 impl Names<'_> {
-    /// A name that no other table has.
+    /// Returns a name that no other table has.
     fn unique(&mut self, wanted: &Name) -> Name {
         let small = wanted.as_str().to_ascii_lowercase();
         if !small.is_empty() && self.taken.insert(small.clone()) {
@@ -102,7 +102,7 @@ impl Names<'_> {
         }
     }
 
-    /// Names what is in a query. The names of its columns are the result.
+    /// Qualifies the names in a query. Returns the names of its result columns.
     fn select(
         &mut self,
         query: &mut Select,
@@ -135,7 +135,7 @@ impl Names<'_> {
             )?;
         }
         if !is_single {
-            // It names columns of the result, and these keep their names.
+            // ORDER BY refers to result columns, which keep their names.
             let is_column = |name: &Name| {
                 let mut columns = columns.iter();
                 columns.any(|column| column.eq_ignore_ascii_case(name.as_str()))
@@ -212,7 +212,7 @@ impl Names<'_> {
         Ok(names)
     }
 
-    /// A term of ORDER BY. A name that the result gives a column stands for that column.
+    /// Qualifies a term of ORDER BY. A result alias refers to its column.
     fn sorted(&mut self, term: &mut SortedColumn, frame: &Frame<'_>) -> Result {
         let mut expr = &mut *term.expr;
         let mut is_whole = true;
@@ -233,7 +233,7 @@ impl Names<'_> {
         self.expr(&mut term.expr, frame)
     }
 
-    /// Names the columns of a result, and writes out what `*` stands for.
+    /// Names the result columns, and expands `*`.
     fn columns(
         &mut self,
         columns: &mut Vec<ResultColumn>,
@@ -303,7 +303,7 @@ impl Names<'_> {
                 .map(|column| column.col_name.as_str().to_owned())
                 .collect();
         }
-        // As SQLite calls the second of two columns of one name.
+        // SQLite numbers duplicate column names in this way.
         let mut taken = HashSet::new();
         for name in &mut names {
             let plain = name.clone();
@@ -337,7 +337,7 @@ impl Names<'_> {
     }
 }
 
-/// Gives expressions names that are certain.
+/// Qualifies the names in expressions.
 struct Resolve<'n, 's, 'f> {
     names: &'n mut Names<'s>,
     frame: &'f Frame<'f>,
@@ -375,7 +375,7 @@ impl Visitor for Resolve<'_, '_, '_> {
             }
             _ => return Ok(Descend::Yes),
         };
-        // What it is now is certain.
+        // The replacement is already qualified.
         Ok(Descend::No)
     }
 }

@@ -1,4 +1,4 @@
-//! A subquery on the right side of a LEFT JOIN is asked for what belongs to the row on the left.
+//! LATERAL joins: a subquery on the right side of a LEFT JOIN computes only the rows that match the row on the left.
 //!
 //! ```sql
 //! SELECT a.id, v.w FROM a LEFT JOIN (SELECT t.id AS id, u.w AS w FROM t JOIN u ON u.t_id = t.id) AS v ON v.id = a.up
@@ -6,15 +6,20 @@
 //!     (SELECT t.id AS id, u.w AS w FROM t JOIN u ON u.t_id = t.id WHERE t.id = a.up) AS v ON v.id = a.up
 //! ```
 //!
-//! The engine joins tables one by one, so that a subquery with several tables, or with columns that are expressions, [stays](super::flatten_subqueries).
-//! It would be built whole, as by SQLite. LATERAL has it run for each row on the left, and an index finds what it is asked for.
+//! The engine joins one table at a time, so a subquery with several tables, or with columns that are expressions,
+//! cannot be [flattened](super::flatten_subqueries). It would be materialized in full, as in SQLite. LATERAL runs it
+//! for each row on the left, and an index finds the matching rows.
 //!
-//! This is where ON compares a column further left with one of the subquery that is an indexed column of a table, and both compare alike,
-//! by their bytes; the one on the left may also be worked out, as `max(id)` is. ON stays as it is: what moves only leaves out rows that it would leave out. Each row costs a run of the subquery. So one that
-//! groups, numbers or unites rows is asked only where a condition leaves few on the left; [`push_down`](super::push_down_predicates) then says what may
-//! move. One with `random()` and its like stays as it is. In an inner join it is for the [order of the tables](super::join_order) to say.
+//! The rule applies if ON equates a column further left with a subquery column that is an indexed table column, and
+//! both have the same affinity and BINARY collation. The column on the left may also be computed, like `max(id)`. ON is
+//! unchanged: the copied condition only removes rows that ON would remove.
 //!
-//! Names have to be [certain](super::qualify_names).
+//! Each row costs one run of the subquery. A subquery with grouping, window functions or a compound operator is
+//! therefore correlated only if a condition leaves few rows on the left;
+//! [predicate pushdown](super::push_down_predicates) then determines what may be copied. A subquery with a volatile
+//! function such as `random()` is left unchanged. For an inner join, [join ordering](super::join_order) decides.
+//!
+//! Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -26,8 +31,8 @@ use crate::ast::from_clause;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
 
-/// Asks the right sides of a query's LEFT JOINs for what belongs to a row. `known` is what holds for all rows of the query, and if it says that there
-/// are few, they may be costly. Otherwise only those are asked that are joins of tables.
+/// Correlates the right sides of a query's LEFT JOINs. `known` holds for all rows of the query; if it leaves few rows,
+/// expensive subqueries are correlated too. Otherwise only plain joins of tables are.
 pub(crate) fn correlate(
     push: &mut PushDown<'_>,
     from: &mut FromClause,
@@ -70,7 +75,8 @@ pub(crate) fn correlate(
     Ok(())
 }
 
-/// Whether a subquery may be asked by a condition: it says that a column of it is one of another table, both compare alike, and indexes find the rows.
+/// Whether a subquery can be correlated by a condition: it equates a column of the subquery with one of another table,
+/// both compare in the same way, and indexes find the rows.
 pub(crate) fn may_correlate(
     push: &PushDown<'_>,
     query: &mut Select,
@@ -95,7 +101,8 @@ pub(crate) fn may_correlate(
         && finds(push, query, called, condition)?)
 }
 
-/// Puts such a condition into a subquery, and into those inside of it as far as the tables. Whether it has is the result.
+/// Pushes such a condition into a subquery, and through its nested subqueries down to the tables. Returns whether it
+/// did.
 pub(crate) fn correlate_by(
     push: &mut PushDown<'_>,
     query: &mut Select,
@@ -129,7 +136,7 @@ fn is_about_left(condition: &Expr, left: &[String]) -> bool {
     properties::sides(condition).is_some_and(|(one, other)| is_it(one) || is_it(other))
 }
 
-/// Whether a condition that all rows meet leaves few of these tables: it says what value a column has.
+/// Whether a known condition leaves few rows of these tables, because it fixes the value of a column.
 fn leaves_few(known: &[Expr], tables: &[String], schema: &Schema) -> Result<bool> {
     let is_one = |expr: &Expr| match expr {
         Expr::Qualified(table, _) => tables.iter().any(|one| one == table.as_str()),
@@ -151,7 +158,7 @@ fn leaves_few(known: &[Expr], tables: &[String], schema: &Schema) -> Result<bool
     Ok(false)
 }
 
-/// Whether a query takes the rows of tables as they come, so that a run of it builds nothing.
+/// Whether a query only filters, joins and projects tables, so that running it materializes nothing.
 pub(crate) fn is_of_tables(query: &mut Select, schema: &Schema) -> Result<bool> {
     let mut operators = query.body.compounds.iter().map(|part| part.operator);
     let is_all = operators.all(|operator| operator == CompoundOperator::UnionAll);
@@ -176,7 +183,8 @@ pub(crate) fn is_of_tables(query: &mut Select, schema: &Schema) -> Result<bool> 
     Ok(true)
 }
 
-/// Whether indexes find the rows of a subquery for which a condition holds, and nothing else in it is built anew for that.
+/// Whether indexes find the rows of a subquery that meet a condition, without anything else in it being materialized on
+/// each run.
 fn finds(push: &PushDown<'_>, query: &mut Select, called: &str, condition: &Expr) -> Result<bool> {
     let Some(moved) = push.moved(query, called, condition, None)? else {
         return Ok(false);

@@ -1,16 +1,18 @@
-//! Of rows that are sorted, a LIMIT wants the first alone.
+//! Top-N sort: with ORDER BY and LIMIT, only the rows that can be among the first are sorted.
 //!
 //! ```sql
 //! SELECT name FROM book ORDER BY price LIMIT 5
 //! SELECT name FROM book WHERE ferrolite_in_time(price) ORDER BY price, ferrolite_sorted(price, 0, 5) LIMIT 5
 //! ```
 //!
-//! SQLite keeps no more rows while it sorts than are wanted. The engine keeps and sorts all. So `ferrolite_sorted`, which is always NULL
-//! and changes no order, notes the first key of each row that gets as far as to be sorted, and `ferrolite_in_time` leaves out what comes behind
-//! as many of these as are wanted. It does so as soon as the key is there: a join looks for nothing that belongs to such a row.
+//! SQLite keeps only the requested number of rows while it sorts. The engine keeps and sorts all rows.
+//! `ferrolite_sorted`, which is always NULL and does not affect the order, therefore records the first sort key of each
+//! row that reaches the sorter. `ferrolite_in_time` filters out a row whose key sorts after the first N recorded keys.
+//! It runs as soon as the key is available, so a join looks up nothing for such a row.
 //!
-//! The key is a column that compares by bytes. Where an index may give the order nothing is to be sorted, so the column is in none, and is
-//! equal to nothing. Only the query itself is concerned, not those inside of it, which may run more than once.
+//! The key must be a column with BINARY collation. No sort is needed if an index can provide the order, so the column
+//! must not be indexed or constrained by an equality. The rule applies only to the outermost query, because subqueries
+//! may run more than once.
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
@@ -24,7 +26,7 @@ use crate::ast::visit::Result;
 use crate::functions;
 use crate::functions::top_n::{FILTER, RECORD};
 
-/// Has a query leave out rows that it would sort in vain.
+/// Makes a query filter out the rows that it would sort needlessly.
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     let Stmt::Select(select) = stmt else {
         return Ok(());
@@ -47,7 +49,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     Ok(())
 }
 
-/// The key, and the call that notes it.
+/// Returns the sort key, and the call that records it.
 fn find(select: &mut Select, schema: &Schema) -> Result<Option<(Expr, Expr)>> {
     let Select {
         with,
@@ -77,7 +79,7 @@ fn find(select: &mut Select, schema: &Schema) -> Result<Option<(Expr, Expr)>> {
     }
     let descends = first.order == Some(SortOrder::Desc);
     let (term, is_sorted) = match &*first.expr {
-        // So says another rewrite that an index is not to give the order.
+        // Another rule has marked the term so that no index provides the order.
         Expr::Unary(UnaryOperator::Positive, term) => ((**term).clone(), true),
         term => (term.clone(), false),
     };
@@ -96,7 +98,7 @@ fn find(select: &mut Select, schema: &Schema) -> Result<Option<(Expr, Expr)>> {
     }
     let mut scope = Scope::within(&around);
     scope.add_from(from);
-    // Within an expression a name is a column's first, alone it is the result's.
+    // Within an expression a name refers to a column first; as a whole term, to a result alias.
     let is_same = |found: &ResolvedColumn<'_>| {
         let other = scope.column(&term);
         other.is_some_and(|other| is_one(found, &other))
@@ -121,7 +123,7 @@ fn number(number: u8) -> Expr {
     Expr::Literal(Literal::Numeric(number.to_string()))
 }
 
-/// LIMIT and OFFSET, if they are values.
+/// Returns LIMIT and OFFSET, if they are literals or parameters.
 fn wanted(limit: &Limit) -> Option<Vec<Expr>> {
     let is_value = |expr: &&Expr| matches!(expr, Expr::Literal(_) | Expr::Variable(_));
     let terms = std::iter::once(&limit.expr).chain(&limit.offset);
@@ -133,7 +135,7 @@ fn wanted(limit: &Limit) -> Option<Vec<Expr>> {
     (terms.len() == 1 + usize::from(limit.offset.is_some())).then_some(terms)
 }
 
-/// What a term of ORDER BY stands for: a place in the result, a name that the result gives, or itself.
+/// Resolves a term of ORDER BY that is a column position or a result alias. Any other term is returned unchanged.
 pub(crate) fn shown<'e>(term: &'e Expr, columns: &'e [ResultColumn]) -> Option<&'e Expr> {
     let of = |column: &'e ResultColumn| match column {
         ResultColumn::Expr(expr, _) => Some(&**expr),
@@ -168,7 +170,7 @@ fn is_one(found: &ResolvedColumn<'_>, other: &ResolvedColumn<'_>) -> bool {
     std::ptr::eq(other.source, found.source) && other.column == found.column
 }
 
-/// Whether it is a column of an ordinary table that compares by its bytes.
+/// Whether the column belongs to an ordinary table and has BINARY collation.
 fn compares_by_bytes(found: &ResolvedColumn<'_>) -> bool {
     found.source.table().is_some_and(|table| {
         let column = found.column.and_then(|place| table.columns().get(place));
@@ -176,7 +178,7 @@ fn compares_by_bytes(found: &ResolvedColumn<'_>) -> bool {
     })
 }
 
-/// Whether no index may give the order.
+/// Whether no index can provide the order.
 fn has_no_index(found: &ResolvedColumn<'_>, schema: &Schema) -> bool {
     let Some(table) = found.source.table() else {
         return false;
@@ -187,7 +189,7 @@ fn has_no_index(found: &ResolvedColumn<'_>, schema: &Schema) -> bool {
         && !indexes.any(|index| index.columns.iter().any(|column| is_it(&column.name)))
 }
 
-/// Whether a column has a value of its table in each row: a LEFT JOIN comes after its table, if there is one.
+/// Whether an outer join cannot make the column NULL: its table is the first, or there is no LEFT JOIN.
 fn is_never_missing(found: &ResolvedColumn<'_>, scope: &Scope<'_>, from: &FromClause) -> bool {
     let mut joins = from.joins.iter();
     let is_first = scope.sources.first();
@@ -195,7 +197,7 @@ fn is_never_missing(found: &ResolvedColumn<'_>, scope: &Scope<'_>, from: &FromCl
         || !joins.any(|join| properties::is_left(join.operator))
 }
 
-/// Whether a condition may make a column the same in all rows, or that of another table.
+/// Whether a condition may equate the column with a constant or with a column of another table.
 fn is_equal_to_something(
     found: &ResolvedColumn<'_>,
     scope: &Scope<'_>,

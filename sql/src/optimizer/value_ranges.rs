@@ -1,7 +1,7 @@
-//! Which values a column can have in a query's result, as far as comparisons with values say so.
+//! Value ranges: the values that a column can have in a query's result, derived from comparisons with constants.
 //!
-//! Columns that are equal in every row can have the same values, if they compare alike. So `a.x IN (7, 8) AND a.x = b.y` says
-//! `b.y IN (7, 8)`. Names have to be [certain](super::qualify_names).
+//! Columns that are equal in every row have the same range, if they have the same affinity and collation. For example,
+//! `a.x IN (7, 8) AND a.x = b.y` implies `b.y IN (7, 8)`. Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Literal, Operator};
@@ -10,10 +10,10 @@ use super::affinity::{self, Tables, Values};
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
 
-/// How many of them are looked at.
+/// The number of ranges up to which further ones are derived.
 const MAX_RANGES: usize = 64;
 
-/// A comparison of a column with values.
+/// A comparison of a column with constants.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Range {
     column: Expr,
@@ -55,7 +55,7 @@ impl Range {
         }))
     }
 
-    /// Whether it says that the column is one of these values.
+    /// Whether the range is an equality or an IN list.
     pub(crate) fn is_value(&self) -> bool {
         matches!(
             self.condition,
@@ -63,7 +63,7 @@ impl Range {
         )
     }
 
-    /// Whether a whole number may be the column's value; nothing, if that is not plain to see.
+    /// Whether the column can have this integer value, or `None` if that is not evident.
     fn admits(&self, value: i64) -> Option<bool> {
         match &self.condition {
             Expr::Binary(left, operator, right) => {
@@ -92,7 +92,7 @@ impl Range {
         }
     }
 
-    /// The whole number that the column has to be, if it is compared as a number.
+    /// Returns the integer that the column must equal, if it is compared numerically.
     fn number(&self, tables: &Tables) -> Option<i64> {
         let (left, right) = properties::sides(&self.condition)?;
         let value = if *left == self.column { right } else { left };
@@ -103,7 +103,7 @@ impl Range {
         })
     }
 
-    /// The same, said of another column.
+    /// Returns the same condition for another column.
     pub(crate) fn about(&self, other: &Expr) -> Expr {
         let mut condition = self.condition.clone();
         match &mut condition {
@@ -118,7 +118,7 @@ impl Range {
     }
 }
 
-/// Whether an operator compares two values, so that the result is NULL where one is.
+/// Whether an operator is a comparison whose result is NULL if an operand is NULL.
 pub(crate) fn compares(operator: Operator) -> bool {
     matches!(
         operator,
@@ -131,7 +131,7 @@ pub(crate) fn compares(operator: Operator) -> bool {
     )
 }
 
-/// A number as it is written, if it is a whole one.
+/// Returns the value of an integer literal.
 fn whole(value: &Expr) -> Option<i64> {
     match value {
         Expr::Literal(Literal::Numeric(number)) => number.parse().ok(),
@@ -142,7 +142,7 @@ fn whole(value: &Expr) -> Option<i64> {
 pub(crate) struct Ranges(Vec<Range>);
 
 impl Ranges {
-    /// What follows from these conditions.
+    /// Derives the ranges that these conditions imply.
     pub(crate) fn of(known: &[Expr], tables: &Tables, schema: &Schema) -> Result<Self> {
         let mut ranges = Vec::new();
         let mut same = Vec::new();
@@ -180,7 +180,7 @@ impl Ranges {
         Ok(Self(ranges))
     }
 
-    /// Whether no row can meet all of them: a column has to be one number, and may not be that.
+    /// Whether the ranges are contradictory: a column must equal a number that another range excludes.
     pub(crate) fn make_empty(&self, tables: &Tables) -> bool {
         self.0.iter().any(|range| {
             range.number(tables).is_some_and(|value| {
@@ -190,13 +190,13 @@ impl Ranges {
         })
     }
 
-    /// The conditions that say which values a column has.
+    /// Returns the conditions that fix the values of a column.
     pub(crate) fn values(&self) -> impl Iterator<Item = &Expr> {
         let values = self.0.iter().filter(|range| range.is_value());
         values.map(|range| &range.condition)
     }
 
-    /// What is known of a column.
+    /// Returns the ranges of a column.
     pub(crate) fn about(&self, column: &Expr) -> impl Iterator<Item = &Range> {
         self.0.iter().filter(move |range| range.column == *column)
     }

@@ -1,14 +1,14 @@
-//! AND and OR may join as many conditions as SQLite takes.
+//! Balancing of AND and OR chains, so that they may be as long as in SQLite.
 //!
 //! ```sql
 //! a OR b OR c OR d OR …
 //! a OR ((b OR c) OR (d OR …))
 //! ```
 //!
-//! The engine's parser refuses a tree that is more than 100 operators high, and SQLite one of 1,000. Such a tree comes from a long list
-//! of conditions, or from a program that puts brackets around each step: `(((a OR b) OR c) OR d) OR …`. It means the same if it is
-//! low and broad. What the parser refuses for its height gets brackets in other places, and is tried again; all other texts are left
-//! alone. The conditions stay in their order.
+//! The engine's parser rejects an expression that is more than 100 operators deep; SQLite's limit is 1,000. Such an
+//! expression comes from a long list of conditions, or from a program that parenthesizes each step:
+//! `(((a OR b) OR c) OR d) OR …`. A balanced tree means the same. A statement that the parser rejects for its depth is
+//! parenthesized differently and parsed again; no other text is changed. The conditions keep their order.
 
 use limbo_core::{Dialect, LimboError, SqliteDialect};
 use turso_parser::ast::Cmd;
@@ -19,7 +19,7 @@ use super::deep_expressions;
 use crate::ast::chains::MAX_FLAT_TERMS;
 use crate::ast::visit::Result;
 
-/// How deep brackets and CASE may be nested in a text that is read here.
+/// The maximum nesting of parentheses and CASE in a text that is balanced.
 const MAX_DEPTH: usize = 1000;
 
 /// Parses the first statement like the engine, but also accepts long chains.
@@ -48,29 +48,29 @@ pub(crate) fn is_too_deep(error: &LimboError) -> bool {
     words.contains("Expression tree is too large")
 }
 
-/// A text that is made from another, and means the same.
+/// An edited text, with a mapping from its offsets to those of the original.
 #[derive(Debug, Default)]
 pub(crate) struct EditedText {
     pub(crate) text: String,
-    /// Ends of parts, here and in the text that it was made from.
+    /// The end of each part, in this text and in the original.
     offsets: Vec<(usize, usize)>,
 }
 
 impl EditedText {
-    /// Adds what stands for the other text up to `origin`.
+    /// Appends the replacement for the original text up to the offset `origin`.
     pub(crate) fn push(&mut self, text: &str, origin: usize) {
         self.text.push_str(text);
         self.offsets.push((self.text.len(), origin));
     }
 
-    /// Where this place is in the text that this was made from.
+    /// Maps an offset in this text to the original.
     pub(crate) fn origin(&self, place: usize) -> usize {
         let mut before = self.offsets.iter().rev();
         let before = before.find(|(here, _)| *here <= place);
         before.map_or(place, |(here, there)| there + (place - here))
     }
 
-    /// A text whose chains of AND and OR make low trees. None if it makes no sense.
+    /// Returns the text with balanced chains of AND and OR, or `None` if it is malformed.
     fn low(sql: &str) -> Option<Self> {
         let mut reader = Reader { sql, at: 0 };
         let mut low = Self::default();
@@ -90,7 +90,7 @@ impl EditedText {
             match item {
                 Item::Text(text) => self.text.push_str(text),
                 Item::Chain(chain) => {
-                    // Brackets may have gone that parted it from the word before.
+                    // The parentheses that separated it from the previous word may have been removed.
                     self.text.push(' ');
                     self.chain(&chain.0, " OR ", &mut |low, all| {
                         low.chain(all, " AND ", &mut Self::operand);
@@ -100,7 +100,8 @@ impl EditedText {
         }
     }
 
-    /// The first stays outside of brackets: words that are not of the condition may stand before it.
+    /// Writes a chain. The first operand stays outside the parentheses, because it may begin with words that are not
+    /// part of the condition.
     fn chain<T>(&mut self, all: &[T], operator: &str, write: &mut impl FnMut(&mut Self, &T)) {
         let Some((first, rest)) = all.split_first() else {
             return;
@@ -146,26 +147,26 @@ impl EditedText {
     }
 }
 
-/// Conditions that OR joins, each of some that AND joins.
+/// A disjunction of conjunctions.
 struct Chain<'a>(Vec<Vec<Operand<'a>>>);
 
 type Operand<'a> = Vec<Part<'a>>;
 
 enum Part<'a> {
     Text(&'a str),
-    /// What opens brackets or a CASE, and what is in it.
+    /// The token that opens parentheses or a CASE, and the content.
     Nested(&'a str, Content<'a>),
 }
 
 enum Item<'a> {
     Chain(Chain<'a>),
-    /// A word that is not of a condition.
+    /// A token that is not part of a condition.
     Text(&'a str),
 }
 
 struct Content<'a> {
     items: Vec<Item<'a>>,
-    /// What closes it.
+    /// The closing token.
     end: Option<&'a str>,
 }
 
@@ -207,7 +208,7 @@ impl<'a> Chain<'a> {
         matches!(self.0.as_slice(), [all] if all.len() == 1)
     }
 
-    /// Without brackets that change nothing.
+    /// Removes redundant parentheses.
     fn flat(self) -> Self {
         let mut flat = Vec::new();
         for all in self.0 {
@@ -239,7 +240,7 @@ impl<'a> Chain<'a> {
     }
 }
 
-/// The conditions in an operand that is nothing but them in brackets.
+/// Returns the chain inside an operand that consists only of a parenthesized chain.
 fn bracketed(mut operand: Operand<'_>) -> std::result::Result<Chain<'_>, Operand<'_>> {
     let is_chain = match operand.as_slice() {
         [Part::Nested(_, content)] => {
@@ -260,14 +261,15 @@ fn bracketed(mut operand: Operand<'_>) -> std::result::Result<Chain<'_>, Operand
     }
 }
 
-/// Reads a text word by word, as the engine's parser does.
+/// Tokenizes a text with the engine's own lexer.
 pub(crate) struct Reader<'a> {
     pub(crate) sql: &'a str,
     pub(crate) at: usize,
 }
 
 impl<'a> Reader<'a> {
-    /// The next word, with the blanks and comments before it; `Some(None)` at the end, and `None` where there is no word.
+    /// Returns the next token with the whitespace and comments before it, `Some(None)` at the end, and `None` for an
+    /// invalid token.
     pub(crate) fn word(&mut self) -> Option<Option<(TokenType, &'a str)>> {
         let from = self.at;
         let mut lexer = Lexer::new(self.sql.as_bytes().get(from..)?);
@@ -289,7 +291,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Reads to the end of a frame. None if the text makes no sense, or is nested too deep.
+    /// Reads to the end of a frame. Returns `None` if the text is malformed or nested too deeply.
     fn content(&mut self, frame: Frame, depth: usize) -> Option<Content<'a>> {
         use TokenType::{
             TK_AND, TK_BETWEEN, TK_CASE, TK_DISTINCT, TK_END, TK_FROM, TK_IS, TK_ISNULL, TK_LP,
@@ -339,7 +341,7 @@ impl<'a> Reader<'a> {
                     chain.push(Part::Text(text));
                     is_whole = matches!(kind, TK_ISNULL | TK_NOTNULL);
                 }
-                // A value behind a value is a name for it.
+                // A value that follows a value is its alias.
                 _ if is_value(kind) && !was_whole => {
                     chain.push(Part::Text(text));
                     is_whole = true;
@@ -365,12 +367,12 @@ fn finish<'a>(items: &mut Vec<Item<'a>>, chain: Chain<'a>, is_alone: bool) {
     if chain.is_empty() {
         return;
     }
-    // One in brackets may need them, like that of VALUES.
+    // A single parenthesized operand may need its parentheses, as in VALUES.
     let is_sure = is_alone || !chain.is_one();
     items.push(Item::Chain(if is_sure { chain.flat() } else { chain }));
 }
 
-/// Whether it stands between the values of a condition, or before one.
+/// Whether a token appears between the values of a condition, or before one.
 fn joins_values(kind: TokenType) -> bool {
     use TokenType::{
         TK_BITAND, TK_BITNOT, TK_BITOR, TK_COLLATE, TK_CONCAT, TK_DOT, TK_EQ, TK_ESCAPE, TK_EXISTS,

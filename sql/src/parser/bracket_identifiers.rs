@@ -1,19 +1,22 @@
-//! A name in brackets is a name.
+//! Bracketed identifiers: `[name]` is always a name.
 //!
 //! ```sql
 //! SELECT a [b c] FROM t
 //! SELECT a `b c` FROM t
 //! ```
 //!
-//! To SQLite brackets are quotes. Behind an expression the engine takes them for an index into an array, and reads on in them: so deep, where
-//! they hold queries in queries, that its stack ends. There they get other quotes, in what is kept of views and triggers as well. The type
-//! of a column is none of those places.
+//! SQLite treats square brackets as quotes. After an expression, the engine treats them as an array subscript and
+//! parses their content, which can overflow its stack if the content is deeply nested queries. In that position the
+//! brackets are replaced by backquotes, also in the stored text of views and triggers. The type of a column is not such
+//! a position.
+//!
+//! The session applies this edit before it calls the engine, so it is not a rule of the pipeline.
 
 use super::balance_and_or::EditedText;
 use crate::error::{Error, code};
 use crate::guard::Words;
 
-/// Words that are nothing but keywords, and that no expression ends with.
+/// Reserved keywords that cannot end an expression.
 const BEFORE_NAMES: &[&str] = &[
     "all",
     "and",
@@ -51,18 +54,19 @@ const BEFORE_NAMES: &[&str] = &[
     "where",
 ];
 
-/// Where the types of columns may stand.
+/// Where column types may appear.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Types {
     Nowhere,
-    /// In as many brackets.
+    /// At this depth of parentheses.
     In(usize),
 }
 
-/// The text of a statement without brackets that the engine would misunderstand. None if there are none.
+/// Returns the text of a statement with the brackets replaced that the engine would misread, or `None` if there are
+/// none.
 ///
 /// # Errors
-/// When a bracket is not closed.
+/// Returns an "unrecognized token" error if a bracket is not closed.
 pub(crate) fn with_quotes(sql: &str) -> Result<Option<EditedText>, Error> {
     if !sql.contains('[') {
         return Ok(None);
@@ -93,7 +97,7 @@ pub(crate) fn with_quotes(sql: &str) -> Result<Option<EditedText>, Error> {
             match word {
                 "(" => open += 1,
                 ")" => open = open.saturating_sub(1),
-                // A query says what the table is.
+                // CREATE TABLE … AS has no column types.
                 word if open == 0 && word.eq_ignore_ascii_case("as") => types = Types::Nowhere,
                 _ => {}
             }

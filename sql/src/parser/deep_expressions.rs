@@ -1,13 +1,14 @@
-//! Expressions may be nested as deep as SQLite takes them.
+//! Deeply nested expressions, up to the depth that SQLite accepts.
 //!
 //! ```sql
 //! SELECT 1 + (2 + (3 + (… (99 + (100 + (101)))…)))
 //! ```
 //!
-//! The engine's parser stops at 100 levels. Its compiler does not: how deep it can go is a matter of the stack. So what is deep inside
-//! is parsed by itself, and put into the tree of what is around it. In the text around it a name stands for it that nobody can write.
+//! The engine's parser stops at 100 levels. Its compiler is limited only by the stack. Deeply nested parts are
+//! therefore parsed separately and spliced into the AST of the surrounding text, in which a placeholder name that no
+//! client can write represents them.
 //!
-//! Only queries and changes of rows are taken so. What the schema says has to be read again by the engine's parser alone.
+//! This applies only to queries and DML. The engine's parser must be able to read the schema on its own.
 
 use limbo_core::{Dialect, SqliteDialect};
 use turso_parser::ast::{As, Cmd, Expr, Name, OneSelect, ResultColumn, Select, SelectBody, Stmt};
@@ -17,12 +18,13 @@ use super::balance_and_or::{EditedText, Reader, is_too_deep};
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-/// What begins with it stands for a part of the text.
+/// The first character of a placeholder name.
 const MARK: char = '\u{1}';
-/// So many brackets stay around what is parsed by itself. Some operators may stand between two.
+/// The number of parentheses that remain around a part that is parsed separately. There may be several operators
+/// between two of them.
 const LEVELS: usize = 12;
 
-/// Parses the first statement of a text that is too deep for the engine's parser. None if that does not help.
+/// Parses the first statement of a text that is too deep for the engine's parser. Returns `None` if that fails too.
 pub(crate) fn parse(sql: &str) -> Option<(Cmd, usize)> {
     if sql.contains(MARK) {
         return None;
@@ -32,7 +34,7 @@ pub(crate) fn parse(sql: &str) -> Option<(Cmd, usize)> {
     Some((cmd, numbered.origin(end)))
 }
 
-/// The text with numbers for all parameters: a part of it does not show which one a `?` is.
+/// Numbers all parameters, because a part of the text does not show which parameter a `?` is.
 fn numbered(sql: &str) -> Option<EditedText> {
     let mut reader = Reader { sql, at: 0 };
     let mut changed = EditedText::default();
@@ -60,7 +62,7 @@ fn numbered(sql: &str) -> Option<EditedText> {
                 changed.push(text.get(..blank)?, from + blank);
                 changed.push(&format!("?{number}"), reader.at);
             }
-            // Numbers begin anew in the next statement.
+            // Numbering restarts in the next statement.
             (TokenType::TK_SEMI, _) => {
                 changed.push(sql.get(from..)?, sql.len());
                 return Some(changed);
@@ -86,12 +88,12 @@ fn statement(sql: &str) -> Option<(Cmd, usize)> {
         is_whole: true,
     };
     visit::statement(stmt, &Scope::of(&EMPTY_SCHEMA), &mut splice).ok()?;
-    // One may have stood where no expression does.
+    // A placeholder may have been in a position that is not an expression.
     let is_whole = splice.is_whole && !stmt.to_string().contains(MARK);
     is_whole.then(|| (cmd, cut.around.origin(end)))
 }
 
-/// An expression that is parsed by itself.
+/// Parses an expression separately.
 fn expression(sql: &str) -> Option<Expr> {
     let sql = format!("SELECT {sql}");
     let parsed = match SqliteDialect.parse(&sql) {
@@ -116,7 +118,7 @@ fn expression(sql: &str) -> Option<Expr> {
     }
 }
 
-/// A text without what is deep in it.
+/// A text with its deeply nested parts cut out.
 #[derive(Default)]
 struct Cut<'a> {
     around: EditedText,
@@ -127,7 +129,7 @@ impl<'a> Cut<'a> {
     fn of(sql: &'a str) -> Option<Self> {
         let mut cut = Self::default();
         let mut reader = Reader { sql, at: 0 };
-        // Where a part has begun that is being left out, and how deep.
+        // The offset and depth at which the part that is being cut out began.
         let (mut depth, mut open) = (0_usize, None::<(usize, usize)>);
         let mut copied = 0;
         let mut before = (TokenType::TK_NONE, 0);
@@ -162,8 +164,8 @@ impl<'a> Cut<'a> {
     }
 }
 
-/// Where the expression begins of which this bracket is a part: at its function's name, or at the bracket. None if the bracket does
-/// not open an expression.
+/// Returns the start of the expression that this parenthesis belongs to: the name of its function, or the parenthesis
+/// itself. Returns `None` if the parenthesis does not open an expression.
 fn begin((kind, from): (TokenType, usize), bracket: usize) -> Option<usize> {
     use TokenType::{
         TK_AS, TK_EXISTS, TK_FILTER, TK_FROM, TK_IN, TK_JOIN, TK_OVER, TK_USING, TK_VALUES,
@@ -176,7 +178,7 @@ fn begin((kind, from): (TokenType, usize), bracket: usize) -> Option<usize> {
     }
 }
 
-/// Puts the parts where their names stand.
+/// Replaces the placeholders with their parts.
 struct Splice<'a> {
     parts: &'a [&'a str],
     is_whole: bool,
@@ -211,7 +213,7 @@ impl Visitor for Splice<'_> {
                 let ResultColumn::Expr(_, Some(As::ImplicitColumnName(name))) = column else {
                     continue;
                 };
-                // The column is called by its text.
+                // The column is named after its text.
                 let mut text = name.as_str().to_owned();
                 for (nth, part) in self.parts.iter().enumerate() {
                     text = text.replace(&format!("\"{MARK}{nth}\""), part);
@@ -228,7 +230,7 @@ impl Visitor for Splice<'_> {
 mod tests {
     use super::*;
 
-    /// Protects: the tree is that of the whole text, whatever is deep in it.
+    /// The AST equals that of the whole text, for each kind of nesting.
     #[test]
     fn deep_expressions_are_parsed() {
         for (open, close) in [
@@ -243,7 +245,7 @@ mod tests {
                 let (open, close) = (open.repeat(n), close.repeat(n));
                 format!("SELECT a, {open}?{close} FROM t WHERE b = ? AND c = :c ; ")
             };
-            // What the engine's parser takes is the measure.
+            // The engine's parser is the reference, at a depth that it accepts.
             let sql = nested(16);
             let whole = numbered(&sql).map(|sql| SqliteDialect.parse(&sql.text).unwrap());
             let (whole, _) = whole.unwrap();

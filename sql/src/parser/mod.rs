@@ -1,4 +1,4 @@
-//! Repairs to the text of a statement before the engine parses it.
+//! Parser support: edits to the text of a statement before the engine parses it, and parsing of stored definitions.
 
 pub(crate) mod balance_and_or;
 pub(crate) mod bracket_identifiers;
@@ -9,7 +9,7 @@ pub(crate) mod schema_text;
 use limbo_core::schema::View;
 use turso_parser::ast::{Cmd, Stmt};
 
-/// The tree of a definition that the schema keeps.
+/// Parses a definition that is stored in the schema.
 pub(crate) fn definition(sql: &str) -> Option<Stmt> {
     match balance_and_or::parse(sql).ok()?.0? {
         Cmd::Stmt(stmt) => Some(stmt),
@@ -17,7 +17,7 @@ pub(crate) fn definition(sql: &str) -> Option<Stmt> {
     }
 }
 
-/// A view whose columns the engine cannot list.
+/// Builds a view whose columns the engine cannot list.
 pub(crate) fn unresolved_view(name: &str, sql: &str) -> Option<View> {
     let Stmt::CreateView {
         select, columns, ..

@@ -1,12 +1,12 @@
-//! NOT NULL may stand behind REFERENCES.
+//! NOT NULL after REFERENCES.
 //!
 //! ```sql
 //! CREATE TABLE t(a REFERENCES p(id) NOT NULL)
 //! CREATE TABLE t(a REFERENCES p(id) NOT DEFERRABLE NOT NULL)
 //! ```
 //!
-//! The engine's parser takes a NOT there for that of NOT DEFERRABLE, which is what holds anyway. It reads the schema with the same parser,
-//! so the text is kept with these words.
+//! The engine's parser reads a NOT in that position as the start of NOT DEFERRABLE. Inserting NOT DEFERRABLE, which is
+//! the default, avoids that. The engine loads the schema with the same parser, so the inserted words are stored.
 
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 
@@ -14,12 +14,12 @@ use super::balance_and_or::EditedText;
 
 const SPELLED_OUT: &str = " NOT DEFERRABLE";
 
-/// The text of a table with these words.
+/// Returns the text of a table with the words inserted.
 pub(crate) fn spelled_out(text: String) -> String {
     changed(&text).map_or(text, |changed| changed.text)
 }
 
-/// The same for an ALTER TABLE, if it needs it.
+/// The same for an ALTER TABLE. Returns `None` if it needs no change.
 pub(crate) fn in_alter(sql: &str) -> Option<EditedText> {
     let begins = Scanner::new(sql).next()?.is("alter");
     begins.then(|| changed(sql)).flatten()
@@ -38,7 +38,7 @@ fn changed(sql: &str) -> Option<EditedText> {
     (!places.is_empty()).then_some(changed)
 }
 
-/// Where the words are missing.
+/// Returns the offsets at which the words are missing.
 fn places(sql: &str) -> Vec<usize> {
     let mut places = Vec::new();
     let mut tokens = Scanner::new(sql).peekable();
@@ -54,7 +54,7 @@ fn places(sql: &str) -> Vec<usize> {
     places
 }
 
-/// Reads on to the end of what REFERENCES says, but for DEFERRABLE.
+/// Consumes a REFERENCES clause, except for DEFERRABLE, and returns its end.
 fn end_of_clause<'t>(
     tokens: &mut std::iter::Peekable<impl Iterator<Item = Lexeme<'t>>>,
 ) -> Option<usize> {

@@ -1,12 +1,13 @@
-//! The text of a definition, as SQLite keeps it in `sqlite_schema`.
+//! Schema text: a definition as SQLite stores it in `sqlite_schema`.
 //!
 //! ```sql
 //! CREATE TEMP TABLE IF NOT EXISTS main.t ( a  INT )  ;
 //! CREATE TABLE t ( a  INT )
 //! ```
 //!
-//! That is what is created, and what was written from the name on: with its blanks, comments and quotes. Programs look for
-//! words of theirs in it. Parts of a text are found by its tokens, for the parser does not say where a name stands.
+//! The stored text is the kind of object, followed by the original text from the name on, with its whitespace, comments
+//! and quotes. Applications search it for words that they wrote. Parts of a text are located by its tokens, because the
+//! parser reports no positions.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ pub(crate) fn begins_with_quote(name: &str) -> bool {
     name.starts_with(['"', '\'', '`', '['])
 }
 
-/// The name that a CREATE statement of the schema gives.
+/// Returns the name that a stored CREATE statement defines.
 pub(crate) fn name(sql: &str) -> Option<String> {
     let mut tokens = Scanner::new(sql).skip(1).peekable();
     tokens.next_if(|token| token.is("unique"));
@@ -36,7 +37,7 @@ pub(crate) fn name(sql: &str) -> Option<String> {
     Some(name.value().into_owned())
 }
 
-/// A definition of the schema in which the table that it makes, or stands on, has another name.
+/// Returns a stored definition with another name for the table that it creates or belongs to.
 pub(crate) fn with_table(sql: &str, table: &str) -> Option<String> {
     let mut tokens = Scanner::new(sql).skip(1);
     let kind = tokens.find(|token| !token.is("unique"))?;
@@ -49,7 +50,8 @@ pub(crate) fn with_table(sql: &str, table: &str) -> Option<String> {
     Some(format!("{before}{}{behind}", literal::identifier(table)))
 }
 
-/// What SQLite keeps of a CREATE statement. None of others, nor where a query says what the table is.
+/// Returns the text that SQLite stores for a CREATE statement. Returns `None` for other statements and for CREATE TABLE
+/// … AS.
 pub(crate) fn kept(sql: &str) -> Option<String> {
     let all: Vec<Lexeme<'_>> = Scanner::new(sql).collect();
     let mut tokens = all.iter().peekable();
@@ -70,7 +72,7 @@ pub(crate) fn kept(sql: &str) -> Option<String> {
     let end = semicolon.map_or(sql.len(), |token| token.start);
     let (what, end) = if kind.is("table") {
         tokens.next_if(|token| token.is("("))?;
-        // What follows the columns is kept with its blanks.
+        // The table options after the columns keep their trailing whitespace.
         let close = closing(&mut tokens)?;
         let is_last = all.last() == Some(close);
         ("TABLE", if is_last { close.end() } else { end })
@@ -85,7 +87,7 @@ pub(crate) fn kept(sql: &str) -> Option<String> {
     Some(format!("CREATE {what} {}", sql.get(name.start..end)?))
 }
 
-/// The bracket that closes the one that was just read.
+/// Returns the parenthesis that closes the one that was just read.
 fn closing<'a, 't>(tokens: &mut impl Iterator<Item = &'a Lexeme<'t>>) -> Option<&'a Lexeme<'t>> {
     let mut open = 1_usize;
     tokens.find(|token| {
@@ -98,16 +100,16 @@ fn closing<'a, 't>(tokens: &mut impl Iterator<Item = &'a Lexeme<'t>>) -> Option<
     })
 }
 
-/// Where the parts of a CREATE TABLE stand that ALTER TABLE adds or takes out.
+/// The positions of the columns in a CREATE TABLE, for ALTER TABLE to add or remove one.
 pub(crate) struct Columns<'t> {
     text: &'t str,
     /// Each column's name.
     names: Vec<Lexeme<'t>>,
-    /// The comma or bracket before each, and the one behind the last.
+    /// The offset of the comma or parenthesis before each column, and of the one after the last.
     separators: Vec<usize>,
 }
 
-/// Words that no column has for its name without quotes: with them a constraint of the table begins.
+/// Keywords that begin a table constraint. A column cannot have such a name without quotes.
 const CONSTRAINTS: &[&str] = &["check", "constraint", "foreign", "primary", "unique"];
 
 impl<'t> Columns<'t> {
@@ -143,13 +145,13 @@ impl<'t> Columns<'t> {
         None
     }
 
-    /// The text with one column more.
+    /// Returns the text with a column added.
     pub(crate) fn with(&self, definition: &str) -> Option<String> {
         let (before, behind) = self.text.split_at_checked(*self.separators.last()?)?;
         Some(format!("{before}, {definition}{behind}"))
     }
 
-    /// The text without a column.
+    /// Returns the text with a column removed.
     pub(crate) fn without(&self, name: &str) -> Option<String> {
         let is_it = |token: &Lexeme<'_>| token.value().eq_ignore_ascii_case(name);
         let nth = self.names.iter().position(is_it)?;
@@ -160,7 +162,7 @@ impl<'t> Columns<'t> {
         Some([self.text.get(..from)?, self.text.get(to..)?].concat())
     }
 
-    /// A column as it was defined, with its name.
+    /// Returns the definition of a column, including its name.
     pub(crate) fn definition(&self, nth: usize) -> Option<&'t str> {
         let start = self.names.get(nth)?.start;
         let text = self.text.get(start..*self.separators.get(nth + 1)?)?;
@@ -168,7 +170,7 @@ impl<'t> Columns<'t> {
         text.get(..Scanner::new(text).last()?.end())
     }
 
-    /// The type of a column that has brackets, as it was written.
+    /// Returns the type of a column as it was written, if the type has parentheses.
     pub(crate) fn type_with_brackets(&self, nth: usize) -> Option<&'t str> {
         let name = self.names.get(nth)?;
         let behind = self.text.get(name.end()..*self.separators.get(nth + 1)?)?;
@@ -180,13 +182,14 @@ impl<'t> Columns<'t> {
     }
 }
 
-/// What SQLite keeps of CREATE TABLE AS: the columns of the query, of which `engines` tells in the engine's words.
+/// Returns the text that SQLite stores for CREATE TABLE … AS. `engines` is the engine's text, which lists the columns
+/// of the query.
 pub(crate) fn of_query(name: &str, engines: &str) -> Option<String> {
     let columns = Columns::of(engines)?;
     let ident = |name: &str| Name::exact(name.to_owned()).as_ident();
     let len = |name: &str| name.len() + name.matches('"').count() + 2;
     let names = columns.names.iter().map(Lexeme::value);
-    // Only a short one stands in one line.
+    // Only a short definition is written on one line.
     let is_short = names.map(|name| len(&name) + 5).sum::<usize>() + len(name) < 50;
     let (first, next, end) = match is_short {
         true => ("(", ",", ")"),
@@ -201,10 +204,10 @@ pub(crate) fn of_query(name: &str, engines: &str) -> Option<String> {
     Some(text + end)
 }
 
-/// Types that SQLite writes in capitals, however they were written.
+/// Types that SQLite reports in upper case, however they were written.
 const STANDARD: &[&str] = &["ANY", "BLOB", "INT", "INTEGER", "REAL", "TEXT"];
 
-/// Has the declared types of a table's columns be as SQLite tells them: as written, with their lengths.
+/// Sets the declared types of a table's columns to what SQLite reports: as written, with their lengths.
 pub(crate) fn keep_types(table: &mut BTreeTable, text: &str) {
     let has_brackets = |column: &Column| !column.ty_params.is_empty();
     let has_some = table.columns().iter().any(has_brackets);
@@ -220,7 +223,7 @@ pub(crate) fn keep_types(table: &mut BTreeTable, text: &str) {
         };
         if let Some(declared) = declared {
             let name = std::mem::replace(&mut column.ty_str, declared.to_owned());
-            // What the engine writes itself has the name, and adds the brackets.
+            // When the engine generates the text, it writes this name and adds the parentheses.
             column.written_ty_str.get_or_insert(name);
         }
     }
@@ -241,8 +244,8 @@ pub(crate) fn added_column(sql: &str) -> Option<&str> {
     sql.get(first.start..last.unwrap_or(first).end())
 }
 
-/// Makes the change to `written` that makes `after` of `before`, where `before` says the same as `written` in other words. What
-/// differs between the two is single names, as `is_other` finds; `word` gives the one that takes the place of another.
+/// Applies the edit that turns `before` into `after` to `written`, which is another spelling of `before`. The edit
+/// replaces single names: `is_other` detects them, and `word` returns each replacement.
 pub(crate) fn carried(
     written: &str,
     before: &str,
@@ -266,7 +269,7 @@ pub(crate) fn carried(
         if !is_other(&old, &new) {
             continue;
         }
-        // It is as many-th of its name in both.
+        // The name is the same occurrence in both texts.
         let value = old.value();
         if alike(written, &value) != alike(before, &value) {
             return None;

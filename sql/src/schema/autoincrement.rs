@@ -1,15 +1,16 @@
-//! AUTOINCREMENT counts in `sqlite_sequence`, and nowhere else.
+//! AUTOINCREMENT: the counters are kept in `sqlite_sequence` only.
 //!
 //! ```sql
 //! CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT)
 //! CREATE TABLE t(id INTEGER PRIMARY KEY)
 //! ```
 //!
-//! For such a table the engine makes another one, with a counter that it only reads in a mode of its own. So it is not told of the
-//! word when the table is made, and reads it in the text that [is kept](crate::parser::schema_text::kept).
+//! For such a table the engine creates a second table, with a counter that it reads only in a mode of its own. The
+//! keyword is therefore removed from the AST when the table is created; the engine later reads it from the
+//! [stored text](crate::parser::schema_text::kept).
 //!
-//! A counter has the name of its table as it was written, by which programs and SQLite find it; the engine would write it in lower
-//! case. See [`super::sqlite_sequence`].
+//! A counter has the name of its table as it was written, by which applications and SQLite look it up; the engine would
+//! write it in lower case. See [`super::sqlite_sequence`].
 
 use limbo_core::NamespaceId;
 use limbo_core::schema::{
@@ -22,7 +23,7 @@ use crate::ast::visit::Result;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// What a table says of AUTOINCREMENT, at each place where it may stand.
+/// Returns the AUTOINCREMENT flag of each PRIMARY KEY clause.
 fn words(body: &mut CreateTableBody) -> impl Iterator<Item = &mut bool> {
     let (columns, constraints) = match body {
         CreateTableBody::ColumnsAndConstraints {
@@ -48,7 +49,7 @@ fn words(body: &mut CreateTableBody) -> impl Iterator<Item = &mut bool> {
     of_columns.chain(of_table)
 }
 
-/// Takes the word out of a CREATE TABLE, if it may stand there. Says whether it did.
+/// Removes the keyword from a CREATE TABLE if it is valid there. Returns whether it did.
 pub(crate) fn take(stmt: &mut Stmt) -> Result<bool> {
     let Stmt::CreateTable { tbl_name, body, .. } = stmt else {
         return Ok(false);
@@ -57,14 +58,14 @@ pub(crate) fn take(stmt: &mut Stmt) -> Result<bool> {
         return Ok(false);
     }
     let table = BTreeTable::from_create_table_ast(tbl_name, body, 0, false)?;
-    // The engine refuses it where there is no rowid.
+    // The engine rejects the keyword for a table without a rowid.
     if table.has_rowid {
         words(body).for_each(|word| *word = false);
     }
     Ok(table.has_rowid)
 }
 
-/// Puts the word back that was taken out.
+/// Restores the keyword that was removed.
 pub(crate) fn put_back(body: &mut CreateTableBody) {
     words(body).for_each(|word| *word = true);
 }
@@ -87,7 +88,7 @@ pub(crate) fn counter(stmt: &Stmt, schema: &Schema) -> Option<Counter> {
     })
 }
 
-/// Whether a statement changes counters by itself.
+/// Whether a statement writes to `sqlite_sequence` directly.
 pub(crate) fn changes_counters(stmt: &Stmt) -> bool {
     let (Stmt::Insert { tbl_name, .. }
     | Stmt::Delete { tbl_name, .. }

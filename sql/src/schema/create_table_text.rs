@@ -1,8 +1,8 @@
-//! The text of a CREATE TABLE, taken apart so far that single words of it can be exchanged.
+//! Editing of CREATE TABLE text: a minimal parser that allows single tokens to be replaced.
 //!
-//! What is kept of a table is its text. Where the engine cannot make the table that a text asks for, another text is made of it that
-//! asks for one with the same rows and the same constraints, and that text is compiled and kept. All that need not change stays as it
-//! was written: comments, blanks and names.
+//! A table is stored as its text. Where the engine cannot create the table that a text defines, the text is edited to
+//! define a table with the same rows and constraints, and that text is compiled and stored. Everything else remains as
+//! written, including comments, whitespace and names.
 
 mod rowid_type;
 
@@ -15,20 +15,20 @@ use super::{stored_columns, without_rowid};
 use crate::ast::visit::Result;
 use crate::parser::references_not_null;
 
-/// The text of the first statement, as it is compiled and kept.
+/// The text of the first statement, as it is compiled and stored.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct StoredText {
     pub(crate) text: String,
-    /// Where the next statement begins in what was sent.
+    /// The offset of the next statement in the original text.
     pub(crate) next: usize,
 }
 
-/// What is compiled and kept in place of the statement that `sql` begins with. None if it stays as it is.
+/// Returns the text to compile and store for the first statement of `sql`, or `None` if it needs no change.
 ///
 /// # Errors
-/// What SQLite says of a table that cannot be.
+/// Returns SQLite's error for an invalid WITHOUT ROWID table.
 pub(crate) fn kept(sql: &str) -> Result<Option<StoredText>> {
-    // Few statements need more than this look.
+    // This quick test rules out most statements.
     let mut words = Scanner::new(sql);
     let begins = words.next().is_some_and(|word| word.is("create"));
     let changing = ["without", "stored", "references", "primary"];
@@ -47,7 +47,8 @@ pub(crate) fn kept(sql: &str) -> Result<Option<StoredText>> {
     }))
 }
 
-/// What is kept of a table, which may be given another name. None if the text is that of something else.
+/// Returns the text to store for a table, optionally under another name. Returns `None` if `sql` is not a CREATE TABLE
+/// with a column list.
 ///
 /// # Errors
 /// As for [`kept`].
@@ -93,19 +94,19 @@ impl<'t> Deref for Word<'t> {
     }
 }
 
-/// A CREATE TABLE with its columns named.
+/// A CREATE TABLE with a column list.
 #[derive(Debug)]
 pub(crate) struct TableText<'t> {
     text: &'t str,
-    /// The name, without that of a schema in front.
+    /// The table's name, without a schema qualifier.
     pub(crate) name: Lexeme<'t>,
     pub(crate) columns: Vec<Part<'t>>,
     pub(crate) constraints: Vec<Part<'t>>,
-    /// What stands behind the brackets: STRICT, WITHOUT ROWID.
+    /// The table options: STRICT, WITHOUT ROWID.
     pub(crate) options: Vec<Part<'t>>,
-    /// Where the brackets end.
+    /// The end of the column list.
     pub(crate) list_end: usize,
-    /// Where the statement ends, without its semicolon.
+    /// The end of the statement, without its semicolon.
     pub(crate) end: usize,
     next: usize,
 }
@@ -115,19 +116,19 @@ pub(crate) struct TableText<'t> {
 pub(crate) struct Part<'t>(Vec<Word<'t>>);
 
 impl<'t> Part<'t> {
-    /// Its words that stand in no further brackets, and the brackets.
+    /// Returns the tokens outside of nested parentheses, and those parentheses themselves.
     pub(crate) fn outer(&self) -> impl DoubleEndedIterator<Item = &Word<'t>> + Clone {
         self.0.iter().filter(|word| word.depth == 0)
     }
 
-    /// The words in the first brackets behind a place in the text.
+    /// Returns the tokens in the first parentheses after the offset `start`.
     pub(crate) fn inner_from(&self, start: usize) -> impl Iterator<Item = &Word<'t>> {
         let mut behind = self.0.iter().filter(move |word| word.start >= start);
         let _open = behind.by_ref().find(|word| word.depth == 0 && word.is("("));
         behind.take_while(|word| !(word.depth == 0 && word.is(")")))
     }
 
-    /// The first words of the list in those brackets.
+    /// Returns the first token of each list element in those parentheses.
     pub(crate) fn inner_lists(&self, start: usize) -> impl Iterator<Item = &Word<'t>> {
         let mut is_first = true;
         let inner = self.inner_from(start);
@@ -146,12 +147,12 @@ impl<'t> Part<'t> {
 }
 
 impl<'t> TableText<'t> {
-    /// What is written there.
+    /// Returns a range of the text.
     pub(crate) fn text(&self, range: Range<usize>) -> &'t str {
         self.text.get(range).unwrap_or_default()
     }
 
-    /// Takes a text apart. None if it is something else, or makes a table of a query.
+    /// Parses a CREATE TABLE. Returns `None` for other statements and for CREATE TABLE … AS.
     pub(crate) fn of(text: &'t str) -> Option<Self> {
         let mut words = Scanner::new(text);
         let _create = words.next()?;
@@ -164,7 +165,7 @@ impl<'t> TableText<'t> {
         }
         let mut name = words.next()?;
         let open = loop {
-            // IF NOT EXISTS, a schema and a dot may stand before the name.
+            // IF NOT EXISTS and a schema qualifier may precede the name.
             match words.next()? {
                 word if word.is("(") => break word,
                 word if word.is("as") || word.is(";") => return None,
@@ -197,7 +198,8 @@ fn is_constraint(part: &Part<'_>) -> bool {
     first.is_some_and(|first| begins.iter().any(|begin| first.is(begin)))
 }
 
-/// The elements up to the bracket that closes the list, or to the end of the statement; and where it ends.
+/// Returns the elements up to the parenthesis that closes the list, or to the end of the statement, and the offset of
+/// that end.
 fn parts<'t>(words: &mut Scanner<'t>, start: usize, open: usize) -> (Vec<Part<'t>>, usize) {
     let mut parts = vec![Part::default()];
     let mut end = start;
@@ -227,7 +229,7 @@ fn parts<'t>(words: &mut Scanner<'t>, start: usize, open: usize) -> (Vec<Part<'t
     (parts, end)
 }
 
-/// Changes of a text, each of a range of its own.
+/// Replacements of disjoint ranges of a text.
 #[derive(Debug, Default)]
 pub(crate) struct Edits(Vec<(Range<usize>, String)>);
 

@@ -1,4 +1,4 @@
-//! Table features that are emulated, and the temporary schema.
+//! Schema support: table features that are emulated, and access to the rows of the schema tables.
 
 pub(crate) mod autoincrement;
 pub(crate) mod create_table_text;

@@ -1,8 +1,9 @@
-//! The counters of AUTOINCREMENT have the names of their tables as those were written.
+//! `sqlite_sequence`: an AUTOINCREMENT counter has the name of its table as it was written.
 //!
-//! Programs look for a counter by its table's name, and so does SQLite when it opens the file. The engine finds one whatever its
-//! case, but writes the name of a new one in lower case. So an INSERT into a table with capitals in its name is followed by a look at
-//! its counter, once: until a client changes counters itself, or goes back to before one was made.
+//! Applications look up a counter by its table's name, and so does SQLite when it opens the file. The engine finds a
+//! counter in any letter case, but writes the name of a new one in lower case. After an INSERT into a table with
+//! upper-case letters in its name, the counter's name is therefore checked. The check is repeated only if a client has
+//! changed counters directly, or has rolled back the creation of one.
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use super::schema_rows::{begun, nested};
 use crate::error::Error;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-/// How names of tables begin in which the engine counts what `sqlite_sequence` counts already.
+/// The name prefix of the engine's own counter tables, which duplicate `sqlite_sequence`.
 const ENGINE_COUNTER_PREFIX: &str = "__turso_internal_seq___turso_internal_autoincrement_";
 
 /// The counter of a table that a statement inserts into.
@@ -25,11 +26,11 @@ pub(crate) struct Counter {
     pub(crate) database: &'static str,
     /// The table's name as it was written.
     pub(crate) table: String,
-    /// What [`Changes`] were when its name was right.
+    /// The value of [`Changes`] when the name was last known to be correct.
     pub(crate) seen: Option<u64>,
 }
 
-/// How often the counters of a database may have become others than an INSERT has left.
+/// Counts the events after which the counters of a database may differ from what an INSERT has left.
 #[derive(Debug, Default)]
 pub(crate) struct Changes(AtomicU64);
 
@@ -40,7 +41,7 @@ impl Changes {
 }
 
 impl Counter {
-    /// Sees to it that the counter, which is there, has its name.
+    /// Corrects the name of the counter, which must exist.
     pub(crate) fn name(
         &mut self,
         connection: &Arc<Connection>,
@@ -76,7 +77,8 @@ fn has_name(
     Ok(!select.run_collect_rows()?.is_empty())
 }
 
-/// Has the engine remember the name of a table with AUTOINCREMENT as it was written; see the [module](self).
+/// Makes the engine remember the name of an AUTOINCREMENT table as it was written; see the
+/// [module documentation](self).
 pub(crate) fn name_counter(connection: &Arc<Connection>, table: &str) -> Result<(), LimboError> {
     let name = autoincrement_sequence_name(table);
     let has_one = connection.current_schema().has_sequence(MAIN, &name);
@@ -87,14 +89,14 @@ pub(crate) fn name_counter(connection: &Arc<Connection>, table: &str) -> Result<
     Ok(())
 }
 
-/// Has a database give up the tables that the engine made for AUTOINCREMENT while nobody kept it from that.
+/// Runs [`drop_counters`] in a transaction, for a database in which the engine has created such tables.
 pub(crate) fn drop_engine_counters(connection: &Arc<Connection>) -> Result<(), Error> {
     begun(connection, "BEGIN IMMEDIATE", || {
         Ok(drop_counters(connection)?)
     })
 }
 
-/// Drops the tables in which the engine counts for AUTOINCREMENT. Nothing reads them: the counters are in `sqlite_sequence`.
+/// Drops the engine's own counter tables. Nothing reads them: the counters are in `sqlite_sequence`.
 pub(crate) fn drop_counters(connection: &Arc<Connection>) -> Result<(), LimboError> {
     let schema = connection.current_schema();
     let names: Vec<String> = counters(&schema).map(literal::identifier).collect();

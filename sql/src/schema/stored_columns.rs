@@ -1,12 +1,13 @@
-//! A generated column that would be stored is worked out when it is read.
+//! STORED generated columns are emulated as VIRTUAL ones.
 //!
 //! ```sql
 //! CREATE TABLE t(a, b AS (a * 2) STORED)
 //! CREATE TABLE t(a, b AS (a * 2) VIRTUAL)
 //! ```
 //!
-//! Its value is the same either way: SQLite lets such a column depend on nothing but its row. What is kept says VIRTUAL, because rows
-//! hold no value for it. An index on the column holds values. As in SQLite, ALTER TABLE adds no column that is to be stored.
+//! The value is the same either way, because SQLite lets such a column depend only on its row. The stored text has
+//! VIRTUAL, because rows hold no value for the column. An index on the column does hold values. As in SQLite, ALTER
+//! TABLE cannot add a STORED column.
 
 use turso_parser::ast::{AlterTable, AlterTableBody, ColumnConstraint, GeneratedColumnType, Stmt};
 
@@ -31,7 +32,7 @@ pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) {
     }
 }
 
-/// Refuses what SQLite does not add to a table.
+/// Rejects ALTER TABLE … ADD COLUMN for a STORED column.
 pub(crate) fn check(stmt: &Stmt) -> Result {
     let Stmt::AlterTable(AlterTable {
         body: AlterTableBody::AddColumn(column),

@@ -1,19 +1,20 @@
-//! A table WITHOUT ROWID is an ordinary table that behaves like one.
+//! WITHOUT ROWID tables are emulated with ordinary tables.
 //!
 //! ```sql
 //! CREATE TABLE t(a TEXT, b, PRIMARY KEY (a)) WITHOUT ROWID
 //! CREATE TABLE t(a TEXT NOT NULL, b, CONSTRAINT "without rowid" PRIMARY KEY (a))
 //! ```
 //!
-//! The engine can only insert into tables whose rows are kept by their key, and read them. An ordinary table has the same rows. What
-//! is different is seen to here:
+//! The engine can only insert into and read tables whose rows are clustered by their key. An ordinary table holds the
+//! same rows. This module emulates the differences:
 //!
-//! - The key takes no NULL. An `INTEGER PRIMARY KEY` is a column like others, not the rowid: it is kept as `INT`.
-//! - The table has no column `rowid`, and an insert leaves `last_insert_rowid()` alone.
-//! - A query of such a table alone that asks for no order has that of the key.
+//! - The key cannot be NULL. An `INTEGER PRIMARY KEY` is an ordinary column, not the rowid, so it is stored as `INT`.
+//! - The table has no column `rowid`, and an insert does not change `last_insert_rowid()`.
+//! - A query of only this table without ORDER BY returns its rows in key order.
 //!
-//! The name of the constraint says which tables these are. It is part of the text that is kept, so it outlives every change of the
-//! table, copies of the file, and nodes that know nothing of it. A name that the constraint has already stays in front.
+//! The name of the primary key constraint marks these tables. It is part of the stored text, so it survives every
+//! change of the table, copies of the file, and nodes that do not know the mark. An existing constraint name is kept as
+//! a prefix.
 
 use limbo_core::schema::{BTreeTable, Schema, Table};
 use limbo_core::{
@@ -32,7 +33,7 @@ use crate::context::temporary;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// The same, where the key is a column whose type is written INTEGER.
+/// Like [`MARK`], for a key that is a single column declared as INTEGER.
 const INTEGER_MARK: &str = "integer without rowid";
 
 /// Words that may follow the type of a column.
@@ -59,7 +60,7 @@ fn refuse(message: String) -> LimboError {
     LimboError::ParseError(message)
 }
 
-/// Makes an ordinary table of one WITHOUT ROWID.
+/// Edits a WITHOUT ROWID table into an ordinary one.
 pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) -> Result {
     let is_asked = |option: &&Part<'_>| {
         let mut words = option.outer();
@@ -97,7 +98,7 @@ pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) -> Result {
     Ok(())
 }
 
-/// The column or the constraint that says what the key is, and the word with which it does.
+/// Returns the column or constraint that defines the primary key, and its PRIMARY token.
 fn primary_key<'w, 't>(table: &'w TableText<'t>) -> Option<(&'w Part<'t>, &'w Word<'t>)> {
     let parts = table.columns.iter().chain(&table.constraints);
     parts.into_iter().find_map(|part| {
@@ -107,7 +108,7 @@ fn primary_key<'w, 't>(table: &'w TableText<'t>) -> Option<(&'w Part<'t>, &'w Wo
     })
 }
 
-/// Gives the key a name that says what the table is.
+/// Adds the mark to the name of the key's constraint.
 fn name_key(part: &Part<'_>, primary: &Word<'_>, mark: &str, edits: &mut Edits) {
     let mut before = part
         .outer()
@@ -149,7 +150,7 @@ fn key_columns<'w, 't>(
         .collect()
 }
 
-/// Has a column of the key take no NULL.
+/// Adds NOT NULL to a key column.
 fn not_null(column: &Part<'_>, edits: &mut Edits) {
     let mut pairs = column.outer().zip(column.outer().skip(1));
     if !pairs.any(|(word, next)| word.is("not") && next.is("null")) {
@@ -157,7 +158,7 @@ fn not_null(column: &Part<'_>, edits: &mut Edits) {
     }
 }
 
-/// Keeps the only column of a key from being the rowid. Whether it would have been.
+/// Keeps the only key column from becoming the rowid. Returns whether it would have.
 fn not_the_rowid(column: &Part<'_>, edits: &mut Edits) -> bool {
     let mut words = column.outer().skip(1);
     let is_whole = |next: &Word<'_>| AFTER_TYPE.iter().any(|word| next.is(word));
@@ -171,7 +172,7 @@ fn not_the_rowid(column: &Part<'_>, edits: &mut Edits) -> bool {
     false
 }
 
-/// Gives a key that is kept as `INT` the type that was written.
+/// Restores the declared type of a key that is stored as `INT`.
 pub(crate) fn restore_type(table: &mut BTreeTable) {
     let name = table.primary_key_constraint_name.as_deref();
     if !name.is_some_and(|name| name.ends_with(INTEGER_MARK)) {
@@ -179,14 +180,14 @@ pub(crate) fn restore_type(table: &mut BTreeTable) {
     }
     for column in table.columns_mut().iter_mut() {
         if column.primary_key() && column.ty_str.eq_ignore_ascii_case("int") {
-            // What is written anew, by a change of the table, is this.
+            // This is the type that is written when a change of the table regenerates its text.
             column.written_ty_str =
                 Some(std::mem::replace(&mut column.ty_str, "INTEGER".to_owned()));
         }
     }
 }
 
-/// Refuses to set `rowid` where SQLite finds no column of that name.
+/// Rejects an assignment to `rowid` where SQLite finds no such column.
 pub(crate) fn check_target(stmt: &Stmt, schema: &Schema) -> Result {
     let is_set = |columns: &[Name]| {
         let mut names = columns.iter().map(Name::as_str);
@@ -215,7 +216,7 @@ pub(crate) fn check_target(stmt: &Stmt, schema: &Schema) -> Result {
     }
 }
 
-/// Refuses `rowid` where SQLite finds no column of that name.
+/// Rejects a reference to `rowid` where SQLite finds no such column.
 pub(crate) struct NoRowid;
 
 impl Visitor for NoRowid {
@@ -232,7 +233,7 @@ impl Visitor for NoRowid {
             return Ok(Descend::Yes);
         }
         match (scope.find(table, column), table) {
-            // The engine would take the nearest table's, or find several.
+            // The engine would use the rowid of the nearest table, or find several.
             (Some(found), None) if found.column.is_none() => {
                 let table = Name::exact(found.source.name.clone());
                 *expr = Expr::Qualified(table, name.clone());
@@ -258,7 +259,7 @@ pub(crate) fn is_target(stmt: &Stmt, schema: &Schema) -> bool {
     table.is_some_and(|table| lacks_rowid(&table))
 }
 
-/// Gives a query of one such table the order of its key, if it asks for none.
+/// Orders a query of one such table by its key, if the query has no ORDER BY.
 pub(crate) fn order(stmt: &mut Stmt, schema: &Schema) {
     match stmt {
         Stmt::Select(select) => order_query(select, schema),
@@ -310,13 +311,13 @@ fn order_query(select: &mut Select, schema: &Schema) {
         .collect();
 }
 
-/// Whether a column of a result makes one row of all.
+/// Whether a result column contains an aggregate.
 fn aggregates(column: &mut ResultColumn) -> bool {
     let ResultColumn::Expr(expr, _) = column else {
         return false;
     };
     let mut found = false;
-    // This way does not lead into queries, whose aggregates are their own.
+    // This traversal does not enter subqueries, whose aggregates are their own.
     let walked = walk_expr_mut(expr, &mut |expr| {
         let called = match expr {
             Expr::FunctionCall {

@@ -1,15 +1,16 @@
-//! `||` makes a text, also of two blobs.
+//! Blob concatenation: `||` returns a string, even for two blobs.
 //!
 //! ```sql
 //! SELECT x'61' || ?
 //! SELECT ferrolite_joined(x'61' || ?)
 //! ```
 //!
-//! The engine makes a blob of two blobs. Where one operand cannot be a blob, a text comes out by itself, and nothing is changed. What a
-//! definition says stays as it is, for its words are stored. So that an index on such an expression still answers, columns that are
-//! declared for texts or numbers are then taken at their word.
+//! The engine returns a blob for two blobs. If one operand cannot be a blob, the result is a string anyway, and the
+//! expression is not changed. Definitions are not changed either, because their text is stored. So that an index on
+//! such an expression is still used, columns declared as text or numeric are assumed to hold no blobs if the schema has
+//! such an index.
 //!
-//! A text of the engine holds nothing but UTF-8. Other bytes stay a blob.
+//! The engine's strings must be valid UTF-8. Other bytes remain a blob.
 
 use limbo_core::NamespaceId;
 use limbo_core::schema::Schema;
@@ -19,7 +20,7 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::functions;
 
-/// Functions that may answer with a blob.
+/// Functions that may return a blob.
 const MAY_BE_BLOB: [&str; 20] = [
     "coalesce",
     "first_value",
@@ -44,7 +45,7 @@ const MAY_BE_BLOB: [&str; 20] = [
 ];
 
 pub(crate) struct BlobConcat {
-    /// An index has what `||` makes of something.
+    /// Whether an index has an expression with `||`.
     is_indexed: bool,
 }
 
@@ -73,7 +74,7 @@ impl Visitor for FindConcat {
     }
 }
 
-/// Whether both operands look as if they might be blobs.
+/// Whether the expression is a `||` whose operands may both be blobs.
 pub(crate) fn may_apply(expr: &Expr) -> bool {
     match expr {
         Expr::Binary(left, Operator::Concat, right) => may_be_blob(left) && may_be_blob(right),
@@ -126,7 +127,7 @@ impl Visitor for BlobConcat {
     }
 }
 
-/// Whether it is a column that is declared for texts or numbers.
+/// Whether the expression is a column with text or numeric affinity.
 fn is_typed(expr: &Expr, scope: &Scope<'_>) -> bool {
     let origin = scope.column(expr).and_then(|found| found.origin());
     origin.is_some_and(|origin| match origin.column {

@@ -1,12 +1,13 @@
-//! CASE compares its value with one WHEN after the other.
+//! Affinity in CASE: each WHEN is compared with the original base value.
 //!
 //! ```sql
 //! SELECT CASE ? WHEN name THEN 1 WHEN 2 THEN 5 END FROM t
 //! SELECT CASE WHEN ? = name THEN 1 WHEN ? = 2 THEN 5 END FROM t
 //! ```
 //!
-//! Where a WHEN has a type, the value is converted for that comparison. The engine leaves it so for those that follow, unless it is a
-//! column. A value that is worked out by a query, or is another each time, stays where it is.
+//! If a WHEN has an affinity, the base value is converted for that comparison. The engine keeps the converted value for
+//! the later comparisons, unless the base is a column. A base that contains a subquery or a volatile function is not
+//! duplicated.
 
 use turso_parser::ast::{Expr, Operator};
 

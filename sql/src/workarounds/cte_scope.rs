@@ -1,12 +1,13 @@
-//! A query in ON, or on the left side of IN, brings along the tables that it asks of a WITH.
+//! Scope of common table expressions: a subquery in ON, or on the left side of IN, gets its own copy of those that it
+//! uses.
 //!
 //! ```sql
 //! WITH w AS MATERIALIZED (SELECT …) SELECT * FROM a JOIN b ON b.id IN (SELECT id FROM w)
 //! WITH w AS MATERIALIZED (SELECT …) SELECT * FROM a JOIN b ON b.id IN (WITH w AS MATERIALIZED (SELECT …) SELECT id FROM w)
 //! ```
 //!
-//! In these places the engine does not know what a WITH around has defined. Most of those tables are gone by now, because they were
-//! [put into the queries](crate::optimizer) that ask them.
+//! In these positions the engine does not see an enclosing WITH. By the time this rule runs, the
+//! [optimizer](crate::optimizer) has inlined most common table expressions.
 
 use turso_parser::ast::{
     CommonTableExpr, Expr, FromClause, JoinConstraint, QualifiedName, Select, SelectTable, Stmt,
@@ -28,14 +29,15 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     visit::statement(stmt, scope, &mut carried)
 }
 
-/// How often tables are brought along in one statement. A recursive one that asks for itself in such a place would never end.
+/// The maximum number of subqueries that get copies in one statement. A recursive table that refers to itself in such a
+/// position would be copied forever.
 const MAX_COPIES: usize = 64;
 
-/// The WITHs around, from the outermost on.
+/// Tracks the enclosing WITH clauses, outermost first.
 #[derive(Default)]
 struct CteScope {
     around: Vec<With>,
-    /// How often tables were brought along.
+    /// The number of subqueries that have received copies.
     times: usize,
 }
 
@@ -83,7 +85,7 @@ impl CteScope {
         Ok(())
     }
 
-    /// Gives the queries in an expression what they ask.
+    /// Copies the needed common table expressions into the subqueries of an expression.
     fn give(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result {
         let mut giving = CopyCtes {
             around: &self.around,
@@ -119,7 +121,7 @@ impl CopyCtes<'_> {
     fn bring(&mut self, query: &mut Select, scope: &Scope<'_>) -> Result {
         let mut asks = TableNames(Vec::new());
         visit::select(query, scope, &mut asks)?;
-        // What is defined last may ask for what was defined before it.
+        // A later definition may refer to an earlier one.
         let mut brought: Vec<CommonTableExpr> = Vec::new();
         let mut recursive = false;
         for with in self.around.iter().rev() {
@@ -156,7 +158,7 @@ fn is_called(table: &CommonTableExpr, name: &str) -> bool {
     table.tbl_name.as_str().eq_ignore_ascii_case(name)
 }
 
-/// Collects the names of tables that may be those of a WITH.
+/// Collects the table names that may refer to common table expressions.
 struct TableNames(Vec<String>);
 
 impl TableNames {

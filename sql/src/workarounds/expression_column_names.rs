@@ -1,12 +1,12 @@
-//! A column without a name is called by what was written there.
+//! Names of expression columns: a column without an alias is named after its text.
 //!
 //! ```sql
 //! SELECT (SELECT max(b) FROM u) FROM t
 //! SELECT (SELECT max(b) FROM u) AS "(SELECT max(b) FROM u)" FROM t
 //! ```
 //!
-//! The engine does so by itself, but where it makes a join of a query, which is then called `max(b)`. In a subquery it even forgets
-//! aggregates without a name that stand beside a function over a window.
+//! The engine does this itself, except where it turns a subquery into a join; the column is then called `max(b)`. In a
+//! subquery it even drops unnamed aggregates that appear next to a window function.
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select};
 
@@ -15,7 +15,7 @@ use crate::ast::visit::{self, Descend, Result, Visitor};
 
 #[derive(Default)]
 pub(crate) struct ExpressionColumnNames {
-    /// How many queries it is inside of.
+    /// The current depth of queries.
     depth: usize,
 }
 
@@ -32,7 +32,7 @@ fn has_window(expr: &Expr) -> bool {
     }
 }
 
-/// Gives columns without a name their text, if they are to have one.
+/// Uses the text of an unaliased column as its alias, if `needs` selects the column.
 fn name(columns: &mut [ResultColumn], needs: impl Fn(&Expr) -> bool) {
     for column in columns {
         if let ResultColumn::Expr(shown, alias) = column

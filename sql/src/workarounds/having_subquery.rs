@@ -1,12 +1,13 @@
-//! HAVING asks queries about the group.
+//! Subqueries in HAVING that refer to the group.
 //!
 //! ```sql
 //! SELECT count(*) FROM t GROUP BY a HAVING a IN (SELECT b FROM u)
 //! SELECT g.c0 FROM (SELECT count(*) AS c0, a AS c1 FROM t GROUP BY a) AS g WHERE g.c1 IN (SELECT b FROM u)
 //! ```
 //!
-//! The engine runs such a query where it has nothing of the group but what the result shows: the rest is NULL to it. So the groups are made
-//! [in a query of their own](crate::compat::split_aggregate). The names that a result gives to its columns count in HAVING as well.
+//! The engine runs such a subquery at a point where only the result columns of the group are available; all other
+//! columns read as NULL. The groups are therefore computed [in a separate query](crate::compat::split_aggregate).
+//! Result aliases are in scope in HAVING as well.
 
 use turso_parser::ast::{Expr, GroupBy, OneSelect, ResultColumn, Select, SortedColumn};
 
@@ -20,7 +21,7 @@ use crate::compat::split_aggregate;
 
 pub(crate) struct HavingSubquery;
 
-/// Whether a query has groups, and a condition for them.
+/// Whether a query has a HAVING clause.
 pub(crate) fn may_apply(select: &Select) -> bool {
     let has_having = |one: &OneSelect| match one {
         OneSelect::Select { group_by, .. } => {
@@ -87,7 +88,7 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
     })
 }
 
-/// Looks for a query in a condition, and in what its names stand for.
+/// Looks for a subquery in a condition, and in the result aliases that it refers to.
 struct FindSubquery<'c> {
     columns: &'c [ResultColumn],
     found: bool,

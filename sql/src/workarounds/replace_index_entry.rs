@@ -1,4 +1,4 @@
-//! Where both the rowid and a UNIQUE say ON CONFLICT REPLACE.
+//! Lost index entry when both the rowid and a UNIQUE constraint have ON CONFLICT REPLACE.
 //!
 //! ```sql
 //! CREATE TABLE t(id INTEGER PRIMARY KEY ON CONFLICT REPLACE, a UNIQUE ON CONFLICT REPLACE)
@@ -6,9 +6,10 @@
 //! INSERT OR REPLACE INTO t VALUES (1, NULL)
 //! ```
 //!
-//! The engine writes the entry of the UNIQUE first, and deletes the former row with that rowid then. If both have the same entry, as they may
-//! where NULL is in it, the new row is left without one, and the index does not find it. With OR REPLACE the former row goes first. That
-//! is the same for such a table, unless it has defaults for NOT NULL, or triggers that write: there the statement is refused.
+//! The engine writes the entry of the UNIQUE index first, and then deletes the old row with that rowid. If both rows
+//! have the same entry, which is possible if it contains NULL, the new row is left without one, and the index does not
+//! find it. With OR REPLACE the old row is deleted first. That is equivalent for such a table, unless it has NOT NULL
+//! columns with defaults, or triggers that write; in those cases the statement is rejected.
 
 use limbo_core::schema::{Index, Schema, Trigger};
 use limbo_core::{LimboError, NamespaceId};

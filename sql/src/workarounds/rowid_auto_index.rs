@@ -1,13 +1,13 @@
-//! A rowid that has a name of its own is called by that.
+//! Rowids in automatic indexes: a rowid that has an alias column is referred to by that column.
 //!
 //! ```sql
 //! SELECT count(*) FROM a JOIN c ON c.rowid = a.rowid
 //! SELECT count(*) FROM a JOIN c ON c.id = a.id        -- id INTEGER PRIMARY KEY
 //! ```
 //!
-//! Both mean the same to SQLite. The engine may build an index for a join, of those columns that the statement names. The rowid is not
-//! among them, and it then compares with another column; after ANALYZE it does so for small tables. `rowid` stays where no column
-//! stands for it, and where it is not certain which table's is meant.
+//! Both forms mean the same to SQLite. The engine may build an automatic index for a join from the columns that the
+//! statement names. The rowid is not among them, and the engine then compares with another column; after ANALYZE it
+//! does so for small tables. `rowid` is kept if it has no alias, or if its table is ambiguous.
 
 use turso_parser::ast::{Expr, Name};
 
@@ -27,7 +27,7 @@ impl Visitor for RowidAlias {
         let Some(found) = scope.column(expr) else {
             return Ok(Descend::No);
         };
-        // NEW has no rowid yet where a trigger runs before its row is there.
+        // In a BEFORE trigger, NEW has no rowid yet.
         let is_certain = matches!(expr, Expr::Qualified(..)) || scope.sources.len() == 1;
         if found.column.is_some() || !is_certain || found.source.is_new_or_old() {
             return Ok(Descend::No);

@@ -1,4 +1,4 @@
-//! DO takes the place of what a constraint says itself.
+//! Upserts whose conflict target has ON CONFLICT REPLACE: the DO clause overrides the constraint's own clause.
 //!
 //! ```sql
 //! CREATE TABLE t(id INTEGER PRIMARY KEY, up UNIQUE ON CONFLICT REPLACE)
@@ -6,9 +6,9 @@
 //! INSERT OR ABORT INTO t VALUES (?, ?) ON CONFLICT(up) DO NOTHING
 //! ```
 //!
-//! The engine looks at the constraints that DO is for first, and panics when one that says REPLACE comes before one that does not. With
-//! OR ABORT none of them is asked what it says. That is what holds for all others, unless they or triggers say something else: there the
-//! statement is refused.
+//! The engine checks the constraints that DO targets first, and panics if one with REPLACE precedes one without. With
+//! OR ABORT it ignores the clauses of all constraints. ABORT is the default for the other constraints anyway; if they
+//! or triggers specify something else, the statement is rejected.
 
 use limbo_core::schema::{Index, Schema, Trigger};
 use limbo_core::{LimboError, NamespaceId};
@@ -86,7 +86,7 @@ fn column(named: &SortedColumn) -> Option<&str> {
     }
 }
 
-/// Whether OR ABORT would change what others do about conflicts.
+/// Whether OR ABORT would override the conflict clause of another constraint or of a trigger.
 fn has_other_conflict_clauses(schema: &Schema, table: &str) -> bool {
     let is_other = |own: Option<ResolveType>| {
         own.is_some_and(|own| !matches!(own, ResolveType::Abort | ResolveType::Replace))

@@ -1,4 +1,4 @@
-//! The tables of a query and their columns.
+//! The tables and columns that names resolve to.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -13,28 +13,28 @@ pub(crate) struct Source {
     /// Its alias, or else its name.
     pub(crate) name: String,
     pub(super) columns: Columns,
-    /// Its columns are only meant where its name stands in front of them, as with NEW, OLD and `excluded`.
+    /// Its columns must be qualified, as with NEW, OLD and `excluded`.
     pub(super) is_row: bool,
-    /// Columns that USING or NATURAL has made one with those of a table further left; `*` leaves them out.
+    /// Columns that USING or NATURAL has merged with those of a table further left. `*` omits them.
     pub(super) merged: Vec<String>,
 }
 
 pub(super) enum Columns {
-    /// Those of a table in the schema.
+    /// The columns of a table in the schema.
     Of(Arc<Table>),
-    /// Those of a query's result.
+    /// The result columns of a query.
     Made(Rc<[Output]>),
 }
 
-/// A column of a query's result.
+/// A result column of a query.
 #[derive(Debug, Clone)]
 pub(crate) struct Output {
     pub(crate) name: String,
-    /// The column of a table that it shows as it is.
+    /// The table column that it returns unchanged, if any.
     pub(crate) origin: Option<Origin>,
-    /// It shows what a function has taken from the row of a [`max()`](super::extremes).
+    /// It is a [bare column](crate::compat::min_max_bare_columns) that has been rewritten to a function call.
     pub(super) is_bare_column: bool,
-    /// It stands for any number of columns whose names are unknown.
+    /// It represents any number of columns whose names are unknown.
     pub(crate) is_unknown: bool,
 }
 
@@ -61,21 +61,21 @@ impl Output {
 #[derive(Debug, Clone)]
 pub(crate) struct Origin {
     pub(crate) table: Arc<Table>,
-    /// Its number; none for the rowid.
+    /// Its position, or `None` for the rowid.
     pub(crate) column: Option<usize>,
 }
 
-/// A column that a name means.
+/// The column that a name resolves to.
 pub(crate) struct ResolvedColumn<'s> {
-    /// How many queries further out it stands; 0 in the same.
+    /// The number of queries between the reference and the table; 0 if both are in the same query.
     pub(crate) depth: usize,
     pub(crate) source: &'s Source,
-    /// Its number; none for the rowid.
+    /// Its position, or `None` for the rowid.
     pub(crate) column: Option<usize>,
 }
 
 impl Source {
-    /// The table of the schema that it is.
+    /// Returns the underlying table, if the source is a table of the schema.
     pub(crate) fn table(&self) -> Option<&Arc<Table>> {
         match &self.columns {
             Columns::Of(table) => Some(table),
@@ -125,13 +125,13 @@ impl Source {
         }
     }
 
-    /// The number of the column of this name.
+    /// Returns the position of the column with this name.
     pub(crate) fn position(&self, name: &str) -> Option<usize> {
         self.names()
             .position(|column| column.eq_ignore_ascii_case(name))
     }
 
-    /// All columns that `*` shows; without those that USING has merged, if they are `shared`.
+    /// Returns the columns that `*` expands to. With `shared`, omits those that USING has merged.
     pub(crate) fn outputs(&self, shared: bool) -> Vec<Output> {
         let is_shown = |column: &usize| match &self.columns {
             Columns::Of(table) => table
@@ -178,7 +178,7 @@ impl Source {
         }
     }
 
-    /// The name of the column that stands for the rowid.
+    /// Returns the name of the column that is an alias for the rowid.
     pub(crate) fn rowid_alias(&self) -> Option<String> {
         let table = self.table()?.btree()?;
         table.get_rowid_alias_column()?.1.name.clone()
@@ -186,7 +186,7 @@ impl Source {
 }
 
 impl ResolvedColumn<'_> {
-    /// The column's name, as its table has it.
+    /// Returns the column's name as its table spells it.
     pub(crate) fn name(&self) -> &str {
         let column = self
             .column
@@ -194,17 +194,17 @@ impl ResolvedColumn<'_> {
         column.unwrap_or("rowid")
     }
 
-    /// The column of the schema that it shows.
+    /// Returns the underlying column of the schema.
     pub(crate) fn origin(&self) -> Option<Origin> {
         self.source.origin(self.column)
     }
 
-    /// Whether it shows that column by way of a function, which does not compare as the column does.
+    /// Whether the value passes through a function, and so lacks the column's affinity in comparisons.
     pub(crate) fn is_bare_column(&self) -> bool {
         self.source.is_bare_column(self.column)
     }
 
-    /// Whether it is the rowid, by one of its names.
+    /// Whether the column is the rowid or its alias.
     pub(crate) fn is_rowid(&self) -> bool {
         self.source.table().is_some_and(|table| {
             let column = table.get_column_by_name(self.name());
@@ -212,7 +212,7 @@ impl ResolvedColumn<'_> {
         })
     }
 
-    /// What a result calls the column.
+    /// Returns the name that the column has in a result.
     pub(crate) fn shown_name(&self) -> String {
         let alias = if self.column.is_none() {
             self.source.rowid_alias()
@@ -224,7 +224,7 @@ impl ResolvedColumn<'_> {
 }
 
 impl Origin {
-    /// The type that the schema declares for it.
+    /// Returns the column's declared type.
     pub(crate) fn declared(&self) -> Option<&str> {
         let Some(column) = self.column else {
             return Some("INTEGER");

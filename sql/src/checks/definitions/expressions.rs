@@ -1,4 +1,5 @@
-//! Expressions over a table's own row. SQLite resolves them when it opens a file, and evaluates them in `integrity_check`.
+//! Validation of expressions over a table's own row. SQLite resolves them when it opens a file, and evaluates them in
+//! `integrity_check`.
 
 use turso_parser::ast::{
     ColumnDefinition, Expr, FunctionTail, LikeOperator, Literal, Name, SortedColumn,
@@ -10,7 +11,7 @@ use super::syntax::width;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-/// Where such an expression stands.
+/// Where such an expression is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Usage {
     Check,

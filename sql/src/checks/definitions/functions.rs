@@ -1,4 +1,4 @@
-//! The functions that stock SQLite can evaluate in a CHECK constraint, a generated column or an index.
+//! Catalog of the functions that stock SQLite can evaluate in a CHECK constraint, a generated column or an index.
 
 use std::ops::RangeInclusive;
 
@@ -47,7 +47,7 @@ const AGGREGATES: &str = "avg count group_concat json_group_array json_group_obj
                           median min percentile percentile_cont percentile_disc string_agg sum total";
 const WINDOW: &str = "cume_dist dense_rank first_value lag last_value lead nth_value ntile percent_rank rank row_number";
 
-/// What a call is to SQLite.
+/// How SQLite classifies a function call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Call {
     Deterministic,

@@ -19,7 +19,7 @@ fn near(token: &str) -> Result {
     refuse(format!("near \"{token}\": syntax error"))
 }
 
-/// Checks for syntax that leaves no trace in the tree.
+/// Checks for syntax that leaves no trace in the AST.
 pub(super) fn tokens(sql: &str) -> Result {
     let all: Vec<Lexeme<'_>> = Scanner::new(sql).collect();
     let mut rest = all.as_slice();
@@ -82,7 +82,7 @@ fn runs_into_word(number: &Lexeme<'_>, dot: &Lexeme<'_>, word: &Lexeme<'_>) -> b
         && !word.text.strip_prefix(['e', 'E']).is_some_and(is_digits)
 }
 
-/// Checks the tree of a definition. Only a temporary object may name the database `temp`.
+/// Checks the AST of a definition. Only a temporary object may name the database `temp`.
 pub(super) fn tree(stmt: &Stmt, is_temporary: bool) -> Result {
     let scope = Scope::of(&EMPTY_SCHEMA);
     let syntax = |kind: &str, name: &QualifiedName| Syntax {

@@ -1,7 +1,7 @@
-//! The size of the triggers and foreign key actions that a statement fires.
+//! Size estimation for the triggers and foreign key actions that a statement fires.
 //!
-//! The engine compiles one at every place that fires it, except inside of itself. So the size depends on the path and cannot be
-//! cached; the search ends as soon as it has found too much.
+//! The engine compiles a trigger or action at every point that fires it, except inside itself. The size therefore
+//! depends on the path and cannot be cached; the search ends as soon as the limit is exceeded.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The size of expressions, and of the clauses that consist of them.
+//! Size estimation for expressions, and for the clauses that consist of them.
 
 use turso_parser::ast::{
     ColumnConstraint, ColumnDefinition, Expr, FrameBound, FromClause, FunctionTail,

@@ -1,4 +1,4 @@
-//! The size of queries, and of the tables, views and common table expressions that they read.
+//! Size estimation for queries, and for the tables, views and common table expressions that they read.
 
 use std::cell::Cell;
 
@@ -20,7 +20,7 @@ fn at_position(position: &str, sizes: &[(usize, Size)]) -> Size {
     found.map_or_else(Size::default, |(_, size)| *size)
 }
 
-/// What a FROM has besides its size.
+/// What is collected from a FROM clause in addition to its size.
 #[derive(Default)]
 pub(super) struct Sources<'f> {
     /// The number of columns of each table.
@@ -50,7 +50,7 @@ impl Measure<'_> {
             ..outer
         };
         let mut size = act(self, place)?;
-        // The rewrites also visit the tables that nothing uses.
+        // The rewrites also visit unused common table expressions.
         for (table, known) in defined.tables.iter().rev() {
             if known.get().is_none() {
                 size.add(self.defined(table, known, place)?);
@@ -193,12 +193,12 @@ impl Measure<'_> {
         for definition in window_clause {
             size.add(self.window(&definition.window, place)?);
         }
-        // Each column beside a max() or min() gets a copy of its argument.
+        // Each bare column gets a copy of the argument of max() or min().
         size.add_copies(size.extreme, size.names);
         Ok(size)
     }
 
-    /// The tables of a FROM, with the columns that `*` shows. Its conditions are left to the caller.
+    /// The tables of a FROM clause, with the columns that `*` expands to. Its conditions are left to the caller.
     pub(super) fn from<'f>(
         &mut self,
         from: &'f FromClause,

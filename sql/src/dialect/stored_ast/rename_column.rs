@@ -22,7 +22,7 @@ pub(crate) struct RenamedColumn<'a> {
 }
 
 impl RenamedColumn<'_> {
-    /// Renames the column in a CREATE TRIGGER. `is_on_table` says whether the trigger is on the column's table.
+    /// Renames the column in a CREATE TRIGGER. `is_on_table` is whether the trigger is on the column's table.
     pub(crate) fn in_trigger(&self, stmt: &mut Stmt, is_on_table: bool) -> Result {
         let table = temporary::table(self.schema, self.table, false);
         let (

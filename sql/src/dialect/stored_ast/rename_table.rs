@@ -26,12 +26,12 @@ struct Renamed<'a> {
     levels: Vec<Level>,
 }
 
-/// What the old name means in a query.
+/// What the old name refers to in a query.
 #[derive(Clone, Copy, Default)]
 struct Level {
     /// In FROM, it refers to a common table expression or a temporary object.
     is_hidden: bool,
-    /// In front of a column, it refers to the renamed table.
+    /// As the qualifier of a column, it refers to the renamed table.
     qualifies: bool,
 }
 

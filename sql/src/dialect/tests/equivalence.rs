@@ -1,4 +1,4 @@
-//! Statements that are drawn, beside what they are rewritten to: both say the same of the same data.
+//! Equivalence tests: a randomly generated statement and its rewritten form return the same rows for the same data.
 #![allow(clippy::indexing_slicing)]
 
 use std::num::NonZero;
@@ -19,7 +19,7 @@ const STEPS: usize = 60;
 const VIEWERS: u64 = 12;
 const QUERIES: usize = 60;
 
-/// To SQLite these say something else than to the engine, or something that is another each time.
+/// Productions that the engine interprets differently from SQLite, or that are nondeterministic.
 const NOT_THE_ENGINES: [Production; 4] = [
     Production::BareColumn,
     Production::Quoted,
@@ -44,7 +44,7 @@ fn run(connection: &Arc<Connection>, sql: &str, params: &[Given]) -> Rows {
     statement.run_collect_rows()
 }
 
-/// Rows in the order that counts; none if it fails.
+/// Returns the rows, sorted unless their order matters, or `None` if the statement failed.
 fn shown(rows: Rows, is_ordered: bool) -> Option<Vec<Vec<Value>>> {
     let mut rows = rows.ok()?;
     if !is_ordered {
@@ -58,7 +58,7 @@ fn has(statement: &Statement, productions: &[Production]) -> bool {
     drawn.any(|one| productions.contains(one))
 }
 
-/// Protects: rows that only come out otherwise because a statement was rewritten.
+/// Rewriting a statement does not change its rows.
 #[test]
 fn a_statement_says_what_it_is_rewritten_to() {
     let mut compared = [0; 3];
@@ -108,7 +108,7 @@ fn a_statement_says_what_it_is_rewritten_to() {
     assert!(compared.iter().all(|times| *times > 100), "{compared:?}");
 }
 
-/// Protects: rows of views on views, which are put together most.
+/// The same for views on views, where the optimizer changes the most.
 #[test]
 fn a_query_over_views_says_the_same_apart() {
     let mut compared = [0; 4];

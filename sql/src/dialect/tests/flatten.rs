@@ -1,4 +1,4 @@
-//! Queries that are put together.
+//! Tests of subquery flattening and predicate pushdown.
 
 use limbo_core::{Dialect as _, SqliteDialect};
 use turso_parser::ast::Cmd;
@@ -13,7 +13,7 @@ const TABLES: [&str; 5] = [
     "CREATE TABLE n(id INTEGER PRIMARY KEY, w TEXT COLLATE NOCASE)",
 ];
 
-/// Protects: views that are asked by the indexes of their tables.
+/// A query on a view uses the indexes of the view's tables.
 #[test]
 fn a_subquery_is_joined_into_the_query_around() {
     check(
@@ -35,7 +35,7 @@ fn a_subquery_is_joined_into_the_query_around() {
     );
 }
 
-/// Protects: rows that would not be the same.
+/// A subquery is not flattened if that would change the rows.
 #[test]
 fn a_subquery_stays_where_it_makes_a_difference() {
     let connection = database(&TABLES);
@@ -54,7 +54,7 @@ fn a_subquery_stays_where_it_makes_a_difference() {
     }
 }
 
-/// Protects: conditions on a table that reach the subqueries beside and below it.
+/// A condition on a table reaches the subqueries that are joined to it or nested in it.
 #[test]
 fn what_is_known_of_a_column_is_known_of_its_equals() {
     check(
@@ -74,7 +74,7 @@ fn what_is_known_of_a_column_is_known_of_its_equals() {
     );
 }
 
-/// Protects: views on the right side of a LEFT JOIN that would be built whole for one row.
+/// A view on the right side of a LEFT JOIN is not computed in full for a single row.
 #[test]
 fn a_left_join_asks_for_what_belongs_to_a_row() {
     check(
@@ -94,7 +94,7 @@ fn a_left_join_asks_for_what_belongs_to_a_row() {
     );
     let connection = database(&TABLES);
     for sql in [
-        // Without an index; of one row for all; compared otherwise; and random.
+        // No index; a LIMIT over all rows; a different affinity; and a volatile function.
         "SELECT u.id, v.x FROM u LEFT JOIN (SELECT a, upper(b) AS x FROM t) AS v ON v.a = u.t_id",
         "SELECT u.id, v.x FROM u LEFT JOIN (SELECT id, upper(b) AS x FROM t LIMIT 3) AS v ON v.id = u.t_id",
         "SELECT u.id, v.x FROM u LEFT JOIN (SELECT id, upper(b) AS x FROM t) AS v ON v.id = u.c",
@@ -104,7 +104,7 @@ fn a_left_join_asks_for_what_belongs_to_a_row() {
     }
 }
 
-/// Protects: rows that a condition leaves out where it compares otherwise, and unions that are built whole for a condition that it does not.
+/// A condition is pushed down only where it compares in the same way, and then a union is not computed in full.
 #[test]
 fn a_condition_goes_where_it_compares_alike() {
     check(
@@ -131,16 +131,16 @@ fn a_condition_goes_where_it_compares_alike() {
     );
     let connection = database(&TABLES);
     for sql in [
-        // 5 is '5' to a column of texts, and 5 to an expression.
+        // 5 is '5' for a TEXT column, and 5 for an expression.
         "SELECT * FROM (SELECT id, b AS x FROM t UNION ALL SELECT id, upper(c) FROM u) AS v WHERE x = 5",
-        // 'x' is greater than 5 as a text, and '4' is so until it is compared with a number.
+        // As a string 'x' is greater than 5, and so is '4' until it is compared with a number.
         "SELECT v.n FROM (SELECT t_id, max(c) AS m FROM u GROUP BY t_id) AS o JOIN (SELECT a, count(*) AS n FROM t GROUP BY a) AS v \
          ON v.a = o.m WHERE o.m > 5",
-        // '7' is 7 to a number.
+        // '7' is 7 for a numeric column.
         "SELECT o.m FROM t JOIN (SELECT DISTINCT upper(c) AS m FROM u) AS o ON t.a = o.m WHERE t.a = 7",
     ] {
         let words = rewritten(&connection, sql);
-        // The condition may be said again, but of no other column.
+        // The condition may be repeated, but not for another column.
         let (_, condition) = sql.rsplit_once("WHERE ").unwrap();
         assert!(words.contains(condition), "{words}");
         assert!(
@@ -150,7 +150,7 @@ fn a_condition_goes_where_it_compares_alike() {
     }
 }
 
-/// Protects: rows of one part of a compound that a condition of another would leave out.
+/// A condition of one arm of a compound query does not filter the rows of another.
 #[test]
 fn a_part_of_a_compound_knows_nothing_of_the_others() {
     let connection = database(&TABLES);
@@ -162,7 +162,7 @@ fn a_part_of_a_compound_knows_nothing_of_the_others() {
     assert_eq!(words.matches("26").count(), 1, "{words}");
 }
 
-/// Protects: views of some kinds of things that are asked for another kind.
+/// A view that is queried for values which its own condition excludes reads no rows.
 #[test]
 fn conditions_that_exclude_each_other_read_nothing() {
     check(
@@ -191,12 +191,12 @@ fn conditions_that_exclude_each_other_read_nothing() {
             "SELECT id FROM (SELECT id FROM t WHERE id != 5 OR a) WHERE id = 5",
             false,
         ),
-        // As texts '10' is less than '9'.
+        // As strings, '10' is less than '9'.
         (
             "SELECT id FROM (SELECT id, b FROM t WHERE b < 9) WHERE b = 10",
             false,
         ),
-        // What a LEFT JOIN finds nothing for stays.
+        // The unmatched rows of a LEFT JOIN remain.
         (
             "SELECT u.id FROM u LEFT JOIN (SELECT id FROM t WHERE id = 4) AS v ON v.id = 5",
             false,
@@ -207,7 +207,7 @@ fn conditions_that_exclude_each_other_read_nothing() {
     }
 }
 
-/// Protects: queries that would read a whole table for the sake of its order, or for groups that nobody asks for.
+/// A query does not scan a whole table to get its order, or to compute groups that it does not use.
 #[test]
 fn an_index_finds_rows_rather_than_sorts_them() {
     check(

@@ -1,4 +1,4 @@
-//! Joins with views: what they cost, counted in instructions, and that their rows stay the same.
+//! Tests of joins with views: their cost in instructions, and that optimization preserves their rows.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ const SCHEMA: [&str; 8] = [
     "CREATE VIEW twice AS SELECT id, up FROM many UNION ALL SELECT id, up FROM many",
 ];
 
-/// The rows, sorted, and the instructions that they took.
+/// Returns the sorted rows and the number of executed instructions.
 fn run(connection: &Arc<Connection>, sql: &str, optimizes: bool) -> (Vec<Vec<Value>>, u64) {
     let client = SessionContext::new(Arc::clone(connection), Arc::default());
     set_optimizer(&client, optimizes);
@@ -33,7 +33,7 @@ fn run(connection: &Arc<Connection>, sql: &str, optimizes: bool) -> (Vec<Vec<Val
     client.with_context(sql.as_ptr().addr(), run).0
 }
 
-/// The instructions of a query that says the same as without the rewrites.
+/// Returns the number of instructions of a query, and checks that its rows are the same without the optimizer.
 fn cost(connection: &Arc<Connection>, sql: &str) -> u64 {
     let (wanted, _) = run(connection, sql, false);
     let (rows, instructions) = run(connection, sql, true);
@@ -41,7 +41,7 @@ fn cost(connection: &Arc<Connection>, sql: &str) -> u64 {
     instructions
 }
 
-/// Protects: queries for a few rows from reading a whole table.
+/// A query for a few rows does not scan a whole table.
 #[test]
 fn no_table_is_read_whole_for_a_few_rows() {
     let connection = database(&SCHEMA);
@@ -52,7 +52,7 @@ fn no_table_is_read_whole_for_a_few_rows() {
         "SELECT t.up FROM (SELECT max(up) AS last FROM few WHERE id = 3) AS f
             LEFT JOIN (SELECT m.id, n.up FROM many AS m JOIN many AS n ON n.id = m.up) AS t ON t.id = f.last",
         "SELECT m.name FROM (SELECT * FROM few) AS f JOIN many AS m ON m.up = f.id WHERE f.up = 14",
-        // No row asks for the view.
+        // No row needs the view.
         "SELECT r.place FROM few AS f LEFT JOIN ranked AS r ON r.id = f.up WHERE f.id > 10",
         "SELECT r.place FROM ranked AS r JOIN few AS f ON f.id = r.place WHERE r.place = 11",
         "SELECT r.place FROM twice AS a LEFT JOIN ranked AS r ON r.id = a.up WHERE a.id = 0 ORDER BY 1",
@@ -62,7 +62,7 @@ fn no_table_is_read_whole_for_a_few_rows() {
     }
 }
 
-/// Protects: joins whose time would grow with the square of their rows.
+/// The time of a join does not grow quadratically with its rows.
 #[test]
 fn a_view_is_built_once() {
     let connection = database(&SCHEMA);
@@ -81,7 +81,7 @@ fn a_view_is_built_once() {
     }
 }
 
-/// Protects: the order that a client asks for, and indexes of which only the engine knows.
+/// The optimizer keeps an order that the client specifies, and defers to indexes that only the engine can use.
 #[test]
 fn others_have_their_say_in_the_order() {
     let connection = database(&SCHEMA);
@@ -102,7 +102,7 @@ fn others_have_their_say_in_the_order() {
     }
 }
 
-/// Protects: wide views of which little is asked, and rows that a join doubles.
+/// The unused joins of a wide view are removed, unless they duplicate rows.
 #[test]
 fn a_left_join_goes_only_if_it_makes_no_difference() {
     let connection = database(&SCHEMA);
@@ -137,7 +137,7 @@ const VALUES: [&str; 12] = [
     "1", "2", "3", "2", "'1'", "'2'", "2.0", "2.5", "'a'", "'A'", "'a '", "NULL",
 ];
 
-/// Draws joins of small tables whose columns `i`, `a` and `b` compare in all ways.
+/// Generates joins of small tables whose columns `i`, `a` and `b` have random affinities and collations.
 struct Mixed(Rng);
 
 impl Mixed {
@@ -215,7 +215,7 @@ impl Mixed {
     }
 }
 
-/// Protects: rows that depend on what a value is changed to for a comparison, and on collations.
+/// Optimization preserves rows that depend on affinity and collation.
 #[test]
 fn columns_of_all_kinds_are_joined_as_they_are_apart() {
     for seed in 0..40 {

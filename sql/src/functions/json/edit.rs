@@ -123,14 +123,14 @@ fn encode(value: &Value) -> Result<Vec<u8>> {
 /// A document in JSONB that the engine has validated.
 struct Document(Vec<u8>);
 
-/// Where a path leads.
+/// The location that a path refers to.
 enum Target {
-    /// To a value. In an object, `start` is the offset of its key.
+    /// An existing value. In an object, `start` is the offset of its key.
     Found {
         start: usize,
         value: Node,
     },
-    /// To the end of the innermost container, where a member with this key node, or an element, could be added.
+    /// The end of the innermost container, where a member with this key node, or an element, could be added.
     Vacant {
         at: usize,
         key: Vec<u8>,

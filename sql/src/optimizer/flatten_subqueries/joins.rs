@@ -1,4 +1,4 @@
-//! LEFT JOINs that do not keep the engine from the best order of tables.
+//! Outer join simplification, so that LEFT JOINs do not restrict the engine's join order.
 
 use std::collections::HashSet;
 
@@ -9,8 +9,8 @@ use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
 use crate::optimizer::value_ranges::compares;
 
-/// Puts the tables of inner joins in front of those of LEFT JOINs, which is the same: then the engine can begin with any of them. What
-/// ON says of tables that are further right now becomes part of WHERE.
+/// Moves the tables of inner joins before those of LEFT JOINs. The result is the same, and the engine can start with
+/// any of them. Conditions in ON that now refer to tables further right move to WHERE.
 pub(super) fn left_last(
     from: &mut FromClause,
     condition: &mut Option<Box<Expr>>,
@@ -48,7 +48,7 @@ pub(super) fn left_last(
     Ok(())
 }
 
-/// Makes inner joins of those LEFT JOINs whose rows without a match are left out again, because a comparison with them is NULL.
+/// Turns a LEFT JOIN into an inner join if a comparison rejects its unmatched rows anyway, because it is NULL for them.
 pub(super) fn make_inner(from: &mut FromClause, condition: Option<&Expr>) {
     let mut compared = HashSet::new();
     add_compared(condition, &mut compared);
@@ -66,7 +66,7 @@ pub(super) fn make_inner(from: &mut FromClause, condition: Option<&Expr>) {
     }
 }
 
-/// The tables of which a condition compares columns, so that it does not hold where they have no row.
+/// Adds the tables for which a condition is null-rejecting, because it compares their columns.
 fn add_compared(condition: Option<&Expr>, tables: &mut HashSet<String>) {
     let mut parts = Vec::new();
     if let Some(condition) = condition {

@@ -1,4 +1,4 @@
-//! The columns of a subquery that has gone, written as what they are.
+//! Substitution of a flattened subquery's columns by their expressions.
 
 use std::collections::HashMap;
 
@@ -8,10 +8,10 @@ use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-/// The columns of subqueries that go, by the subqueries' names.
+/// The columns of the flattened subqueries, by subquery name.
 pub(super) type Flattened = HashMap<String, Vec<(String, Expr)>>;
 
-/// Puts the expressions of columns in their places.
+/// Replaces column references with their expressions.
 struct Substitute<'g>(&'g Flattened);
 
 impl Substitute<'_> {
@@ -37,7 +37,7 @@ impl Visitor for Substitute<'_> {
     }
 }
 
-/// Writes the columns of subqueries that go as what they are.
+/// Substitutes the columns of flattened subqueries in a query.
 pub(super) fn substitute(one: &mut OneSelect, gone: &Flattened, scope: &Scope<'_>) -> Result {
     let mut put = Substitute(gone);
     if let OneSelect::Select { columns, .. } = one {
@@ -61,7 +61,8 @@ pub(super) fn substitute(one: &mut OneSelect, gone: &Flattened, scope: &Scope<'_
     })
 }
 
-/// The same for ORDER BY, before the columns of the result change: a term that is one of them is its place.
+/// The same for ORDER BY. It runs before the result columns change: a term that equals one of them becomes its
+/// position.
 pub(super) fn substitute_in_order(
     one: &mut OneSelect,
     order_by: &mut Vec<SortedColumn>,
@@ -89,7 +90,7 @@ pub(super) fn substitute_in_order(
             None => {
                 let was = term.expr.clone();
                 visit::expr(&mut term.expr, scope, &mut put)?;
-                // What is the same for all rows sorts nothing, and a number would be the place of a column.
+                // A constant does not affect the order, and a number would be read as a column position.
                 if was != term.expr
                     && ExprProperties::at([&mut *term.expr], scope.schema)?.is_constant()
                 {

@@ -1,4 +1,4 @@
-//! What the query around a subquery does with the subquery's columns.
+//! Column usage: how the outer query refers to the columns of a subquery.
 
 use std::collections::HashMap;
 
@@ -8,7 +8,7 @@ use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
 use crate::optimizer::value_ranges::compares;
 
-/// How often columns of a table are used, by their names.
+/// The uses of columns, by table name and column name.
 pub(super) type Uses = HashMap<String, HashMap<String, Use>>;
 
 #[derive(Default, Clone, Copy)]
@@ -16,11 +16,11 @@ pub(super) struct Use {
     pub(super) count: usize,
     /// It is a term of GROUP BY.
     pub(super) is_group: bool,
-    /// What it is compared with may say how texts compare.
+    /// It is compared with an operand that may determine the collation.
     pub(super) is_compared: bool,
 }
 
-/// Counts the columns that expressions use.
+/// Counts the column references in expressions.
 #[derive(Default)]
 pub(super) struct Counted(pub(super) Uses);
 
@@ -30,7 +30,7 @@ impl Counted {
         columns.entry(column.as_str().to_owned()).or_default()
     }
 
-    /// Takes note that these are compared with each other. A value has no say in how.
+    /// Records that these expressions are compared with each other. Literals and parameters have no collation.
     fn compare<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Box<Expr>>) {
         let is_value = |expr: &Expr| matches!(expr, Expr::Literal(_) | Expr::Variable(_));
         let others: Vec<&Expr> = exprs
@@ -76,7 +76,7 @@ impl Visitor for Counted {
                 let whens = when_then_pairs.iter().map(|(when, _)| when);
                 self.compare(std::iter::once(base).chain(whens));
             }
-            // Some functions compare what they are given.
+            // Some functions compare their arguments.
             Expr::FunctionCall { args, .. } => self.compare(args),
             _ => {}
         }

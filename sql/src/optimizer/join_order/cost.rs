@@ -1,25 +1,27 @@
-//! What an order of tables costs, counted in rows that are read one after the other.
+//! Cost model for join orders. The unit is one sequentially read row.
 //!
-//! Without statistics the guesses are those that SQLite documents: all tables are large and alike, and a value in an index has ten rows.
-//! Each source is tried as the first, and is followed by whichever costs least then.
+//! Without statistics the estimates are those that SQLite documents: all tables are equally large, and one value in an
+//! index has ten rows. The search is greedy: each source is tried first, followed by the cheapest remaining source at
+//! each step.
 
 use super::sources::{Join, Key, Rows, Set, Source, Term, Test};
 
 const TABLE_ROWS: f64 = 1e6;
-/// Rows that have one value of a column that is no key.
+/// The rows per value of a column that is not unique.
 const EQUAL_ROWS: f64 = 10.0;
-/// Rows that a LIMIT leaves.
+/// The rows that a LIMIT leaves.
 const LIMITED_ROWS: f64 = 100.0;
-/// What is left of the rows by a bound on one side or on both, by a value that no index has, and by any other condition.
+/// The selectivity of a bound on one side, of bounds on both sides, of an equality without an index, and of any other
+/// condition.
 const ONE_BOUND: f64 = 1.0 / 4.0;
 const TWO_BOUNDS: f64 = 1.0 / 64.0;
 const ONE_VALUE: f64 = 1.0 / 4.0;
 const ANY_CONDITION: f64 = 0.9;
-/// To find a place in a tree, and to put a row into one.
+/// The cost of a B-tree seek, and of a B-tree insert.
 const SEEK: f64 = 5.0;
 const INSERT: f64 = 25.0;
 
-/// What something costs, and how many rows come of it.
+/// A cost, and the number of rows produced.
 #[derive(Debug, Default, Clone, Copy)]
 pub(super) struct Estimate {
     pub(super) cost: f64,
@@ -45,27 +47,27 @@ impl Estimate {
     }
 }
 
-/// Sources in an order.
+/// An order of sources.
 pub(super) struct Plan<'j> {
     pub(super) steps: Vec<Step<'j>>,
     pub(super) whole: Estimate,
 }
 
-/// How the rows of a source are found.
+/// The access path for one source.
 pub(super) struct Step<'j> {
     pub(super) source: &'j Source,
-    /// What its indexes are asked.
+    /// The terms that are looked up in its indexes.
     pub(super) by: Vec<&'j Term>,
-    /// A key finds one row at most.
+    /// A unique key finds at most one row.
     pub(super) is_single: bool,
-    /// What it costs before the first row.
+    /// The setup cost before the first row.
     built: f64,
-    /// What it comes to for each row of the sources before it.
+    /// The estimate for each row of the earlier sources.
     each: Estimate,
 }
 
 impl<'j> Plan<'j> {
-    /// Of those that cost the same, the one that is nearest to what was written.
+    /// Returns the cheapest plan. Among equal plans, the one closest to the written order is chosen.
     pub(super) fn best(join: &'j Join) -> Self {
         let inner = join.sources.iter().filter(|source| !source.is_left);
         let plans = inner.map(|first| Self::beginning(join, first));
@@ -79,12 +81,12 @@ impl<'j> Plan<'j> {
         plan
     }
 
-    /// Whether it reads a good part of a table.
+    /// Whether the plan reads a large part of a table.
     pub(super) fn is_long(&self) -> bool {
         self.whole.cost >= TABLE_ROWS * TWO_BOUNDS
     }
 
-    /// Whether it wants an index that a table of an inner join does not have.
+    /// Whether the plan needs an automatic index on a table of an inner join.
     pub(super) fn lacks_index(&self) -> bool {
         let mut inner = self.steps.iter().filter(|step| !step.source.is_left);
         inner.any(|step| matches!(step.source.rows, Rows::Table(_)) && step.built > 0.0)
@@ -120,7 +122,7 @@ impl<'j> Plan<'j> {
         self.steps.push(step);
     }
 
-    /// Each row that a step leaves is a search in the next.
+    /// Returns the cheapest step. Each row that a step produces counts as a seek in the next.
     fn cheapest(&self, steps: impl Iterator<Item = Step<'j>>) -> Option<Step<'j>> {
         let weight = |step: &Step<'_>| {
             step.built + self.whole.rows * (step.each.cost + step.each.rows * SEEK)
@@ -128,7 +130,7 @@ impl<'j> Plan<'j> {
         steps.min_by(|one, other| weight(one).total_cmp(&weight(other)))
     }
 
-    /// The best way to go on with a source.
+    /// Returns the best access path for a source, after the sources in `before`.
     fn step(&self, source: &'j Source, before: Set) -> Step<'j> {
         let terms = source.terms.iter();
         let terms: Vec<&Term> = terms.filter(|term| term.needs & !before == 0).collect();
@@ -143,7 +145,7 @@ impl<'j> Plan<'j> {
             built: whole.cost - whole.rows,
             each: Estimate::read(whole.rows),
         };
-        // A compound has those of each of its tables.
+        // A compound query has that many for each of its tables.
         let rows = whole
             .rows
             .min(EQUAL_ROWS * (whole.rows / TABLE_ROWS).max(1.0));
@@ -154,7 +156,7 @@ impl<'j> Plan<'j> {
         let mut ways = vec![all()];
         let is_equal = |term: &&&Term| term.test == Test::OneOf(1);
         if terms.iter().filter(is_equal).any(|term| term.needs != 0) {
-            // By an index that the engine makes for this statement.
+            // Through an automatic index.
             ways.push(Step {
                 built: whole.cost + whole.rows * INSERT,
                 each: found,
@@ -165,7 +167,7 @@ impl<'j> Plan<'j> {
             Rows::Table(keys) => {
                 ways.extend(keys.iter().filter_map(|key| search(source, key, &terms)))
             }
-            // A group may be large, and would be worked out anew for each row that asks for it.
+            // A group may be large, and would be computed again for each row that refers to it.
             Rows::Subquery { is_of_tables, .. } if *is_of_tables || self.is_by_keys() => {
                 let inside = terms.iter().find(|term| term.can_push_down);
                 ways.extend(inside.map(|term| Step {
@@ -190,13 +192,13 @@ impl<'j> Plan<'j> {
         step
     }
 
-    /// Whether it is certain that there are few rows so far.
+    /// Whether the plan so far certainly produces few rows.
     fn is_by_keys(&self) -> bool {
         self.steps.iter().all(|step| step.is_single)
     }
 }
 
-/// What a key finds by these terms, if they are about its first columns.
+/// Returns the lookup in a key with these terms, if they constrain its leading columns.
 fn search<'j>(source: &'j Source, key: &Key, terms: &[&'j Term]) -> Option<Step<'j>> {
     let mut by = Vec::new();
     let (mut seeks, mut rows, mut equal) = (1.0, TABLE_ROWS, 0);
@@ -222,7 +224,7 @@ fn search<'j>(source: &'j Source, key: &Key, terms: &[&'j Term]) -> Option<Step<
         by.extend(bounds.into_iter().flatten());
         break;
     }
-    // A unique index may have NULL many times, and IS finds them.
+    // A unique index may contain NULL many times, and IS finds all of them.
     let is_unique =
         key.is_unique && equal == key.columns.len() && !by.iter().any(|term| term.finds_null());
     let rows = seeks * if is_unique { 1.0 } else { rows };

@@ -1,4 +1,5 @@
-//! What a join consists of: tables with their keys, subqueries, and the conditions by which rows of each may be found.
+//! Join graph: the tables of a join with their keys, its subqueries, and the conditions by which the rows of each can
+//! be found.
 
 use limbo_core::schema::{Index, Schema, Table};
 use turso_parser::ast::{
@@ -13,23 +14,23 @@ use crate::optimizer::push_down_predicates::PushDown;
 use crate::optimizer::value_ranges::Ranges;
 use crate::optimizer::{affinity, subquery_to_lateral};
 
-/// Some sources of a join: a bit for each.
+/// A bit set of the sources of a join.
 pub(super) type Set = u32;
 
-/// What the rowid is called here, whatever it is in a statement.
+/// The canonical name of the rowid, whatever the statement calls it.
 const ROWID: &str = "";
-/// How many rows a query behind IN is taken to have.
+/// The assumed number of rows of a subquery after IN.
 const LISTED: u32 = 25;
 
 pub(super) struct Join {
     pub(super) sources: Vec<Source>,
-    /// Whether neither the client nor statistics have a say in its order.
+    /// Whether the order is constrained by neither the client nor statistics.
     pub(super) is_free: bool,
-    /// Its conditions exclude each other.
+    /// Its conditions are contradictory.
     pub(super) is_empty: bool,
 }
 
-/// A table or a subquery in a FROM.
+/// A table or subquery in FROM.
 pub(super) struct Source {
     pub(super) name: String,
     pub(super) bit: Set,
@@ -37,9 +38,9 @@ pub(super) struct Source {
     pub(super) is_left: bool,
     pub(super) rows: Rows,
     pub(super) terms: Vec<Term>,
-    /// How many conditions are about nothing else.
+    /// The number of conditions that refer to this source only.
     pub(super) filters: i32,
-    /// The engine may find its rows in ways that no term tells of.
+    /// The engine may find its rows in ways that no term describes.
     pub(super) has_other_access_paths: bool,
 }
 
@@ -48,33 +49,33 @@ pub(super) enum Rows {
     Table(Vec<Key>),
     Subquery {
         whole: Estimate,
-        /// A run of it builds nothing.
+        /// Running it materializes nothing.
         is_of_tables: bool,
     },
 }
 
-/// The rowid, or the columns with which an index begins.
+/// The rowid, or the leading columns of an index.
 pub(super) struct Key {
     pub(super) columns: Vec<String>,
     pub(super) is_unique: bool,
 }
 
-/// A condition that compares a column of a source with what is known before its rows are read.
+/// A condition that compares a column of a source with a value that is known before the source is read.
 pub(super) struct Term {
     pub(super) condition: Expr,
     pub(super) column: String,
     pub(super) test: Test,
-    /// The sources that have to come before.
+    /// The sources that must come earlier.
     pub(super) needs: Set,
-    /// It follows from others, and is not written down.
+    /// It is implied by other conditions, and not written in the query.
     pub(super) is_implied: bool,
-    /// Indexes inside of the subquery answer it.
+    /// Indexes inside the subquery can serve it.
     pub(super) can_push_down: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Test {
-    /// The column is one of so many values.
+    /// The column has one of this many values.
     OneOf(u32),
     Above,
     Below,
@@ -93,7 +94,7 @@ impl Key {
 }
 
 impl Join {
-    /// That of a query, if it has nothing but tables of the schema and subqueries, and no RIGHT or FULL JOIN.
+    /// Analyses the join of a query, if it has only schema tables and subqueries, and no RIGHT or FULL JOIN.
     pub(super) fn of(one: &mut OneSelect, push: &PushDown<'_>) -> Result<Option<Self>> {
         let OneSelect::Select {
             from: Some(from),
@@ -138,7 +139,7 @@ impl Join {
         Ok(Some(join))
     }
 
-    /// Whether it is one of which something is known is the result.
+    /// Adds a source. Returns whether it is of a kind that can be analysed.
     fn add_source(
         &mut self,
         table: &mut SelectTable,
@@ -206,7 +207,7 @@ impl Join {
                 (&join.constraint, properties::is_left(join.operator))
             {
                 let bit: Set = 2 << before;
-                // What names a table further right is refused, and is to stay so.
+                // A reference to a table further right is an error, and reordering must not hide it.
                 self.is_free &= self.about(on, push.schema)? >> 1 < bit;
                 let mut parts = Vec::new();
                 properties::parts(on, &mut parts);
@@ -218,7 +219,7 @@ impl Join {
         Ok(())
     }
 
-    /// Notes what a condition says of those sources whose rows it `chooses`.
+    /// Records a condition for the sources whose rows it filters, which are those in `chooses`.
     fn add_condition(
         &mut self,
         condition: &Expr,
@@ -232,7 +233,7 @@ impl Join {
                 continue;
             }
             source.filters += i32::from(about == source.bit && !is_implied);
-            // The engine may find it by the right side of a LEFT JOIN, which comes last here.
+            // The engine may find it through the right side of a LEFT JOIN, which comes last here.
             let follows_left = !source.is_left && about & !chooses != 0;
             let table = push.tables.table(&source.name);
             source.has_other_access_paths |= follows_left
@@ -273,7 +274,7 @@ impl Join {
         Ok(())
     }
 
-    /// The sources whose columns an expression has.
+    /// Returns the sources that an expression refers to.
     fn about(&self, expr: &Expr, schema: &Schema) -> Result<Set> {
         let tables = ExprProperties::at([&mut expr.clone()], schema)?.tables;
         let sources = self.sources.iter();
@@ -282,7 +283,7 @@ impl Join {
     }
 }
 
-/// What a condition compares, how, and with what.
+/// Returns the comparisons in a condition: the operand, the test, and the values that it is compared with.
 fn comparisons(condition: &Expr) -> Vec<(&Expr, Test, Vec<Expr>)> {
     match condition {
         Expr::Binary(left, operator, right) => {
@@ -324,7 +325,8 @@ fn comparisons(condition: &Expr) -> Vec<(&Expr, Test, Vec<Expr>)> {
     }
 }
 
-/// Whether indexes may answer a condition that is no comparison of a plain column: each side of an OR, a row of values, a pattern.
+/// Whether indexes may serve a condition that is not a comparison of a plain column: each side of an OR, a row value,
+/// or a pattern.
 fn has_choices(condition: &Expr, push: &PushDown<'_>) -> bool {
     let is_indexed = |expr: &Expr| push.tables.is_indexed(expr, push.schema);
     let may_be_found = |side: &Expr| {
@@ -347,7 +349,7 @@ fn has_choices(condition: &Expr, push: &PushDown<'_>) -> bool {
     }
 }
 
-/// One name for a column, of all that it may have.
+/// Returns the canonical name of a column.
 fn column_name(table: Option<&Table>, name: &str) -> String {
     let is_key = table.is_some_and(|table| match table.get_column_by_name(name) {
         Some((_, column)) => column.is_rowid_alias(),
@@ -356,7 +358,7 @@ fn column_name(table: Option<&Table>, name: &str) -> String {
     if is_key { ROWID } else { name }.to_ascii_lowercase()
 }
 
-/// How many columns of an index, from its first on, find what is compared with the table's.
+/// Returns the number of leading columns of an index that can serve comparisons with the table's columns.
 fn usable(index: &Index, table: &Table) -> usize {
     let plain = index.columns.iter().take_while(|indexed| {
         let column = table.get_column_by_name(&indexed.name);
@@ -385,7 +387,7 @@ fn keys(table: &Table, schema: &Schema) -> Vec<Key> {
     std::iter::once(rowid).chain(indexes).collect()
 }
 
-/// What one run of a subquery comes to.
+/// Estimates one run of a subquery.
 fn estimate(query: &mut Select, push: &PushDown<'_>) -> Result<Estimate> {
     let mut all = Estimate::default();
     for one in properties::members(query) {

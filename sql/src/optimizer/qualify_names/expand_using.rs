@@ -1,4 +1,4 @@
-//! The tables of a FROM, and what joins them: USING and NATURAL become conditions that name both columns.
+//! Qualification of FROM clauses. USING and NATURAL become conditions on qualified columns.
 
 use limbo_core::schema::Table;
 use turso_parser::ast::{
@@ -27,7 +27,7 @@ impl Names<'_> {
             group.joins.append(&mut from.joins);
             *from = group;
         }
-        // The tables outside keep their names rather than those inside of subqueries.
+        // Outer tables are named first, so that they keep their names in preference to the tables of subqueries.
         let mut called = Vec::new();
         from_clause::tables(from, &mut |table| {
             let (SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias)) =
@@ -199,7 +199,8 @@ impl Names<'_> {
         }
     }
 
-    /// ON, USING, and the arguments of functions that are tables. They see all tables of the FROM; `at` counts these.
+    /// Qualifies ON, USING and the arguments of table-valued functions. All tables of the FROM clause are in their
+    /// scope; `at` counts the tables.
     fn conditions(&mut self, from: &mut FromClause, frame: &Frame<'_>, at: &mut usize) -> Result {
         let first = *at;
         self.arguments(&mut from.select, frame, at)?;

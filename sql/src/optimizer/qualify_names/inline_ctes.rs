@@ -1,4 +1,4 @@
-//! Tables that a WITH defines: a subquery wherever they are asked, or left where they stand.
+//! Inlining of common table expressions: each becomes a subquery at every reference, or is left in its WITH.
 
 use std::cell::{Cell, OnceCell};
 use std::collections::HashMap;
@@ -13,14 +13,14 @@ use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-/// How many subqueries may come of the tables that WITHs define.
+/// The maximum number of inlined copies in one statement.
 const MAX_COPIES: usize = 512;
 
-/// How often tables are named in a query, by their names in small letters.
+/// Counts the references to tables in a query, by lowercase name.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Mentions {
     counts: HashMap<String, usize>,
-    /// Names that a WITH further in gives to tables of its own, once for each such WITH around.
+    /// Names that are shadowed by an inner WITH, once for each such enclosing WITH.
     hidden: Vec<String>,
 }
 
@@ -77,7 +77,8 @@ impl Visitor for Mentions {
 }
 
 impl Names<'_> {
-    /// Takes note of the tables that a WITH defines. Those that stay are named and left in it. `around` is what its query says of them.
+    /// Registers the common table expressions of a WITH. Those that are not inlined are qualified and left in it.
+    /// `around` counts the references in its query.
     pub(super) fn define(
         &mut self,
         with: &mut Option<With>,
@@ -95,7 +96,7 @@ impl Names<'_> {
         for text in &mut ctes {
             inside.push(Mentions::within(&mut text.select, self.schema)?);
         }
-        // One that is asked by another is asked as often as that is built.
+        // A table that another one refers to is used as often as that one is built.
         let mut built = vec![1; ctes.len()];
         for (at, text) in ctes.iter_mut().enumerate().rev() {
             let name = &text.tbl_name;
@@ -105,7 +106,7 @@ impl Names<'_> {
             let uses = around.of(name) + of_others.sum::<usize>();
             let is_recursive = inside.get(at).is_some_and(|own| own.of(name) > 0);
             if uses == 0 {
-                // SQLite does not look at it, either.
+                // SQLite ignores an unused table too.
                 continue;
             }
             let stays = is_recursive
@@ -151,7 +152,7 @@ impl Names<'_> {
         Ok(())
     }
 
-    /// The query of a table that a WITH defines, and its columns.
+    /// Returns the qualified query of a common table expression, and its columns.
     pub(super) fn definition(
         &mut self,
         definition: &Definition,
@@ -168,7 +169,7 @@ impl Names<'_> {
         Ok((select, columns))
     }
 
-    /// The columns of a table that stays where a WITH defines it.
+    /// Returns the columns of a common table expression that is not inlined.
     pub(super) fn columns_of(
         &mut self,
         definition: &Definition,
@@ -177,7 +178,7 @@ impl Names<'_> {
         if let Some(columns) = definition.columns.get() {
             return Ok(columns.clone());
         }
-        // The first part says what they are. It cannot refer to itself.
+        // The first arm determines them. It cannot be recursive.
         let mut first = definition.text.select.clone();
         first.body.compounds.clear();
         first.order_by.clear();

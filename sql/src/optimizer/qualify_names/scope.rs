@@ -1,4 +1,5 @@
-//! What is in sight at one place of a statement, as it was called and as it is called now.
+//! Renaming scope: maps the names of a statement as they were written to their unique replacements. Unlike
+//! [`Scope`](crate::ast::scope::Scope), it fails on a name that is ambiguous or unknown.
 
 use std::cell::{Cell, OnceCell};
 
@@ -8,30 +9,30 @@ use super::ambiguous;
 use crate::ast::scope::is_rowid;
 use crate::ast::visit::Result;
 
-/// What is in sight at one place, as it was called, and how it is called now.
+/// The names that are in scope at one point, with their replacements.
 #[derive(Default)]
 pub(super) struct Frame<'a> {
     pub(super) outer: Option<&'a Frame<'a>>,
     pub(super) defined: Vec<Definition>,
     pub(super) sources: Vec<Source>,
-    /// The names that the result gives its columns.
+    /// The result aliases.
     pub(super) aliases: Vec<Alias>,
 }
 
 pub(super) struct Alias {
     pub(super) name: Name,
-    /// Which column it is, counted from 1.
+    /// The position of the column, starting at 1.
     pub(super) position: usize,
     pub(super) meaning: Expr,
 }
 
-/// A table that a WITH defines.
+/// A common table expression.
 pub(super) struct Definition {
     pub(super) text: CommonTableExpr,
-    /// What it is called now, if it stays where it is.
+    /// Its new name, if it is not inlined.
     pub(super) kept: Option<Name>,
     pub(super) columns: OnceCell<Vec<String>>,
-    /// It is being looked at; who comes to it again goes in a circle.
+    /// It is being processed; reaching it again indicates a cycle.
     pub(super) is_open: Cell<bool>,
 }
 
@@ -44,9 +45,9 @@ pub(super) struct Source {
 
 pub(super) struct Column {
     pub(super) name: String,
-    /// `*` shows it.
+    /// `*` includes it.
     pub(super) is_shown: bool,
-    /// USING or NATURAL has made it one with that of a table further left.
+    /// USING or NATURAL has merged it with a column of a table further left.
     pub(super) is_merged: bool,
 }
 
@@ -58,7 +59,7 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// A table that a WITH has defined, and what is in sight where it has.
+    /// Returns a common table expression, and the frame in which it is defined.
     pub(super) fn definition(&self, name: &str) -> Option<(&Definition, &Frame<'a>)> {
         let is_it = |one: &&Definition| one.text.tbl_name.as_str().eq_ignore_ascii_case(name);
         match self.defined.iter().find(is_it) {
@@ -67,7 +68,7 @@ impl<'a> Frame<'a> {
         }
     }
 
-    /// What a column's name means.
+    /// Resolves a column name to a qualified expression.
     pub(super) fn meaning(&self, table: Option<&Name>, column: &Name) -> Result<Expr> {
         let is_asked = |source: &&Source| {
             table.is_none_or(|table| source.was.as_str().eq_ignore_ascii_case(table.as_str()))

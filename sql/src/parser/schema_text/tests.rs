@@ -86,7 +86,7 @@ fn a_change_is_carried_over() {
     );
 }
 
-/// Protects: texts that end in the middle of something.
+/// Truncated input does not cause a panic.
 #[test]
 fn odd_texts_have_tokens_too() {
     for text in ["'", "\"a", "[", "/*", "--", "a''", "é'é", "''''"] {

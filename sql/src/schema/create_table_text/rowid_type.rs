@@ -1,12 +1,13 @@
-//! A primary key is the rowid exactly where it is in SQLite.
+//! Rowid aliases: a primary key is the rowid exactly when it is in SQLite.
 //!
 //! ```sql
 //! CREATE TABLE t(id INTEGER(11) PRIMARY KEY)      CREATE TABLE t(id "INTEGER" PRIMARY KEY)
 //! CREATE TABLE t(id INT(11) PRIMARY KEY)          CREATE TABLE t(id INTEGER PRIMARY KEY)
 //! ```
 //!
-//! SQLite ignores quotes around the type, and takes a type with a length for another one. The engine does the opposite in both cases,
-//! so the two would disagree on whether the key has an index. The stored spelling means the same to both.
+//! SQLite ignores quotes around the type, and treats a type with a length as a different type. The engine does the
+//! opposite in both cases, so the two would disagree on whether the key has an index. The stored spelling means the
+//! same to both.
 
 use super::{Edits, Part, TableText, Word};
 
@@ -29,7 +30,7 @@ pub(super) fn edit(table: &TableText<'_>, edits: &mut Edits) {
         .flat_map(Part::outer)
         .any(|word| word.is("strict"));
     if words.next().is_some_and(|next| next.is("(")) {
-        // A STRICT table is refused for the length, with the type as it was written.
+        // A STRICT table is rejected for the length, and the error has the type as it was written.
         if !is_strict {
             edits.replace(kind.start..kind.end(), "INT");
         }

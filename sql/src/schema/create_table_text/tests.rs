@@ -70,7 +70,7 @@ fn a_stored_column_is_kept_as_a_virtual_one() {
     ]);
 }
 
-/// The next statement of a script is found where the parser would find it; what is kept stays as it is if it is kept again.
+/// The next statement of a script starts where the parser would find it, and editing is idempotent.
 #[test]
 fn one_statement_is_taken() {
     let first = "CREATE TABLE t(a PRIMARY KEY) WITHOUT ROWID";
@@ -87,7 +87,7 @@ fn one_statement_is_taken() {
     );
 }
 
-/// Whatever is sent, nothing but an answer comes of it.
+/// No input causes a panic.
 #[test]
 fn any_text_is_read() {
     let text = r#"CREATE TABLE "a"(b 'c' [d] PRIMARY KEY, /* e */ f AS (g) STORED, é) WITHOUT ROWID, STRICT; -- h"#;
