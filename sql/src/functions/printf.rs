@@ -13,7 +13,7 @@ use limbo_core::{LimboError, Value, exec_printf_values};
 use crate::budget::{admit_value, check_interrupt};
 
 /// The largest width and precision that the engine supports.
-const MAX_BYTES: u64 = 1_000_000;
+const MAX_WIDTH: u64 = 1_000_000;
 
 /// Formats the string.
 pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
@@ -31,10 +31,10 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
     let made = exec_printf_values(format, &values.iter().collect::<Vec<_>>())?;
     // A string is truncated before the character that does not fit, which has at most four bytes.
     let may_be_cut =
-        matches!(&made, Value::Text(text) if text.as_str().len() as u64 + 4 > MAX_BYTES);
-    if may_be_cut && greatest > MAX_BYTES {
+        matches!(&made, Value::Text(text) if text.as_str().len() as u64 + 4 > MAX_WIDTH);
+    if may_be_cut && greatest > MAX_WIDTH {
         return Err(LimboError::ParseError(format!(
-            "printf() takes a width or precision of {MAX_BYTES} at most"
+            "printf() takes a width or precision of {MAX_WIDTH} at most"
         )));
     }
     Ok(made)

@@ -122,7 +122,7 @@ impl PushDown<'_> {
         }
         let known = properties::known(from, where_clause.as_deref());
         if known.contains(&nothing())
-            || Ranges::of(&known, self.tables, self.schema)?.make_empty(self.tables)
+            || Ranges::of(&known, self.tables, self.schema)?.is_contradictory(self.tables)
         {
             self.make_empty(from, where_clause);
             return Ok(false);

@@ -181,7 +181,7 @@ impl Ranges {
     }
 
     /// Whether the ranges are contradictory: a column must equal a number that another range excludes.
-    pub(crate) fn make_empty(&self, tables: &Tables) -> bool {
+    pub(crate) fn is_contradictory(&self, tables: &Tables) -> bool {
         self.0.iter().any(|range| {
             range.number(tables).is_some_and(|value| {
                 let mut others = self.about(&range.column);
