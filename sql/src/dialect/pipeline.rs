@@ -30,7 +30,7 @@ use crate::optimizer::{self, join_order_for_limit, prefer_filter_index, top_n_so
 use crate::parser::{balance_and_or, references_not_null};
 use crate::rule::RuleKind::{Check, Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::rule::{Rule, RuleInfo};
-use crate::schema::{autoincrement, create_table_text, stored_columns, without_rowid};
+use crate::schema::{autoincrement, create_table_text, without_rowid};
 use crate::workarounds::{
     blob_concat, case_affinity, cte_scope, expression_column_names, having_subquery,
     replace_index_entry, rowid_auto_index, upsert_replace_constraint,
@@ -385,12 +385,6 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
         apply: |it| replace_index_entry::rewrite(it.stmt, it.target),
-    },
-    Rule {
-        name: "add_stored_column",
-        kind: Check,
-        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
-        apply: |it| stored_columns::check(it.stmt),
     },
     Rule {
         name: "returning_generated_column",

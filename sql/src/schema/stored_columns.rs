@@ -9,12 +9,7 @@
 //! VIRTUAL, because rows hold no value for the column. An index on the column does hold values. As in SQLite, ALTER
 //! TABLE cannot add a STORED column.
 
-use turso_parser::ast::{AlterTable, AlterTableBody, ColumnConstraint, GeneratedColumnType, Stmt};
-
-use limbo_core::LimboError;
-
 use super::create_table_text::{Edits, TableText};
-use crate::ast::visit::Result;
 
 pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) {
     for column in &table.columns {
@@ -30,30 +25,4 @@ pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) {
             }
         }
     }
-}
-
-/// Rejects ALTER TABLE … ADD COLUMN for a STORED column.
-pub(crate) fn check(stmt: &Stmt) -> Result {
-    let Stmt::AlterTable(AlterTable {
-        body: AlterTableBody::AddColumn(column),
-        ..
-    }) = stmt
-    else {
-        return Ok(());
-    };
-    let is_stored = column.constraints.iter().any(|constraint| {
-        matches!(
-            constraint.constraint,
-            ColumnConstraint::Generated {
-                typ: Some(GeneratedColumnType::Stored),
-                ..
-            }
-        )
-    });
-    if is_stored {
-        return Err(LimboError::ParseError(
-            "cannot add a STORED column".to_owned(),
-        ));
-    }
-    Ok(())
 }
