@@ -72,7 +72,7 @@ mod tests {
     use crate::dialect::tests::check;
 
     #[test]
-    fn a_table_is_its_rows() {
+    fn in_table_becomes_a_subquery() {
         check(
             &["CREATE TABLE t(a)", "CREATE TABLE u(b)"],
             &[(

@@ -135,7 +135,7 @@ mod tests {
     use crate::dialect::tests::check;
 
     #[test]
-    fn a_name_in_an_expression_is_a_columns_first() {
+    fn columns_precede_aliases_in_expressions() {
         check(
             &["CREATE TABLE t(a, b)"],
             &[(

@@ -176,7 +176,7 @@ mod tests {
     use crate::dialect::tests::check;
 
     #[test]
-    fn names_of_a_result_are_known_further_in() {
+    fn aliases_are_inlined_in_subqueries() {
         check(
             &["CREATE TABLE t(a, b)", "CREATE TABLE u(x, b)"],
             &[

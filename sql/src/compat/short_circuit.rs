@@ -347,7 +347,7 @@ mod tests {
     use crate::dialect::tests::{check, database};
 
     #[test]
-    fn operands_are_taken_one_by_one() {
+    fn fallible_operands_are_guarded() {
         check(
             &["CREATE TABLE t(a, b)"],
             &[

@@ -53,7 +53,7 @@ pub(crate) fn check(schema: &[&str], pairs: &[(&str, &str)]) {
 }
 
 #[test]
-fn a_word_in_double_quotes_is_a_text_if_it_names_no_column() {
+fn a_double_quoted_word_is_a_string_unless_it_names_a_column() {
     check(
         &["CREATE TABLE t(a, b)"],
         &[
@@ -78,7 +78,7 @@ fn a_word_in_double_quotes_is_a_text_if_it_names_no_column() {
 }
 
 #[test]
-fn a_view_is_its_query() {
+fn views_are_expanded() {
     check(
         &[
             "CREATE TABLE t(a, b)",
@@ -101,7 +101,7 @@ fn a_view_is_its_query() {
 }
 
 #[test]
-fn a_column_beside_max_is_that_of_its_row() {
+fn bare_columns_come_from_the_row_of_the_maximum() {
     check(
         &["CREATE TABLE t(dev, at TEXT COLLATE NOCASE, v)"],
         &[
@@ -123,7 +123,7 @@ fn a_column_beside_max_is_that_of_its_row() {
 }
 
 #[test]
-fn a_rowid_is_called_by_its_column() {
+fn a_rowid_is_replaced_by_its_alias() {
     check(
         &[
             "CREATE TABLE a(id INTEGER PRIMARY KEY, b)",

@@ -255,7 +255,7 @@ mod tests {
 
     /// Clients can call the function with arbitrary blobs.
     #[test]
-    fn what_was_not_packed_has_no_value() {
+    fn arbitrary_blobs_unpack_safely() {
         let mut random = fastrand::Rng::with_seed(8);
         for _ in 0..50_000 {
             let length = random.usize(..40);

@@ -143,7 +143,7 @@ mod tests {
 
     /// A long string is never stored shorter than requested.
     #[test]
-    fn nothing_is_cut_short_in_silence() {
+    fn truncation_is_an_error() {
         for call in [
             "printf('%1000001s', 'x')",
             "FORMAT('%.*c', 3000000, 'x')",
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_whole_may_be_long() {
+    fn long_results_are_accepted() {
         for (call, wanted) in [
             ("printf('%.*c', 1000000, 'x')", "1000000"),
             ("printf('%.2000000s', 'abc')", "3"),

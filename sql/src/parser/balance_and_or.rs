@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn many_conditions_are_taken() {
+    fn long_chains_are_parsed() {
         let conditions = " OR (a = 1 AND b = 2)".repeat(999);
         let sql = format!("SELECT 1 WHERE 0{conditions} ; SELECT 2");
         assert!(SqliteDialect.parse(&sql).is_err());

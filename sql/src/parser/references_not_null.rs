@@ -80,7 +80,7 @@ mod tests {
     use crate::dialect::tests::check;
 
     #[test]
-    fn what_holds_anyway_is_spelled_out() {
+    fn not_deferrable_is_inserted() {
         check(
             &["CREATE TABLE p(id INTEGER PRIMARY KEY)"],
             &[

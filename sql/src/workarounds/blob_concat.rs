@@ -145,7 +145,7 @@ mod tests {
     use crate::dialect::tests::check;
 
     #[test]
-    fn two_blobs_make_a_text() {
+    fn two_blobs_concatenate_to_a_string() {
         check(
             &["CREATE TABLE t(a, b BLOB, c TEXT)"],
             &[

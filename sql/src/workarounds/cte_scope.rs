@@ -196,7 +196,7 @@ mod tests {
     use crate::dialect::tests::check;
 
     #[test]
-    fn queries_in_on_bring_their_tables_along() {
+    fn subqueries_in_on_get_copies_of_ctes() {
         check(
             &["CREATE TABLE a(x)", "CREATE TABLE b(y)"],
             &[

@@ -135,7 +135,7 @@ mod tests {
     use crate::dialect::tests::check;
 
     #[test]
-    fn groups_are_made_before_queries_ask_for_them() {
+    fn aggregation_moves_into_a_subquery() {
         check(
             &["CREATE TABLE t(a, b)", "CREATE TABLE u(c)"],
             &[

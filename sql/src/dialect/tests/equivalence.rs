@@ -60,7 +60,7 @@ fn has(statement: &Statement, productions: &[Production]) -> bool {
 
 /// Rewriting a statement does not change its rows.
 #[test]
-fn a_statement_says_what_it_is_rewritten_to() {
+fn rewriting_preserves_results() {
     let mut compared = [0; 3];
     for seed in 0..CLIENTS {
         let connection = database(&[]);
@@ -110,7 +110,7 @@ fn a_statement_says_what_it_is_rewritten_to() {
 
 /// The same for views on views, where the optimizer changes the most.
 #[test]
-fn a_query_over_views_says_the_same_apart() {
+fn optimizing_queries_over_views_preserves_results() {
     let mut compared = [0; 4];
     for seed in 0..VIEWERS {
         let connection = database(&[]);

@@ -15,7 +15,7 @@ const TABLES: [&str; 5] = [
 
 /// A query on a view uses the indexes of the view's tables.
 #[test]
-fn a_subquery_is_joined_into_the_query_around() {
+fn subqueries_are_flattened() {
     check(
         &TABLES,
         &[
@@ -37,7 +37,7 @@ fn a_subquery_is_joined_into_the_query_around() {
 
 /// A subquery is not flattened if that would change the rows.
 #[test]
-fn a_subquery_stays_where_it_makes_a_difference() {
+fn subqueries_are_kept_if_flattening_changes_rows() {
     let connection = database(&TABLES);
     for sql in [
         "SELECT a FROM (SELECT a FROM t LIMIT 3) WHERE a = 1",
@@ -56,7 +56,7 @@ fn a_subquery_stays_where_it_makes_a_difference() {
 
 /// A condition on a table reaches the subqueries that are joined to it or nested in it.
 #[test]
-fn what_is_known_of_a_column_is_known_of_its_equals() {
+fn conditions_propagate_through_equalities() {
     check(
         &TABLES,
         &[
@@ -76,7 +76,7 @@ fn what_is_known_of_a_column_is_known_of_its_equals() {
 
 /// A view on the right side of a LEFT JOIN is not computed in full for a single row.
 #[test]
-fn a_left_join_asks_for_what_belongs_to_a_row() {
+fn left_joined_subqueries_become_lateral() {
     check(
         &TABLES,
         &[
@@ -106,7 +106,7 @@ fn a_left_join_asks_for_what_belongs_to_a_row() {
 
 /// A condition is pushed down only where it compares in the same way, and then a union is not computed in full.
 #[test]
-fn a_condition_goes_where_it_compares_alike() {
+fn pushdown_requires_the_same_affinity() {
     check(
         &TABLES,
         &[
@@ -152,7 +152,7 @@ fn a_condition_goes_where_it_compares_alike() {
 
 /// A condition of one arm of a compound query does not filter the rows of another.
 #[test]
-fn a_part_of_a_compound_knows_nothing_of_the_others() {
+fn conditions_do_not_cross_compound_arms() {
     let connection = database(&TABLES);
     let words = rewritten(
         &connection,

@@ -83,7 +83,7 @@ fn a_view_is_built_once() {
 
 /// The optimizer keeps an order that the client specifies, and defers to indexes that only the engine can use.
 #[test]
-fn others_have_their_say_in_the_order() {
+fn explicit_order_and_special_indexes_are_respected() {
     let connection = database(&SCHEMA);
     let around = |join: &str| {
         rewritten(
@@ -104,7 +104,7 @@ fn others_have_their_say_in_the_order() {
 
 /// The unused joins of a wide view are removed, unless they duplicate rows.
 #[test]
-fn a_left_join_goes_only_if_it_makes_no_difference() {
+fn only_unused_left_joins_are_eliminated() {
     let connection = database(&SCHEMA);
     for (on, rest, stays) in [
         ("m.id = f.up", "", false),
@@ -217,7 +217,7 @@ impl Mixed {
 
 /// Optimization preserves rows that depend on affinity and collation.
 #[test]
-fn columns_of_all_kinds_are_joined_as_they_are_apart() {
+fn optimization_respects_affinity_and_collation() {
     for seed in 0..40 {
         let mut mixed = Mixed(Rng::with_seed(seed));
         let connection = mixed.database();

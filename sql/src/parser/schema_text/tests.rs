@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn a_text_is_kept_from_its_name_on() {
+fn text_is_stored_from_the_name_on() {
     for (written, text) in [
         ("create table t(a int);", "CREATE TABLE t(a int)"),
         (
@@ -39,7 +39,7 @@ fn a_text_is_kept_from_its_name_on() {
 }
 
 #[test]
-fn columns_are_added_and_taken_out() {
+fn columns_are_added_and_removed() {
     let text = "CREATE TABLE t(a INT CHECK (a IN (1, 2)), [b c] DECIMAL (8, 2) ,\n c, CONSTRAINT x CHECK (c))";
     let columns = Columns::of(text).unwrap();
     let with = "CREATE TABLE t(a INT CHECK (a IN (1, 2)), [b c] DECIMAL (8, 2) ,\n c, d INT, CONSTRAINT x CHECK (c))";
@@ -54,7 +54,7 @@ fn columns_are_added_and_taken_out() {
 }
 
 #[test]
-fn a_query_makes_columns() {
+fn create_table_as_lists_columns() {
     let engines = "CREATE TABLE k(id INT,\"1+1\",\"t t\",City TEXT)";
     assert_eq!(of_query("k", engines).as_deref(), Some(engines));
     let long =
@@ -63,7 +63,7 @@ fn a_query_makes_columns() {
 }
 
 #[test]
-fn a_change_is_carried_over() {
+fn an_edit_is_applied_to_the_written_text() {
     let is_other = |old: &Lexeme<'_>, new: &Lexeme<'_>| old.text != new.text;
     let changed = carried(
         "SELECT  T.a,'t' FROM [t]\"x\" -- t",
@@ -88,7 +88,7 @@ fn a_change_is_carried_over() {
 
 /// Truncated input does not cause a panic.
 #[test]
-fn odd_texts_have_tokens_too() {
+fn truncated_text_does_not_panic() {
     for text in ["'", "\"a", "[", "/*", "--", "a''", "é'é", "''''"] {
         for token in Scanner::new(text) {
             let _ = token.value();

@@ -36,7 +36,7 @@ fn a_table_without_rowid_is_kept_as_an_ordinary_one() {
 }
 
 #[test]
-fn what_cannot_be_without_rowid_is_refused() {
+fn invalid_without_rowid_tables_are_rejected() {
     for (sent, said) in [
         (
             "CREATE TABLE t(a) WITHOUT ROWID",
@@ -72,7 +72,7 @@ fn a_stored_column_is_kept_as_a_virtual_one() {
 
 /// The next statement of a script starts where the parser would find it, and editing is idempotent.
 #[test]
-fn one_statement_is_taken() {
+fn only_the_first_statement_is_edited() {
     let first = "CREATE TABLE t(a PRIMARY KEY) WITHOUT ROWID";
     let script = format!("{first}; ; -- and\n SELECT ';'");
     let taken = kept(&script).unwrap().unwrap();
@@ -89,7 +89,7 @@ fn one_statement_is_taken() {
 
 /// No input causes a panic.
 #[test]
-fn any_text_is_read() {
+fn arbitrary_text_does_not_panic() {
     let text = r#"CREATE TABLE "a"(b 'c' [d] PRIMARY KEY, /* e */ f AS (g) STORED, é) WITHOUT ROWID, STRICT; -- h"#;
     for (start, _) in text.char_indices() {
         for (end, _) in text.char_indices().filter(|(end, _)| *end >= start) {
