@@ -12,6 +12,7 @@ use limbo_core::{Connection, LimboError, Value};
 
 use super::{database, rewritten, set_optimizer};
 use crate::dialect::SessionContext;
+use crate::optimizer;
 
 const CLIENTS: u64 = 16;
 const STEPS: usize = 60;
@@ -108,10 +109,12 @@ fn rewriting_preserves_results() {
     assert!(compared.iter().all(|times| *times > 100), "{compared:?}");
 }
 
-/// The same for views on views, where the optimizer changes the most.
+/// The same for views on views, where the optimizer changes the most. Each query also runs without one of its rules.
 #[test]
 fn optimizing_queries_over_views_preserves_results() {
     let mut compared = [0; 4];
+    let rules: Vec<&str> = optimizer::rules().map(|rule| rule.name).collect();
+    let mut rules = rules.into_iter().cycle();
     for seed in 0..VIEWERS {
         let connection = database(&[]);
         let client = SessionContext::new(Arc::clone(&connection), Arc::default());
@@ -141,6 +144,11 @@ fn optimizing_queries_over_views_preserves_results() {
             set_optimizer(&client, true);
             assert!(together.is_some(), "seed {seed}, {words}");
             assert_eq!(together, apart, "seed {seed}, {}: {words}", query.sql);
+            let rule = rules.next().unwrap();
+            client.trace_rules(&[rule]).unwrap();
+            let without = shown(understood(&query.sql), query.ordered);
+            client.trace_rules(&[]).unwrap();
+            assert_eq!(without, apart, "seed {seed}, without {rule}: {}", query.sql);
         }
     }
     assert!(compared.iter().all(|times| *times > 20), "{compared:?}");
