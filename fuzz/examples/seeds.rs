@@ -8,14 +8,14 @@ use std::fs;
 use std::path::Path;
 
 use bytes::Bytes;
-use ferrolite_backup::{Cluster, End, Snapshot, Stretch, Time};
+use ferrolite_backup::{Cluster, End, LogRange, Snapshot, Time};
 use ferrolite_consensus::message::codec::encode;
 use ferrolite_consensus::{
     AppendOutcome, Body, Configuration, Entry, EntryKind, HardState, Member, Message, Position,
     Role, SnapshotMeta,
 };
 use ferrolite_wal::frames::{Base, ENCODING_WHOLE, PartWriter, Previous, TransactionId};
-use ferrolite_wal::view::FramePlace;
+use ferrolite_wal::view::FrameLocation;
 use ferrolite_wire::{Header, RowsEncoder, ValueRef};
 
 // With this feature, libFuzzer is linked and requires an entry point, which is never called here.
@@ -64,7 +64,7 @@ fn backup() -> Outcome {
         names.extend(end.all_parts().map(|part| part.to_string()));
         names.push(end.to_string());
         for first in [1, 11, 21, 31, 51] {
-            let stretch = Stretch {
+            let stretch = LogRange {
                 cluster,
                 first,
                 last: first + 9,
@@ -304,7 +304,7 @@ fn frames() -> Outcome {
     seed("wal_frames", "abandoned", &writer()?.abandon())?;
     // A delta with a few changed bytes against a base in the previous entry.
     let base = Base {
-        place: FramePlace {
+        place: FrameLocation {
             index: 1,
             offset: 55,
             len: 512,

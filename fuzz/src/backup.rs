@@ -1,8 +1,8 @@
 //! Fuzz targets for backups: modified objects and arbitrary bucket listings.
 
 use ferrolite_backup::{
-    Catalogue, Cluster, Codec, End, Entry, Name, Object, Part, Piece, Snapshot, Stretch, Summary,
-    Target, Time,
+    Catalogue, Cluster, Codec, EncodedObject, End, Entry, LogRange, Name, Object, Part, Snapshot,
+    Summary, Target, Time,
 };
 
 use crate::Target as Function;
@@ -49,7 +49,7 @@ pub fn backup_object(data: &[u8]) {
     };
     match kind % 3 {
         0 => {
-            let name = Stretch {
+            let name = LogRange {
                 cluster: CLUSTER,
                 first: 5,
                 last: 5,
@@ -93,7 +93,7 @@ pub fn backup_object(data: &[u8]) {
 }
 
 /// Returns the bytes unchanged, after a valid header, or after a valid header as one block with a valid checksum.
-fn forged(piece: &Piece, forgery: u8, bytes: &[u8]) -> Vec<u8> {
+fn forged(piece: &EncodedObject, forgery: u8, bytes: &[u8]) -> Vec<u8> {
     let header = piece.bytes.get(..44 + piece.name.len() + 4);
     let header = header.expect("every object has one");
     match forgery % 4 {

@@ -92,7 +92,7 @@ pub enum Error {
     Backup(#[from] ferrolite_backup::Error),
     /// The backup does not cover the requested point in time.
     #[error(transparent)]
-    NotInBackup(#[from] ferrolite_backup::Refusal),
+    NotInBackup(#[from] ferrolite_backup::PlanError),
     /// The backup mixes objects of two histories, so the requested state never existed.
     #[error(transparent)]
     BackupConflict(#[from] Box<ferrolite_backup::Conflict>),
@@ -184,8 +184,8 @@ impl Error {
     /// Whether a page of a database file is corrupt.
     pub(crate) fn is_rot(&self) -> bool {
         match self {
-            Self::Pages(error) => error.is_rot(),
-            Self::Io { source, .. } => ferrolite_pager::Rot::of(source).is_some(),
+            Self::Pages(error) => error.is_corrupt_page(),
+            Self::Io { source, .. } => ferrolite_pager::CorruptPage::of(source).is_some(),
             _ => false,
         }
     }

@@ -79,7 +79,7 @@ impl PeerMessage {
     /// Encodes the message in two parts. The second may be large, and is not copied.
     pub(crate) fn encode(&self) -> (Bytes, Bytes) {
         match self {
-            Self::Consensus(message) => codec::encode_in_two(message),
+            Self::Consensus(message) => codec::encode_vectored(message),
             Self::Page(message) => (message.encode(), Bytes::new()),
             Self::History(message) => (message.encode(), Bytes::new()),
             Self::Freshness(message) => (message.encode(), Bytes::new()),

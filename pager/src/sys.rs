@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 
-use ferrolite_wal::backend::once_there_is_a_descriptor;
+use ferrolite_wal::backend::wait_for_descriptor;
 
 /// Reads at `offset` without moving the file cursor. The read may be short.
 pub(crate) fn read_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<usize> {
@@ -36,5 +36,5 @@ pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
 
 /// Makes the entries of a directory durable.
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
-    once_there_is_a_descriptor(|| File::open(path))?.sync_all()
+    wait_for_descriptor(|| File::open(path))?.sync_all()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
-use ferrolite_pager::changes::{Changes, Known, State, Transaction, When};
+use ferrolite_pager::changes::{ChangeCache, Changes, State, Transaction, When};
 use ferrolite_pager::content::{Content, Kind};
 use ferrolite_pager::validate;
 
@@ -69,7 +69,7 @@ pub fn pager_changes(data: &[u8]) {
         after: &new,
         changed: &changed,
     };
-    let changes = match Changes::new(transaction, &mut Known::default()) {
+    let changes = match Changes::new(transaction, &mut ChangeCache::default()) {
         Ok(changes) => changes,
         Err(error) => {
             assert!(!is_sound, "{error}");

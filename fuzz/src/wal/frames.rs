@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ferrolite_wal::frames::{
-    Assembler, Base, Committed, ENCODING_DIFFERENCE, ENCODING_WHOLE, MAX_DEPTH, Part, PartHeader,
+    Assembler, Base, Committed, ENCODING_DELTA, ENCODING_WHOLE, MAX_DEPTH, Part, PartHeader,
     PartWriter, Previous, TransactionId,
 };
-use ferrolite_wal::view::FramePlace;
+use ferrolite_wal::view::FrameLocation;
 
 use crate::tape::Tape;
 
@@ -121,11 +121,8 @@ fn write_parts(tape: &mut Tape<'_>) {
             .push_image(page_no, &page, previous)
             .expect("it is a page");
         assert_eq!(placed.part as usize, parts.len());
-        assert_eq!(
-            u8::from(placed.encoding == ENCODING_DIFFERENCE),
-            placed.depth
-        );
-        if placed.encoding == ENCODING_DIFFERENCE {
+        assert_eq!(u8::from(placed.encoding == ENCODING_DELTA), placed.depth);
+        if placed.encoding == ENCODING_DELTA {
             assert!(leans && placed.part == 0);
             bases.insert(pages.len(), before);
         }
@@ -226,7 +223,7 @@ fn noise(seed: u32) -> impl Iterator<Item = u8> {
 /// Returns a base image in entry 1.
 fn base(image: &[u8]) -> Base<'_> {
     Base {
-        place: FramePlace {
+        place: FrameLocation {
             index: 1,
             offset: 52,
             len: 512,

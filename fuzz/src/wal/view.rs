@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ferrolite_wal::backend::{Backend, MemBackend};
 use ferrolite_wal::view::{
-    FRAME_HEADER_BYTES, FramePlace, PageSource, ViewError, WAL_HEADER_BYTES, WalView,
+    FRAME_HEADER_BYTES, FrameLocation, PageSource, ViewError, WAL_HEADER_BYTES, WalView,
 };
 use parking_lot::Mutex;
 
@@ -196,7 +196,7 @@ fn take(view: &WalView, model: &mut Model) {
 fn bind(view: &WalView, model: &mut Model, disk: &Disk, last: usize, index: u8) {
     let mut places = Vec::new();
     for nth in 1..=last {
-        let place = FramePlace {
+        let place = FrameLocation {
             index: u64::from(index),
             offset: u32::try_from(nth).expect("few frames"),
             len: 0,
@@ -214,7 +214,7 @@ fn bind(view: &WalView, model: &mut Model, disk: &Disk, last: usize, index: u8) 
     // Frame numbers start at 1, so this binding is invalid.
     places.push((
         0,
-        FramePlace {
+        FrameLocation {
             index: 0,
             offset: 0,
             len: 0,
@@ -241,7 +241,7 @@ impl Disk {
         act(&mut self.pages.lock())
     }
 
-    fn keep(&self, place: FramePlace, page: &[u8]) {
+    fn keep(&self, place: FrameLocation, page: &[u8]) {
         self.with(|pages| pages.log.insert((place.index, place.offset), page.to_vec()));
     }
 
@@ -261,7 +261,7 @@ fn copy(page: Option<Vec<u8>>, to: &mut [u8]) -> io::Result<()> {
 }
 
 impl PageSource for Disk {
-    fn read_from_log(&self, _: u32, place: FramePlace, page: &mut [u8]) -> io::Result<()> {
+    fn read_from_log(&self, _: u32, place: FrameLocation, page: &mut [u8]) -> io::Result<()> {
         let found = self.with(|pages| pages.log.get(&(place.index, place.offset)).cloned());
         copy(found, page)
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use ferrolite_backup::{Codec, Entry, Link, MAX_ENTRIES, Origin, Piece, Stretch, Time};
+use ferrolite_backup::{Codec, EncodedObject, Entry, Link, LogRange, MAX_ENTRIES, Origin, Time};
 use ferrolite_consensus::{EntryKind, Index, Term};
 use ferrolite_wal::Record;
 use ferrolite_wal::frames::PartHeader;
@@ -72,8 +72,8 @@ pub(super) enum Times {
 /// Entries that are uploaded together.
 #[derive(Debug)]
 pub(super) struct Batch {
-    pub(super) piece: Piece,
-    pub(super) name: Stretch,
+    pub(super) piece: EncodedObject,
+    pub(super) name: LogRange,
     /// The links before and after the last entry.
     pub(super) before_last: Link,
     pub(super) end: Link,
@@ -112,7 +112,7 @@ impl Request {
         let before_last = others.iter().fold(follows, Link::then);
         Ok(Some(Batch {
             piece: piece.map_err(|error| error.to_string())?,
-            name: Stretch {
+            name: LogRange {
                 cluster,
                 first: before + 1,
                 last: last.index,

@@ -6,7 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use ferrolite_backup::{Cluster, Codec, Entry, History, LogObject, Stretch};
+use ferrolite_backup::{Cluster, Codec, Entry, History, LogObject, LogRange};
 use ferrolite_consensus::{EntryKind, Index};
 use ferrolite_wal::Log;
 
@@ -73,7 +73,7 @@ impl Shipper {
         &self,
         codec: &Arc<Codec>,
         history: History,
-        name: Stretch,
+        name: LogRange,
     ) -> Result<Option<LogObject>, String> {
         let bytes = self.bucket.get(&history.key(&name)).await;
         let codec = Arc::clone(codec);
@@ -119,7 +119,7 @@ impl Shipper {
     pub(super) async fn compare_writer(
         &self,
         history: History,
-        name: Stretch,
+        name: LogRange,
         object: &LogObject,
     ) -> Verdict {
         if object.origin.writer != self.handle.store.incarnation() {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use ferrolite_backup::{Archive, Catalogue, Cluster, Codec, History, Stretch};
+use ferrolite_backup::{Archive, Catalogue, Cluster, Codec, History, LogRange};
 
 use super::compare::{Fork, Verdict};
 use super::shipper::{Chain, Shipper};
@@ -84,7 +84,7 @@ impl Shipper {
         if last > committed {
             return Ok(Verdict::Forked(Fork::Ahead(committed + 1)));
         }
-        let mut log: Vec<Stretch> = archive.stretches().collect();
+        let mut log: Vec<LogRange> = archive.log_ranges().collect();
         log.sort_unstable_by_key(|name| Reverse((name.last, *name)));
         let (mut by_log, mut by_writer) = (Verdict::Unknown, None);
         // Objects that end before this entry add no evidence.
@@ -136,7 +136,9 @@ impl Shipper {
         // Only a snapshot that the chain ties to the compared entries is a safe base for an incremental one.
         let has_gap = archive.last_index() > Some(frontier.through);
         chain.needs_full_snapshot = has_gap || super::summary::link(&summary).is_none();
-        let ending = archive.stretches().filter(|it| it.last == frontier.through);
+        let ending = archive
+            .log_ranges()
+            .filter(|it| it.last == frontier.through);
         if let Some(name) = ending.max() {
             let Some(object) = self.read_object(codec, history, name).await? else {
                 return Ok(Chain::default());

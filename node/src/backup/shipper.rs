@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_backup::{
-    Bucket, Cluster, Codec, Config, Frontier, History, Link, Piece, Snapshot, Time,
+    Bucket, Cluster, Codec, Config, EncodedObject, Frontier, History, Link, Snapshot, Time,
 };
 use ferrolite_consensus::{ClusterId, Index};
 use parking_lot::{Mutex, MutexGuard};
@@ -311,7 +311,7 @@ impl Shipper {
     }
 
     /// Uploads an object, retrying indefinitely.
-    pub(super) async fn put(&self, leading: &LeaderState, piece: Piece) {
+    pub(super) async fn put(&self, leading: &LeaderState, piece: EncodedObject) {
         let (name, bytes) = (leading.history.key(&piece.name), piece.bytes);
         let put = || self.bucket.put(&name, bytes.clone());
         let len = bytes.len() as u64;

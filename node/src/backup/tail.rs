@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use ferrolite_backup::{Archive, Catalogue, Link, Name, Stretch};
+use ferrolite_backup::{Archive, Catalogue, Link, LogRange, Name};
 use ferrolite_consensus::Index;
 use tokio::time::Instant;
 
@@ -24,7 +24,7 @@ const SLOW_CHECK_SPACING: u32 = 4;
 /// A log object that this leader has uploaded.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Upload {
-    pub(super) name: Stretch,
+    pub(super) name: LogRange,
     pub(super) bytes: u64,
     pub(super) end: Link,
 }
@@ -35,7 +35,7 @@ pub(super) struct Tail {
     /// Objects that begin at this index or later are listed.
     from: Index,
     /// The listed objects that were already compared, or uploaded by this leader.
-    known: BTreeSet<Stretch>,
+    known: BTreeSet<LogRange>,
     last: Option<Upload>,
     unconfirmed: Vec<Upload>,
     /// Optional checks are skipped until then.
@@ -45,10 +45,10 @@ pub(super) struct Tail {
 impl Tail {
     /// Starts at the end of a history that was just compared.
     pub(super) fn after(archive: &Archive) -> Self {
-        let from = archive.stretches().map(|it| it.first).max().unwrap_or(0);
+        let from = archive.log_ranges().map(|it| it.first).max().unwrap_or(0);
         Self {
             from,
-            known: archive.stretches().filter(|it| it.first == from).collect(),
+            known: archive.log_ranges().filter(|it| it.first == from).collect(),
             ..Self::default()
         }
     }
@@ -66,7 +66,7 @@ impl Tail {
     }
 
     /// A check that started with the state `before` found no fork among the objects `listed`.
-    fn confirm(&mut self, before: &Self, listed: Vec<Stretch>) {
+    fn confirm(&mut self, before: &Self, listed: Vec<LogRange>) {
         let is_confirmed = |name| before.unconfirmed.iter().any(|it| it.name == name);
         self.unconfirmed.retain(|it| !is_confirmed(it.name));
         self.from = self.from.max(before.last.map_or(0, |it| it.name.first));
@@ -100,7 +100,7 @@ impl Shipper {
         let catalogue = Catalogue::log_from(&*self.bucket, cluster, history, before.from).await;
         let catalogue = catalogue.map_err(|error| error.to_string())?;
         let archive = catalogue.history(cluster, history);
-        let listed: Vec<Stretch> = archive.into_iter().flat_map(Archive::stretches).collect();
+        let listed: Vec<LogRange> = archive.into_iter().flat_map(Archive::log_ranges).collect();
         let mut foreign = listed.clone();
         foreign.retain(|name| !before.known.contains(name));
         if let Some(own) = before.last {
@@ -138,7 +138,7 @@ impl Shipper {
     async fn compare_foreign(
         &self,
         leading: &LeaderState,
-        name: Stretch,
+        name: LogRange,
     ) -> Result<Verdict, String> {
         let committed = self.committed_for(name.last).await?;
         let object = self

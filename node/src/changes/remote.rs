@@ -147,7 +147,7 @@ pub(crate) async fn serve(handle: Handle, mut visitor: Inbound) {
     let Err(failure) = send_feed(&handle, &mut visitor).await;
     log::debug!(peer = visitor.announced.0, reason = failure.message; "the change feed for a peer ended");
     if send(&visitor.socket, &failure.response()).await.is_ok() {
-        drop(visitor.socket.part().await);
+        drop(visitor.socket.lingering_close().await);
     }
 }
 

@@ -221,7 +221,7 @@ impl LiveDatabase {
             "transactions of {} are on their way to a quorum",
             self.name
         );
-        let over = self.sql.start_over(lock)?;
+        let over = self.sql.restart_wal(lock)?;
         if over {
             let mut unwritten = self.unwritten.lock();
             unwritten.pending.clear();

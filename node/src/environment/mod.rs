@@ -13,7 +13,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_pager::Directory;
-use ferrolite_sql::Surroundings;
 use ferrolite_wal::backend::{Backend, DirBackend};
 use tokio::time::Instant;
 
@@ -39,7 +38,7 @@ pub(crate) struct Environment {
 
 /// The source of time and random numbers for SQL.
 #[derive(Clone)]
-pub(crate) struct Engine(pub(crate) Arc<dyn Surroundings>);
+pub(crate) struct Engine(pub(crate) Arc<dyn ferrolite_sql::Environment>);
 
 impl fmt::Debug for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -99,7 +99,7 @@ impl Inbox {
     pub(super) async fn next_soon(&mut self) -> Option<Received> {
         if self.waiting.is_empty() && !self.ended {
             // Any bytes that arrive are added to the buffer.
-            self.socket.look_out(&mut self.buffer);
+            self.socket.busy_poll(&mut self.buffer);
         }
         self.next().await
     }

@@ -38,7 +38,7 @@ impl Output {
 
     /// Closes the connection without losing the last message to a reset.
     pub(super) async fn part(&self) -> std::io::Result<()> {
-        self.socket.part().await
+        self.socket.lingering_close().await
     }
 
     pub(super) fn push(&mut self, response: &Response) -> Result<(), Failure> {

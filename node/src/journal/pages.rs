@@ -14,7 +14,7 @@ use ferrolite_consensus::{EntryKind, Index};
 use ferrolite_pager::PageFile;
 use ferrolite_sql::rows::{Reader, State};
 use ferrolite_wal::frames::{self, Assembler, Committed, Frame, Part, PartHeader};
-use ferrolite_wal::view::FramePlace;
+use ferrolite_wal::view::FrameLocation;
 
 use crate::error::Error;
 use crate::storage::deletion;
@@ -38,7 +38,7 @@ pub(super) struct Tracked {
     /// The size in pages.
     size: u32,
     /// The last images of pages in the log since the checkpoint mark, each with the entry that committed it.
-    places: BTreeMap<u32, (FramePlace, Index)>,
+    places: BTreeMap<u32, (FrameLocation, Index)>,
     /// The checkpoint mark when it was last checked.
     done: Index,
     /// The entry that committed its last transaction since the mark; 0 if there is none.
@@ -84,13 +84,13 @@ enum Written {
     /// The frame is already in memory.
     Frame(Frame),
     /// The location of a frame of a large transaction.
-    Place(FramePlace),
+    Place(FrameLocation),
 }
 
 impl Written {
-    fn place(&self, index: Index) -> FramePlace {
+    fn place(&self, index: Index) -> FrameLocation {
         match self {
-            Self::Frame(frame) => frame.place(index),
+            Self::Frame(frame) => frame.location(index),
             Self::Place(place) => *place,
         }
     }
@@ -110,14 +110,14 @@ impl Changed {
         for earlier in &committed.earlier {
             let part = Part::decode(store.log.entry(*earlier)?.payload)?;
             for frame in part.frames() {
-                let place = Written::Place(frame.place(*earlier));
+                let place = Written::Place(frame.location(*earlier));
                 frames.insert(frame.page_no(), (*earlier, place));
             }
         }
         for frame in last.frames() {
             let written = match committed.earlier.is_empty() {
                 true => Written::Frame(frame.clone()),
-                false => Written::Place(frame.place(index)),
+                false => Written::Place(frame.location(index)),
             };
             frames.insert(frame.page_no(), (index, written));
         }
@@ -362,12 +362,12 @@ impl After<'_> {
             }
         };
         let last = tracked.places.get(&number).map(|(place, _)| *place);
-        if let Some(difference) = frame.difference(page_size)?
+        if let Some(difference) = frame.delta(page_size)?
             && last.is_some()
             && difference.base(index) == last
         {
             let mut page = tracked.page(store, number)?.to_vec();
-            frame.change(&mut page)?;
+            frame.apply_delta(&mut page)?;
             return Ok(page.into());
         }
         Ok(frames::resolve(&store.log, index, frame, page_size)?.into())

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_socket::Socket;
 use ferrolite_tls::rustls::ServerConnection;
-use ferrolite_tls::{Details, NO_TLS, Opening, explain};
+use ferrolite_tls::{Details, DetectedProtocol, NO_TLS, explain};
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
@@ -46,7 +46,7 @@ pub(super) async fn admit(
         return Ok(None);
     }
     let [first] = first;
-    let is_tls = Opening::of(first) == Opening::Tls;
+    let is_tls = DetectedProtocol::of(first) == DetectedProtocol::Tls;
     let caller = Caller {
         certificate: None,
         may_be_node: false,
@@ -57,7 +57,7 @@ pub(super) async fn admit(
         let socket = Socket::new(stream);
         if is_tls {
             socket.write_all(&NO_TLS).await?;
-            socket.part().await?;
+            socket.lingering_close().await?;
             return Ok(None);
         }
         return Ok(Some(Accepted {
@@ -85,7 +85,7 @@ pub(super) async fn admit(
         Ok(Ok(())) => {}
         Ok(Err(error)) => {
             // Deliver the TLS alert, which gives the reason.
-            socket.part().await?;
+            socket.lingering_close().await?;
             return Err(match explain(&error) {
                 Some(words) => io::Error::new(error.kind(), words),
                 None => error,

@@ -23,7 +23,7 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use ferrolite_consensus::NodeId;
 use ferrolite_socket::Socket;
-use ferrolite_tls::Opening;
+use ferrolite_tls::DetectedProtocol;
 use ferrolite_wal::backend::is_out_of_descriptors;
 use ferrolite_wire::{
     ErrorCode, Header, Progress, Request, Response, Version, WORD_BYTES, decode_request,
@@ -223,8 +223,8 @@ impl Services {
         if !fill(&socket, &mut received, 1, time_limit, late.as_mut()).await? {
             return Ok(());
         }
-        let begins = received.first().copied().map(Opening::of);
-        if protocols == Protocols::Http || begins == Some(Opening::Http) {
+        let begins = received.first().copied().map(DetectedProtocol::of);
+        if protocols == Protocols::Http || begins == Some(DetectedProtocol::Http) {
             match refusal {
                 Some(reason) => {
                     while !received.contains(&b'\n') && received.len() < PROBE_BYTES {
@@ -237,7 +237,7 @@ impl Services {
                         return reject_http(&socket, reason).await;
                     };
                     socket.write_all(answer).await?;
-                    return socket.part().await;
+                    return socket.lingering_close().await;
                 }
                 None => {
                     drop(late);
@@ -375,7 +375,7 @@ async fn reject(socket: &Socket, reason: &str) -> io::Result<()> {
         .encode(&mut answer)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
     socket.write_all(&answer).await?;
-    socket.part().await
+    socket.lingering_close().await
 }
 
 /// Like [`reject`], for HTTP.
@@ -385,5 +385,5 @@ async fn reject_http(socket: &Socket, reason: &str) -> io::Result<()> {
         reason.len() + 1
     );
     socket.write_all(answer.as_bytes()).await?;
-    socket.part().await
+    socket.lingering_close().await
 }

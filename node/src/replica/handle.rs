@@ -223,12 +223,12 @@ impl Handle {
         };
         let database = self.registry.get_or_open(name, &admission, || {
             let sql = self.store.open_engine(name)?;
-            sql.write_small_names(!self.all_know_names());
-            changed = sql.bring_up_to_date()?;
+            sql.set_lowercase_names(!self.all_know_names());
+            changed = sql.migrate()?;
             Ok(sql)
         })?;
         // A peer may have connected in the meantime.
-        database.sql.write_small_names(!self.all_know_names());
+        database.sql.set_lowercase_names(!self.all_know_names());
         if let Some((lock, transactions)) = changed {
             for transaction in &transactions {
                 self.submit(&database, transaction, None);
@@ -267,7 +267,7 @@ impl Handle {
     pub(crate) fn update_name_format(&self) {
         let small = !self.all_know_names();
         for database in self.registry.all() {
-            database.sql.write_small_names(small);
+            database.sql.set_lowercase_names(small);
         }
     }
 

@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Index, Raft};
-use ferrolite_wal::view::FramePlace;
+use ferrolite_wal::view::FrameLocation;
 
 use super::leadership::{Imported, Leadership, Pending, Proposed, Unbound};
 use super::{Replica, reply};
@@ -196,7 +196,7 @@ impl Replica {
                     (unbound.first_index..=unbound.last_index).contains(&index),
                     "a page is in an entry of its own transaction"
                 );
-                FramePlace {
+                FrameLocation {
                     index,
                     offset: placed.offset,
                     len: placed.len,

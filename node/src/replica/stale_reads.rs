@@ -94,7 +94,7 @@ impl Replica {
     /// Responds to a freshness query with a commit index that was confirmed after the query arrived.
     pub(super) fn answer_question(&mut self, to: NodeId, number: u64, commit: Index) {
         // Otherwise the follower would learn of the commit only with the next message, possibly the next heartbeat.
-        self.raft.tell_commit(to);
+        self.raft.send_commit(to);
         let answer = FreshnessMessage::Answer { number, commit };
         self.messages.push((to, PeerMessage::Freshness(answer)));
     }

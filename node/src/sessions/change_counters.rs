@@ -45,8 +45,8 @@ impl SessionCounters {
     pub(super) fn for_new_session(&self, session: &Session) -> Self {
         let shared = if self.shares { self.total } else { 0 };
         Self {
-            shares: !session.settings().matter(),
-            has_state: session.settings().matter(),
+            shares: !session.settings().affect_statements(),
+            has_state: session.settings().affect_statements(),
             total: shared + session.total_changes() - self.inherited,
             inherited: 0,
             ..*self
@@ -98,7 +98,7 @@ impl SessionCounters {
     /// Called before the session runs a statement. One that depends on the session turns group commit off permanently.
     pub(super) fn before(&mut self, session: &Session, statement: &Statement) -> Result<(), Error> {
         self.has_state |= statement.has_session_state();
-        if !self.shares || !statement.is_personal() {
+        if !self.shares || !statement.is_session_specific() {
             return Ok(());
         }
         self.shares = false;
@@ -106,7 +106,7 @@ impl SessionCounters {
             return Ok(());
         }
         let total = self.total + session.total_changes();
-        session.take_over(self.rowid, self.rows, total)
+        session.restore_counters(self.rowid, self.rows, total)
     }
 
     /// Records a statement that the session has run itself. `before` is the engine's last rowid before the statement.

@@ -194,7 +194,7 @@ impl ClientDatabase {
     /// Frees the session's page cache.
     pub(crate) fn rest(&mut self) {
         if let SessionState::Open(session) = &mut self.state {
-            session.sql.rest();
+            session.sql.release_cache();
         }
     }
 

@@ -292,7 +292,7 @@ impl ClientSession {
         match result {
             Ok(result) => self.conclude(result, offset, mode, control, before_snapshot),
             Err(Blocked::SnapshotPassed) => {
-                Ok(self.ended(Err(Error::snapshot_passed()), offset, mode, false))
+                Ok(self.ended(Err(Error::stale_snapshot()), offset, mode, false))
             }
             Err(blocked) => Err(blocked),
         }
@@ -301,7 +301,7 @@ impl ClientSession {
     /// Starts the bookkeeping for a new transaction, unless one is open.
     fn begin(&mut self) {
         if self.sql.in_transaction() && is_too_old(&self.database, &self.began) {
-            self.sql.lose_snapshot(false);
+            self.sql.expire_snapshot(false);
         }
         if !self.sql.in_transaction() {
             self.transaction = Transaction::default();
@@ -407,7 +407,7 @@ impl ClientSession {
             Err(Error::AllowanceExceeded) => return Err(Blocked::ExceedsInlineBudget),
             Err(Error::Interrupted) if is_too_old(&self.database, &self.began) => {
                 result = Err(Error::SnapshotTooOld);
-                self.sql.lose_snapshot(true);
+                self.sql.expire_snapshot(true);
             }
             _ => {}
         }
@@ -459,7 +459,7 @@ pub(super) fn reopen_if_schema_inconsistent(
     if database.sql.is_closed() {
         return;
     }
-    if half_changed || (error.is_schema() && database.sql.is_confused()) {
+    if half_changed || (error.is_schema() && database.sql.has_stale_schema()) {
         handle.engine_failed(database, "its schema is inconsistent after a failed change");
     }
 }

@@ -22,7 +22,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ferrolite_pager::auto_vacuum::{Freed, has_pointer_map, pointer_map_pages};
+use ferrolite_pager::auto_vacuum::{FreedPages, has_pointer_map, pointer_map_pages};
 use ferrolite_sql::convert::ConversionOptions;
 use ferrolite_sql::{
     NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock, schema_cookie, schema_format,
@@ -71,7 +71,7 @@ pub(crate) struct Import {
     /// The file's original schema format.
     schema_format: u32,
     /// The pages that become free when an auto-vacuum database is made an ordinary one.
-    freed: Option<Freed>,
+    freed: Option<FreedPages>,
     /// Writes the pages to the log as one transaction. `None` while the file still has to be converted.
     writer: Option<PartWriter>,
     /// Whether only the commit remains.
@@ -281,7 +281,7 @@ impl Import {
             if has_pointer_map(image) {
                 let page_size = self.cluster_page_size;
                 let map = pointer_map_pages(page_size, page_size, self.pages);
-                self.freed = Some(Freed::new(image, map));
+                self.freed = Some(FreedPages::new(image, map));
             }
         } else if let Some(free) = self.freed.as_ref().and_then(|freed| freed.image(page_no)) {
             image.copy_from_slice(&free);

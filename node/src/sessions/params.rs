@@ -78,9 +78,9 @@ impl Params {
                 continue;
             }
             match value {
-                Value::Text(text) | Value::Iso8601(text) => statement.give_text(nth, text)?,
+                Value::Text(text) | Value::Iso8601(text) => statement.bind_text(nth, text)?,
                 // This does not copy, unless the message contains several blobs.
-                Value::Blob(blob) => statement.give_blob(nth, blob.into())?,
+                Value::Blob(blob) => statement.bind_blob(nth, blob.into())?,
                 _ => {}
             }
         }

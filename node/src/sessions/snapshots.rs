@@ -130,7 +130,7 @@ impl ClientDatabase {
         if self.held().is_some_and(|held| held.is_too_old())
             && let SessionState::Open(session) = &self.state
         {
-            session.sql.lose_snapshot(false);
+            session.sql.expire_snapshot(false);
         }
     }
 }

@@ -101,7 +101,7 @@ impl Execution {
                 paused.map_err(|_| Failure::from(short))?;
             }
             Blocked::ExceedsInlineBudget => self.mode = ExecutionMode::Blocking,
-            Blocked::SnapshotPassed => return Err(Error::snapshot_passed().into()),
+            Blocked::SnapshotPassed => return Err(Error::stale_snapshot().into()),
             Blocked::Refused(failure) => return Err(failure),
         }
         self.observe();

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use ferrolite_backup::{Archive, Bucket, Config, Place, Target, Time};
+use ferrolite_backup::{Archive, Bucket, Config, Location, Target, Time};
 use ferrolite_wal::backend::FaultBackend;
 use tokio::time::Instant;
 
@@ -33,7 +33,7 @@ impl SimClock for StoppedClock {
 /// Returns backup settings for use with a bucket that the simulator provides.
 #[must_use]
 pub fn backup_settings() -> Config {
-    Config::new(Place::Folder("a bucket".into()))
+    Config::new(Location::Folder("a bucket".into()))
 }
 
 /// The result of a restore.

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use ferrolite_sql::Surroundings;
 use tokio::time::Instant;
 
 use crate::environment::{Clock, Random};
@@ -75,7 +74,7 @@ pub(super) struct SimEngineEnvironment {
 /// epoch.
 pub const BEGINNING: Duration = Duration::from_secs(1_767_225_600);
 
-impl Surroundings for SimEngineEnvironment {
+impl ferrolite_sql::Environment for SimEngineEnvironment {
     fn monotonic(&self) -> Duration {
         self.start.elapsed()
     }

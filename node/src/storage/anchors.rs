@@ -186,7 +186,11 @@ mod tests {
         let append = |kind: EntryKind, leans: bool| {
             let index = log.last_index() + 1;
             let writer = PartWriter::new("a", 4096, TransactionId(1, index)).unwrap();
-            let writer = if leans { writer.leaning(index) } else { writer };
+            let writer = if leans {
+                writer.with_deltas(index)
+            } else {
+                writer
+            };
             let payload = match kind {
                 EntryKind::Normal => writer.finish(1),
                 _ => bytes::Bytes::new(),

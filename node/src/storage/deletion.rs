@@ -45,7 +45,7 @@ pub(crate) fn is_deletion(last: &Part) -> bool {
     // The cheap checks come first, so that the page is decoded only if it can be the blank one.
     frames.len() == 0
         && last.number() == 0
-        && !last.leans()
+        && !last.allows_deltas()
         && frame.page_no() == 1
         && frame
             .page(last.page_size())
@@ -75,7 +75,7 @@ mod tests {
             let deletion = entry("a", page_size, ID, Some("ada")).unwrap();
             assert!(is_deletion_entry(&deletion).unwrap());
             let part = Part::decode(deletion).unwrap();
-            assert!(part.is_last() && !part.leans() && part.db_size() == 1);
+            assert!(part.is_last() && !part.allows_deltas() && part.db_size() == 1);
 
             let mut page = blank_page(page_size);
             let written = |page: &[u8], db_size| {

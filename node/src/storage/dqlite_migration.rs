@@ -20,8 +20,8 @@ use std::path::{Path, PathBuf};
 use ferrolite_consensus::{EntryKind, Index, Role, bootstrap};
 use ferrolite_dqlite_files::{self as dqlite, Database};
 use ferrolite_pager::validate;
-use ferrolite_sql::convert::{Concessions, Target, Watch, convert};
-use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, foreign, schema_cookie, schema_format};
+use ferrolite_sql::convert::{ConversionOptions, Progress, Target, convert};
+use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, import_check, schema_cookie, schema_format};
 use ferrolite_wal::Record;
 use ferrolite_wal::backend::{Backend, DirBackend};
 use ferrolite_wal::frames::PartWriter;
@@ -81,7 +81,7 @@ fn left(from: &Path) -> Result<Option<dqlite::Directory>, Error> {
     let Some(old) = dqlite::Directory::open(from)? else {
         return Ok(None);
     };
-    match old.cut_off() {
+    match old.torn_write() {
         _ if !old.members().is_empty() => Ok(Some(old)),
         Some(place) => Err(refused(
             from,
@@ -210,11 +210,11 @@ fn adapt(database: &Database, new: &Path, from: &Path, page_size: u32) -> Result
         path,
         new,
         &target,
-        &Concessions::default(),
-        &Watch::default(),
+        &ConversionOptions::default(),
+        &Progress::default(),
     )?;
     let obstacle = match obstacle {
-        None => foreign::examine(new, page_size, NEWEST_SCHEMA_FORMAT)?,
+        None => import_check::examine(new, page_size, NEWEST_SCHEMA_FORMAT)?,
         found => found,
     };
     obstacle.map_or(Ok(()), |obstacle| Err(refuse(obstacle.to_string())))

@@ -226,7 +226,7 @@ impl State {
                         Some(unsynced) => closes_unsynced && unsynced.suspend(file),
                         // Rare: the first page of a new database, or checksums that the scrubber added. The mark does
                         // not cover them.
-                        None if !file.is_at_rest() => {
+                        None if !file.is_clean() => {
                             closes_unsynced && file.is_healthy() && file.sync().is_ok()
                         }
                         None => true,
@@ -254,9 +254,9 @@ impl Unsynced {
         };
         let mut is_intact = self.digest(file)? == digest;
         for &page_no in self.pages.range(..=file.pages()?) {
-            let sum = file.page_sum(page_no)?;
+            let sum = file.page_checksum(page_no)?;
             is_intact &= match file.read_page(page_no) {
-                Err(error) if error.is_rot() => false,
+                Err(error) if error.is_corrupt_page() => false,
                 read => read?.sum == sum,
             };
         }
@@ -274,7 +274,7 @@ impl Unsynced {
         let mut hasher = crc32fast::Hasher::new();
         hasher.update(&file.pages()?.to_le_bytes());
         for &page_no in &self.pages {
-            if let Some(known) = file.page_sum(page_no)? {
+            if let Some(known) = file.page_checksum(page_no)? {
                 hasher.update(&known.sum.to_le_bytes());
                 hasher.update(&known.index.to_le_bytes());
             }

@@ -61,13 +61,13 @@ impl Store {
             Ok(())
         })?;
         let first = self.log.first_index();
-        let deletion = deletion.filter(|index| *index > first || self.log.has_remains());
+        let deletion = deletion.filter(|index| *index > first || self.log.has_unerased_entries());
         if recovered.damaged_from.is_some() {
             recovered.last_index = last.max(recovered.last_index);
             recovered.terms = terms(&self.log.term_runs(), recovered.hard_state.term);
         }
         if self.has_lost_end() {
-            recovered.lose_end();
+            recovered.mark_tail_lost();
         }
         Ok(InitialState {
             recovered,

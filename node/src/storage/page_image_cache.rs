@@ -18,7 +18,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ferrolite_consensus::Index;
 use ferrolite_wal::frames::Base;
-use ferrolite_wal::view::FramePlace;
+use ferrolite_wal::view::FrameLocation;
 use parking_lot::Mutex;
 
 /// Total memory for the images of all databases.
@@ -30,7 +30,7 @@ const MAX_POSITIONS: usize = 16_384;
 /// An image of a page, and its position in the log.
 #[derive(Debug, Clone)]
 pub(crate) struct Logged {
-    pub(crate) place: FramePlace,
+    pub(crate) place: FrameLocation,
     /// The length of its delta chain in the log.
     pub(crate) depth: u8,
     /// The entry with the full image at the start of that chain.
@@ -162,7 +162,7 @@ impl PageImageCache {
         &self,
         database: &str,
         page_no: u32,
-        read: impl FnOnce(FramePlace) -> Option<Bytes>,
+        read: impl FnOnce(FrameLocation) -> Option<Bytes>,
     ) {
         let known = |state: &State| {
             let kept = state.databases.get(database)?.get(&page_no)?;
@@ -195,7 +195,7 @@ impl PageImageCache {
     }
 
     /// The image that the log has at `place`, if it is cached.
-    pub(crate) fn at(&self, database: &str, page_no: u32, place: FramePlace) -> Option<Bytes> {
+    pub(crate) fn at(&self, database: &str, page_no: u32, place: FrameLocation) -> Option<Bytes> {
         let state = self.state.lock();
         let kept = state.databases.get(database)?.get(&page_no)?;
         let is_here = kept.logged.place == place && !kept.logged.image.is_empty();
@@ -228,7 +228,7 @@ mod tests {
     const PAGE: usize = 4096;
 
     fn logged(index: Index, fill: u8) -> Logged {
-        let place = FramePlace {
+        let place = FrameLocation {
             index,
             offset: 60,
             len: 9,
@@ -290,7 +290,7 @@ mod tests {
             images.put("a", page_no, logged(page_no.into(), 1));
         }
         assert!(images.last("a", 1).is_none() && images.last("a", 4).is_some());
-        let read = |place: FramePlace| {
+        let read = |place: FrameLocation| {
             assert_eq!(place, logged(1, 0).place);
             Some(logged(1, 1).image)
         };

@@ -10,7 +10,7 @@ use ferrolite_pager::PageFile;
 use ferrolite_wal::Log;
 pub(crate) use ferrolite_wal::frames::Placed;
 use ferrolite_wal::frames::{self, PART_BYTES, PartWriter, Previous, TransactionId};
-use ferrolite_wal::view::{FramePlace, PageSource, StagedPage, TakenTransaction};
+use ferrolite_wal::view::{FrameLocation, PageSource, StagedPage, TakenTransaction};
 
 use crate::error::Error;
 use crate::storage::page_image_cache::{Logged, PageImageCache};
@@ -28,7 +28,7 @@ pub(crate) struct LogPages {
 }
 
 impl PageSource for LogPages {
-    fn read_from_log(&self, page_no: u32, place: FramePlace, page: &mut [u8]) -> io::Result<()> {
+    fn read_from_log(&self, page_no: u32, place: FrameLocation, page: &mut [u8]) -> io::Result<()> {
         if let Some(image) = self.images.at(&self.database, page_no, place)
             && image.len() == page.len()
         {
@@ -138,7 +138,7 @@ impl SmallTransaction {
     ) -> Result<EncodedSmall, Error> {
         let mut writer = PartWriter::new(database, self.page_size, self.id)?;
         if reach.is_some() {
-            writer = writer.leaning(index);
+            writer = writer.with_deltas(index);
         }
         let mut placed = Vec::with_capacity(self.pages.len());
         let mut logged = Vec::with_capacity(self.pages.len());
@@ -158,7 +158,7 @@ impl SmallTransaction {
             placed.push((page.frame, place));
             let root = base.filter(|_| place.depth > 0).map(|base| base.root);
             let image = Logged {
-                place: FramePlace {
+                place: FrameLocation {
                     index,
                     offset: place.offset,
                     len: place.len,

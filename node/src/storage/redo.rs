@@ -17,7 +17,7 @@ use std::sync::atomic::Ordering;
 use ferrolite_consensus::{Entry, EntryKind, Index};
 use ferrolite_pager::write_outcome;
 use ferrolite_wal::frames::{self, Assembler, Frame, Part};
-use ferrolite_wal::view::FramePlace;
+use ferrolite_wal::view::FrameLocation;
 
 use crate::error::Error;
 use crate::storage::deletion;
@@ -127,7 +127,7 @@ const UNKNOWN: Error = Error::Bug("redo writes pages of a database that it does 
 struct Page {
     image: Vec<u8>,
     /// Its position in the log.
-    place: FramePlace,
+    place: FrameLocation,
     /// The entry that committed it.
     committed: Index,
 }
@@ -223,7 +223,7 @@ impl Redo<'_> {
             self.bytes -= before.as_ref().map_or(0, |page| page.image.len());
             let page = Page {
                 image: image(self.store, index, frame, outcome.page_size, before)?,
-                place: frame.place(index),
+                place: frame.location(index),
                 committed,
             };
             self.bytes += page.image.len();
@@ -283,11 +283,11 @@ fn image(
     page_size: u32,
     before: Option<Page>,
 ) -> Result<Vec<u8>, Error> {
-    if let Some(difference) = frame.difference(page_size)?
+    if let Some(difference) = frame.delta(page_size)?
         && let Some(mut page) = before
         && difference.base(index) == Some(page.place)
     {
-        frame.change(&mut page.image)?;
+        frame.apply_delta(&mut page.image)?;
         return Ok(page.image);
     }
     Ok(frames::resolve(&store.log, index, frame, page_size)?)

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use ferrolite_consensus::{Entry, EntryKind, Index, NodeId};
-use ferrolite_pager::{PageFile, Rot};
+use ferrolite_pager::{CorruptPage, PageFile};
 use ferrolite_wal::frames::{self, Part};
 
 use crate::error::Error;
@@ -101,7 +101,7 @@ pub(super) fn from_log(
     store: &Store,
     file: &Arc<PageFile>,
     name: &PageId,
-    rot: &Rot,
+    rot: &CorruptPage,
 ) -> Result<bool, Error> {
     let repaired = images_in_log(store, name, rot.index, |index, bytes| {
         match file.repair(name.page_no, &bytes, index) {
@@ -171,8 +171,11 @@ pub(crate) fn from_peer(store: &Store, from: NodeId, given: &PageCopy) -> Result
         .find(|(database, _)| *database == name.database)
         .map(|(_, file)| file);
     // The page may have been repaired or rewritten since it was requested.
-    let is_corrupt =
-        |file: &Arc<PageFile>| file.rotten().iter().any(|rot| rot.page_no == name.page_no);
+    let is_corrupt = |file: &Arc<PageFile>| {
+        file.corrupt_pages()
+            .iter()
+            .any(|rot| rot.page_no == name.page_no)
+    };
     let Some(file) = file.filter(is_corrupt) else {
         return Ok(());
     };
@@ -254,11 +257,11 @@ mod tests {
     }
 
     /// Corrupts a byte of page 2 on the disk.
-    fn rot(file: &PageFile) -> Rot {
+    fn rot(file: &PageFile) -> CorruptPage {
         let on_disk = std::fs::File::options().write(true).open(file.path());
         on_disk.unwrap().write_all_at(&[8], 5000).unwrap();
-        assert!(file.read_page(2).unwrap_err().is_rot());
-        file.rotten().pop().unwrap()
+        assert!(file.read_page(2).unwrap_err().is_corrupt_page());
+        file.corrupt_pages().pop().unwrap()
     }
 
     /// A page whose last image is a delta is repaired from the log, as long as the log has its base.
@@ -283,7 +286,7 @@ mod tests {
         store.log.reset(2, 1).unwrap();
         store.log.append(&[last]).unwrap();
         assert!(!from_log(&store, &file, &name, &rot(&file)).unwrap());
-        assert!(file.read_page(2).unwrap_err().is_rot());
+        assert!(file.read_page(2).unwrap_err().is_corrupt_page());
     }
 
     /// A corrupt entry hides the page in a later entry neither from this node nor from a peer, which also receives

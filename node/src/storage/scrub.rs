@@ -56,7 +56,10 @@ impl Scrub {
     #[cfg(feature = "simulation")]
     pub(crate) fn is_done(&self, store: &Store) -> bool {
         let files = store.files.all_open();
-        self.next_round > Instant::now() && files.iter().all(|(_, file)| file.rotten().is_empty())
+        self.next_round > Instant::now()
+            && files
+                .iter()
+                .all(|(_, file)| file.corrupt_pages().is_empty())
     }
 
     /// Time until the next step.
@@ -80,7 +83,7 @@ impl Scrub {
         self.asked
             .retain(|_, asked| *asked + REQUEST_RETRY_DELAY > now);
         for (database, file) in store.files.all_open() {
-            for rot in file.rotten().into_iter().take(REPAIRS_PER_STEP) {
+            for rot in file.corrupt_pages().into_iter().take(REPAIRS_PER_STEP) {
                 is_whole = false;
                 let name = PageId {
                     database: database.clone(),

@@ -18,7 +18,7 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus as consensus;
 use ferrolite_consensus::{Entry, EntryKind, HardState};
-use ferrolite_pager::{CheckpointMark, Directory, PageFile, Rot};
+use ferrolite_pager::{CheckpointMark, CorruptPage, Directory, PageFile};
 use ferrolite_sql::{Caches, Database, Limits};
 use ferrolite_users::schema::DATABASE as USERS;
 use ferrolite_wal::backend::Backend;
@@ -379,7 +379,7 @@ impl Store {
             let file = self.file(&name)?;
             let is_unwritten = match ferrolite_sql::is_unwritten(&file, self.page_size) {
                 // The page is repaired like any other.
-                Err(error) if Rot::of(&error).is_some() => false,
+                Err(error) if CorruptPage::of(&error).is_some() => false,
                 read => read.map_err(|error| Error::io(format!("reading {name}"), error))?,
             };
             if is_unwritten {

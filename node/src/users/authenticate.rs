@@ -71,7 +71,7 @@ impl Users {
                     self.wait(caller, "").await?;
                     self.throttle
                         .lock()
-                        .wrong(caller.address, "", Instant::now());
+                        .record_failure(caller.address, "", Instant::now());
                     log::warn!(caller:%, reason:% = error; "a token is refused");
                     Err(Refused::Wrong)
                 }
@@ -129,7 +129,7 @@ impl Users {
         match checking.await {
             // The permit is held until the outcome is recorded, so that the next check sees it.
             Ok((Some(password), _permit)) => {
-                self.throttle.lock().right(caller.address, name);
+                self.throttle.lock().record_success(caller.address, name);
                 let name = name.to_owned();
                 let person = Principal::User { name, password };
                 self.remember(known, credentials, &person);
@@ -138,7 +138,7 @@ impl Users {
             Ok((None, _permit)) => {
                 self.throttle
                     .lock()
-                    .wrong(caller.address, name, Instant::now());
+                    .record_failure(caller.address, name, Instant::now());
                 let user: String = name.chars().take(MAX_LOGGED_NAME_CHARS).collect();
                 log::warn!(user:?, caller:%; "a wrong name or password is refused");
                 Err(Refused::Wrong)
@@ -171,7 +171,7 @@ impl Users {
         // A reload replaces the users first and clears this cache afterwards.
         let mut credential_cache = self.credential_cache.lock();
         if Arc::ptr_eq(of, &self.known.borrow()) {
-            credential_cache.note(credentials, person.clone(), Instant::now());
+            credential_cache.insert(credentials, person.clone(), Instant::now());
         }
     }
 }

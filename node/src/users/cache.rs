@@ -61,7 +61,7 @@ impl Users {
         self.known
             .send_replace(Arc::new(LoadedUsers { directory, changed }));
         let mut credential_cache = self.credential_cache.lock();
-        credential_cache.forget();
+        credential_cache.clear();
         Ok(())
     }
 

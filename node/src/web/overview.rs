@@ -205,7 +205,7 @@ impl State {
 /// The number of corrupt pages, repaired or not.
 pub(super) fn damaged_pages(handle: &Handle) -> u64 {
     let files = handle.store.files.all_open().into_iter();
-    let corrupt: usize = files.map(|(_, file)| file.rotten().len()).sum();
+    let corrupt: usize = files.map(|(_, file)| file.corrupt_pages().len()).sum();
     handle.store.counters.repaired_pages.load(Ordering::Relaxed) + corrupt as u64
 }
 

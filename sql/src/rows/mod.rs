@@ -270,7 +270,7 @@ impl Reader {
             each,
         };
         for table in &plan.tables {
-            for place in table.rows.gone() {
+            for place in table.rows.deleted() {
                 emitter.emit(table, Some(place), None)?;
             }
         }
@@ -280,7 +280,7 @@ impl Reader {
             }
         }
         for table in &plan.tables {
-            for place in table.rows.come() {
+            for place in table.rows.inserted() {
                 emitter.emit(table, None, Some(place))?;
             }
         }

@@ -132,7 +132,7 @@ impl Plan {
                 Err(PagerError::TooLarge { .. }) => return Ok(false),
                 found => found.map_err(failed)?,
             };
-            left = left.saturating_sub(table.rows.places());
+            left = left.saturating_sub(table.rows.stored_locations());
             if before.is_some() && !table.shown().has_row_ids {
                 table.rows = by_key(changes, table)?;
             }
@@ -155,7 +155,7 @@ fn by_key(changes: &Changes<'_>, table: &Compared) -> Result<Rows, Error> {
     let mut rows = Rows::default();
     let mut gone = HashMap::new();
     let mut come = Vec::new();
-    for place in table.rows.gone() {
+    for place in table.rows.deleted() {
         gone.insert(key(When::Before, place)?, place);
     }
     for (from, to) in table.rows.changed() {
@@ -167,15 +167,15 @@ fn by_key(changes: &Changes<'_>, table: &Compared) -> Result<Rows, Error> {
             come.push(to);
         }
     }
-    come.extend(table.rows.come());
+    come.extend(table.rows.inserted());
     for place in come {
         match gone.remove(&key(When::After, place)?) {
             Some(from) => rows.add_changed(from, place),
-            None => rows.add_come(place),
+            None => rows.add_inserted(place),
         }
     }
     let mut gone: Vec<Place> = gone.into_values().collect();
     gone.sort_unstable();
-    gone.into_iter().for_each(|place| rows.add_gone(place));
+    gone.into_iter().for_each(|place| rows.add_deleted(place));
     Ok(rows)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ferrolite_backup::{Answer, Bucket, Error, Memory, Page};
+use ferrolite_backup::{Bucket, BucketFuture, Error, Memory, Page};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
@@ -76,7 +76,7 @@ pub(crate) struct BucketHandle {
 }
 
 impl Bucket for BucketHandle {
-    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> Answer<'a, ()> {
+    fn put<'a>(&'a self, name: &'a str, bytes: Bytes) -> BucketFuture<'a, ()> {
         Box::pin(async move {
             let Some(outage) = self.to.count(self.node) else {
                 return self.to.objects.put(name, bytes).await;
@@ -93,15 +93,15 @@ impl Bucket for BucketHandle {
         })
     }
 
-    fn get<'a>(&'a self, name: &'a str) -> Answer<'a, Bytes> {
+    fn get<'a>(&'a self, name: &'a str) -> BucketFuture<'a, Bytes> {
         self.to.objects.get(name)
     }
 
-    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> Answer<'a, Page> {
+    fn list<'a>(&'a self, prefix: &'a str, after: &'a str) -> BucketFuture<'a, Page> {
         self.to.objects.list(prefix, after)
     }
 
-    fn delete<'a>(&'a self, name: &'a str) -> Answer<'a, ()> {
+    fn delete<'a>(&'a self, name: &'a str) -> BucketFuture<'a, ()> {
         self.to.objects.delete(name)
     }
 }

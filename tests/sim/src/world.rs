@@ -330,7 +330,7 @@ impl World {
         let Some(setup) = self.with(id, |machine| {
             machine.life += 1;
             // Clear pending disk faults: a process that failed to start would only be restarted, which tests nothing.
-            machine.disk.take_back();
+            machine.disk.clear_faults();
             Setup {
                 id,
                 address: format!("node-{id}"),
@@ -557,7 +557,7 @@ impl World {
             self.suspension(id).end();
             let sync_ms = i64::try_from(self.plan.sync_ms).unwrap_or(0);
             self.with(id, |machine| {
-                machine.disk.take_back();
+                machine.disk.clear_faults();
                 machine.disk.set_capacity(None);
                 machine
                     .capacity

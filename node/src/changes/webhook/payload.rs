@@ -144,7 +144,7 @@ pub(super) fn envelope(
             .filter(|row| config.wants(&row.table.name));
         let row_id = |row: &Option<ChangedRow>| row.as_ref().and_then(|row| row.row_id);
         let events = rows.map(|row| Event {
-            op: match row.deed() {
+            op: match row.operation() {
                 "insert" => "INSERT",
                 "update" => "UPDATE",
                 _ => "DELETE",

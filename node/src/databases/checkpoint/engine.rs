@@ -92,7 +92,7 @@ pub(crate) fn checkpoint<'a>(
 
 fn has_corrupt_pages(store: &Store, database: &LiveDatabase) -> bool {
     let file = store.file(&database.name);
-    file.is_ok_and(|file| !file.rotten().is_empty())
+    file.is_ok_and(|file| !file.corrupt_pages().is_empty())
 }
 
 /// Restarts a database's log view if that is possible now. Otherwise the next checkpoint tries again.
@@ -165,7 +165,7 @@ mod tests {
         let file = store.file("a").unwrap();
         let newest = file.pages().unwrap();
         assert!(newest >= 6, "the second transaction is not in the file");
-        assert!(file.page_sum(newest).unwrap().unwrap().index >= 9);
+        assert!(file.page_checksum(newest).unwrap().unwrap().index >= 9);
     }
 
     /// A leader whose log is slower than its followers' learns the log positions of committed pages late. Until then

@@ -9,7 +9,7 @@ use std::time::Duration;
 use ferrolite_consensus::{Entry, EntryKind, Index};
 use ferrolite_sql::{Applier, Database, schema_cookie};
 use ferrolite_wal::frames::{self, Assembler, Frame, Part, PartHeader};
-use ferrolite_wal::view::FramePlace;
+use ferrolite_wal::view::FrameLocation;
 use parking_lot::MutexGuard;
 
 use super::{FollowedDatabase, FollowerReads};
@@ -158,7 +158,7 @@ struct Pages<'a> {
     /// The schema cookie after the pages read so far.
     cookie: Option<u32>,
     /// The log positions of these pages.
-    places: Vec<FramePlace>,
+    places: Vec<FrameLocation>,
 }
 
 fn frames_of(part: &Part) -> std::vec::IntoIter<Frame> {
@@ -204,7 +204,7 @@ impl Pages<'_> {
             }
             self.cookie = cookie;
         }
-        self.places.push(frame.place(index));
+        self.places.push(frame.location(index));
         Ok((frame.page_no(), image))
     }
 }

@@ -16,7 +16,7 @@ impl Replica {
         let is_frequent = self.raft.options().heartbeat_ms < FREQUENT_MS;
         // A node that is short of space soon needs to know which others have some, and heartbeat responses report that.
         let rests = rests && is_frequent && !self.health.is_short();
-        self.raft.set_at_rest(now, rests);
+        self.raft.set_idle(now, rests);
     }
 
     pub(in crate::replica) fn due_at(&self, now: u64) -> u64 {

@@ -57,7 +57,7 @@ impl ClientDatabase {
             return Ok(());
         }
         if has_read && exists {
-            return Err(Error::snapshot_passed().into());
+            return Err(Error::stale_snapshot().into());
         }
         self.park();
         if in_transaction {
@@ -73,7 +73,7 @@ impl ClientDatabase {
         self.exec_text("BEGIN", Vec::new()).await?;
         let objects = "SELECT 1 FROM sqlite_schema LIMIT 1";
         if has_read && !query(self, objects, Vec::new()).await?.is_empty() {
-            return Err(Error::snapshot_passed().into());
+            return Err(Error::stale_snapshot().into());
         }
         Ok(())
     }

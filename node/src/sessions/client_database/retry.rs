@@ -172,7 +172,7 @@ impl ClientDatabase {
                         settings,
                         ..
                     } = *parked;
-                    session.sql.adopt(&settings);
+                    session.sql.apply_settings(&settings);
                     session.statements = statements.for_new_session(|sql| session.sql.prepare(sql));
                     session.counters = counters;
                     Ok(session)

@@ -146,7 +146,7 @@ impl ClientSession {
     /// Checks that there is disk space for a write.
     fn check_disk_space(&self, cached: &CachedStatement) -> Result<(), Blocked> {
         let frees_space = || {
-            cached.statement.frees_room()
+            cached.statement.frees_space()
                 || cached.statement.is_transaction_control()
                 || self.has_free_pages()
         };
@@ -229,5 +229,5 @@ impl ClientSession {
 /// Whether the statement may consume disk space.
 fn uses_space(cached: &CachedStatement) -> bool {
     let statement = &cached.statement;
-    statement.needs_write_lock() && !statement.frees_room() && !statement.is_transaction_control()
+    statement.needs_write_lock() && !statement.frees_space() && !statement.is_transaction_control()
 }

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, Waker};
 
 use ferrolite_consensus::Error as Refusal;
 use ferrolite_pager::PageFile;
-use ferrolite_wal::view::{FramePlace, PageSource, WalView};
+use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
 use ferrolite_wire::ErrorCode;
 
 use super::*;
@@ -15,7 +15,12 @@ use crate::sessions::group_commit::session::GroupCommitSession;
 struct Nothing;
 
 impl PageSource for Nothing {
-    fn read_from_log(&self, _page_no: u32, _place: FramePlace, _page: &mut [u8]) -> io::Result<()> {
+    fn read_from_log(
+        &self,
+        _page_no: u32,
+        _place: FrameLocation,
+        _page: &mut [u8],
+    ) -> io::Result<()> {
         Err(io::ErrorKind::NotFound.into())
     }
 

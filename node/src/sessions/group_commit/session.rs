@@ -289,7 +289,7 @@ impl GroupCommitSession {
             self.put_back(kept);
             match changed {
                 Err(Error::AllowanceExceeded) => verdicts.push(Verdict::Returned),
-                Err(error) if !self.session.in_transaction() || !error.is_of_statement() => {
+                Err(error) if !self.session.in_transaction() || !error.is_statement_error() => {
                     return Err(error);
                 }
                 changed => verdicts.push(Verdict::Done(changed)),

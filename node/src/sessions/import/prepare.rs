@@ -79,7 +79,7 @@ fn failed() -> Failure {
 
 impl Drop for ImportPreparation {
     fn drop(&mut self) {
-        self.progress.watch.give_up();
+        self.progress.watch.cancel();
         self.task.abort();
     }
 }

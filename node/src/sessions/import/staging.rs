@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ferrolite_pager::validate::{self, ForeignText, ForeignTexts};
+use ferrolite_pager::validate::{self, InvalidText, InvalidTexts};
 use ferrolite_sql::convert::{self, ConversionOptions};
 use ferrolite_sql::import_check;
 
@@ -131,8 +131,8 @@ fn examine(
     }
 }
 
-fn not_utf8(texts: &ForeignTexts) -> String {
-    let place = |text: &ForeignText| {
+fn not_utf8(texts: &InvalidTexts) -> String {
+    let place = |text: &InvalidText| {
         let row = text.row_id;
         let row = row.map_or_else(String::new, |row| format!(", row {row}"));
         format!("table {}{row}, column {}", text.table, text.column + 1)

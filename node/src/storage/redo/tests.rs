@@ -399,11 +399,11 @@ impl Model {
                 continue;
             }
             let part = Part::decode(record.payload).unwrap();
-            if !part.leans() {
+            if !part.allows_deltas() {
                 anchor = record.index;
             }
             for frame in part.frames() {
-                if let Some(difference) = frame.difference(PAGE).unwrap()
+                if let Some(difference) = frame.delta(PAGE).unwrap()
                     && anchor > 0
                 {
                     differences += 1;

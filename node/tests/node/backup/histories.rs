@@ -61,7 +61,7 @@ impl Machine {
         for archive in backup.catalogue().archives() {
             let checked = backup.check_history(archive, &mut |_| {}).await.unwrap();
             assert_eq!(
-                (checked.damaged, archive.troubles()),
+                (checked.damaged, archive.defects()),
                 (0, vec![]),
                 "{checked:?}"
             );
@@ -165,7 +165,7 @@ async fn a_restored_disk_leaves_the_old_history_alone() {
         let new = archives
             .iter()
             .find(|it| it.history() != History::ORIGINAL)?;
-        let oldest = new.stretches().min()?;
+        let oldest = new.log_ranges().min()?;
         (*first.get_or_insert(oldest) != oldest).then_some(file)
     })
     .await;
@@ -281,7 +281,7 @@ async fn a_drop_leaves_no_gap() {
     client.drop_database("app").await.unwrap();
     drop_and_erase(&client.with_database("scratch"), &machine.path("original")).await;
     node.stop().await;
-    assert_eq!(archive(&machine.bucket).await.unwrap().troubles(), []);
+    assert_eq!(archive(&machine.bucket).await.unwrap().defects(), []);
     let (_aside, rebuilt) = restore(&machine.bucket, Target::At(moment)).await;
     assert!(pages(&rebuilt, "app") == file);
 }

@@ -68,7 +68,7 @@ fn told(event: &ChangeEvent) -> (&str, i64) {
         Change::Row(row) => {
             let row_after = row.after.as_ref().or(row.before.as_ref()).unwrap();
             match row_after.values[0] {
-                Value::Integer(value) => (row.deed(), value),
+                Value::Integer(value) => (row.operation(), value),
                 _ => panic!("{event:?}"),
             }
         }

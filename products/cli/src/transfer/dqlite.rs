@@ -65,7 +65,7 @@ pub async fn run(args: ImportDqliteArgs) -> Result<()> {
 async fn import(args: ImportDqliteArgs) -> Result<()> {
     let directory = args.directory.clone();
     let directory = run_blocking(move || open(&directory)).await?;
-    if let Some(place) = directory.cut_off() {
+    if let Some(place) = directory.torn_write() {
         eprintln!(
             "note: {place}: a crash has cut off the last write, which was acknowledged to nobody"
         );

@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use env_logger::Builder;
 use env_logger::fmt::Formatter;
-use ferrolite_node::RemembersWarnings;
+use ferrolite_node::WarningRecorder;
 use log::LevelFilter;
 use log::kv::{Error, Key, Source, Value, VisitSource};
 
@@ -16,8 +16,7 @@ pub(crate) fn log_to_stderr(directives: &str) -> Result<(), String> {
     let logger = logger(directives)?.build();
     // The status page shows warnings regardless of the log level.
     let level = logger.filter().max(LevelFilter::Warn);
-    log::set_boxed_logger(Box::new(RemembersWarnings(logger)))
-        .map_err(|error| error.to_string())?;
+    log::set_boxed_logger(Box::new(WarningRecorder(logger))).map_err(|error| error.to_string())?;
     log::set_max_level(level);
     Ok(())
 }

@@ -6,7 +6,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use ferrolite_node::{Certificates, Error, Listener, Node, NodeBuilder, Options, Posts, backup};
+use ferrolite_node::{
+    Certificates, Error, Listener, Node, NodeBuilder, Options, WebhookConfig, backup,
+};
 
 use super::notify;
 use super::temporary::Temporary;
@@ -361,7 +363,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         builder = builder.tls_optional();
     }
     if let Some(config) = &args.cdc_config {
-        builder = builder.post_changes(Posts::read(config)?);
+        builder = builder.post_changes(WebhookConfig::read(config)?);
     }
     builder = with_login(builder);
     if args.bootstrap {

@@ -11,7 +11,7 @@ use database::{PAGE, Value, at, number, record, row, tree_page};
 use ferrolite_pager::{PageFile, validate, write_transaction};
 use ferrolite_sql::import_check::{Unsupported, examine};
 use ferrolite_sql::{Database, Step, ValueRef};
-use ferrolite_wal::view::{FramePlace, PageSource, TakenTransaction, WalView};
+use ferrolite_wal::view::{FrameLocation, PageSource, TakenTransaction, WalView};
 
 /// Builds an SQLite file in WAL mode from schema rows: type, name, table, and SQL (empty for none). All B-trees are
 /// empty.
@@ -186,7 +186,7 @@ fn ordinary_schemas_are_accepted() {
 struct File(Arc<PageFile>);
 
 impl PageSource for File {
-    fn read_from_log(&self, _: u32, _: FramePlace, _: &mut [u8]) -> std::io::Result<()> {
+    fn read_from_log(&self, _: u32, _: FrameLocation, _: &mut [u8]) -> std::io::Result<()> {
         Err(std::io::ErrorKind::NotFound.into())
     }
     fn read_from_file(&self, page_no: u32, page: &mut [u8]) -> std::io::Result<()> {

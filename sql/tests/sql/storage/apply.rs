@@ -12,7 +12,7 @@ use ferrolite_sql::{
     Applier, Database, Error, NEWEST_SCHEMA_FORMAT, Session, Statement, Step, ValueRef,
     schema_cookie, schema_format,
 };
-use ferrolite_wal::view::{FramePlace, PageSource, TakenTransaction, WalView};
+use ferrolite_wal::view::{FrameLocation, PageSource, TakenTransaction, WalView};
 
 const PAGE: u32 = 4096;
 
@@ -27,7 +27,7 @@ impl PageSource for Source {
     fn read_from_log(
         &self,
         _page_no: u32,
-        place: FramePlace,
+        place: FrameLocation,
         page: &mut [u8],
     ) -> std::io::Result<()> {
         page.copy_from_slice(&self.0.0.lock()[&(place.index, place.offset)]);
@@ -43,7 +43,7 @@ impl PageSource for Source {
 /// A transaction in the log.
 struct Logged {
     db_size: u32,
-    pages: Vec<(u32, Bytes, FramePlace)>,
+    pages: Vec<(u32, Bytes, FrameLocation)>,
 }
 
 /// A leader, and a follower with its own engine.
@@ -105,7 +105,7 @@ impl Pair {
         let mut places = Vec::new();
         for (nth, page) in self.leader.view().pages_of(transaction).enumerate() {
             let page = page.unwrap();
-            let place = FramePlace {
+            let place = FrameLocation {
                 index: self.index,
                 offset: nth as u32,
                 len: PAGE,

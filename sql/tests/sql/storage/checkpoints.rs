@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use ferrolite_pager::PageFile;
 use ferrolite_sql::error::code;
 use ferrolite_sql::{Database, Step};
-use ferrolite_wal::view::{FramePlace, PageSource, WalView};
+use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
 
 use crate::support::{open, run};
 
@@ -106,7 +106,7 @@ fn an_open_query_keeps_its_rows() {
 struct FilePages(Arc<PageFile>);
 
 impl PageSource for FilePages {
-    fn read_from_log(&self, _: u32, _: FramePlace, _: &mut [u8]) -> io::Result<()> {
+    fn read_from_log(&self, _: u32, _: FrameLocation, _: &mut [u8]) -> io::Result<()> {
         Err(io::ErrorKind::NotFound.into())
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use ferrolite_pager::PageFile;
 use ferrolite_sql::error::code;
 use ferrolite_sql::{Caches, Database, Session, Step};
-use ferrolite_wal::view::{FramePlace, PageSource, WalView};
+use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
 
 const PAGE: u32 = 4096;
 const FEW_BYTES: u64 = 16 * PAGE as u64;
@@ -23,7 +23,7 @@ struct Log {
 }
 
 impl PageSource for Log {
-    fn read_from_log(&self, _: u32, place: FramePlace, page: &mut [u8]) -> std::io::Result<()> {
+    fn read_from_log(&self, _: u32, place: FrameLocation, page: &mut [u8]) -> std::io::Result<()> {
         self.reads.fetch_add(1, Ordering::Relaxed);
         page.copy_from_slice(&self.pages.lock()[&place.offset]);
         Ok(())
@@ -86,7 +86,7 @@ impl Node {
                 self.log.pages.lock().insert(offset, page.image);
                 places.push((
                     page.frame,
-                    FramePlace {
+                    FrameLocation {
                         index: 1,
                         offset,
                         len: PAGE,

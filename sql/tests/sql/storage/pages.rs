@@ -12,7 +12,7 @@ use bytes::Bytes;
 use ferrolite_pager::PageFile;
 use ferrolite_sql::error::code;
 use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
-use ferrolite_wal::view::{FramePlace, PageSource, TakenTransaction, WalView};
+use ferrolite_wal::view::{FrameLocation, PageSource, TakenTransaction, WalView};
 
 const PAGE: u32 = 4096;
 
@@ -24,7 +24,7 @@ struct Log(
 );
 
 impl PageSource for Log {
-    fn read_from_log(&self, _: u32, place: FramePlace, page: &mut [u8]) -> std::io::Result<()> {
+    fn read_from_log(&self, _: u32, place: FrameLocation, page: &mut [u8]) -> std::io::Result<()> {
         page.copy_from_slice(&self.0.lock()[&(place.index, place.offset)]);
         Ok(())
     }
@@ -76,7 +76,7 @@ impl Pair {
         let view = Arc::clone(self.database.view());
         for (nth, page) in view.pages_of(transaction).enumerate() {
             let page = page.unwrap();
-            let place = FramePlace {
+            let place = FrameLocation {
                 index: self.index,
                 offset: nth as u32,
                 len: PAGE,

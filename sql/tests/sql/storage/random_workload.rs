@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use bytes::Bytes;
 use ferrolite_pager::PageFile;
 use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
-use ferrolite_wal::view::{FramePlace, PageSource, WalView};
+use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
 use proptest::prelude::*;
 
 const PAGE: u32 = 4096;
@@ -22,7 +22,7 @@ struct Log {
 }
 
 impl PageSource for Log {
-    fn read_from_log(&self, _: u32, place: FramePlace, page: &mut [u8]) -> std::io::Result<()> {
+    fn read_from_log(&self, _: u32, place: FrameLocation, page: &mut [u8]) -> std::io::Result<()> {
         page.copy_from_slice(&self.pages.lock()[&(place.index, place.offset)]);
         Ok(())
     }
@@ -158,7 +158,7 @@ proptest! {
             let mut places = Vec::new();
             for (nth, page) in database.view().pages_of(transaction).enumerate() {
                 let page = page.unwrap();
-                let place = FramePlace { index, offset: nth as u32, len: PAGE, encoding: 0 };
+                let place = FrameLocation { index, offset: nth as u32, len: PAGE, encoding: 0 };
                 log.pages.lock().insert((index, place.offset), page.image.clone());
                 places.push((page.frame, place));
                 follower.write_at(u64::from(page.page_no - 1) * u64::from(PAGE), &page.image).unwrap();

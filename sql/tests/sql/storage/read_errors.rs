@@ -8,7 +8,7 @@ use std::time::Duration;
 use ferrolite_pager::{Directory, PageFile};
 use ferrolite_sql::{Database, Error, Session, Step};
 use ferrolite_wal::backend::{FaultBackend, FaultKind, Operation};
-use ferrolite_wal::view::{FramePlace, PageSource, WalView};
+use ferrolite_wal::view::{FrameLocation, PageSource, WalView};
 
 const PAGE: u32 = 4096;
 
@@ -16,7 +16,7 @@ const PAGE: u32 = 4096;
 struct File(Arc<PageFile>);
 
 impl PageSource for File {
-    fn read_from_log(&self, _: u32, _: FramePlace, _: &mut [u8]) -> io::Result<()> {
+    fn read_from_log(&self, _: u32, _: FrameLocation, _: &mut [u8]) -> io::Result<()> {
         Err(ErrorKind::NotFound.into())
     }
 

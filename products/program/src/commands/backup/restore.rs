@@ -126,7 +126,7 @@ async fn list(args: &RestoreArgs) -> Result<()> {
     };
     if args.format == ReportFormat::Json {
         let all = archives.iter().map(|archive| {
-            let troubles = archive.troubles();
+            let troubles = archive.defects();
             let troubles: Vec<String> = troubles.iter().map(ToString::to_string).collect();
             json!({
                 "cluster": archive.cluster().to_string(),
@@ -149,7 +149,7 @@ async fn list(args: &RestoreArgs) -> Result<()> {
             super::size(archive),
             describe(&archive.spans())
         );
-        for trouble in archive.troubles() {
+        for trouble in archive.defects() {
             println!("  {trouble}");
         }
         for step in archive.clock_steps() {
@@ -382,7 +382,7 @@ fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
     let mut message = vec![error.to_string()];
     let mut advice = vec![describe(&spans)];
     if matches!(error, ferrolite_node::Error::NotInBackup(_)) {
-        message.extend(left.troubles().iter().map(ToString::to_string));
+        message.extend(left.defects().iter().map(ToString::to_string));
         let last = spans.last().map(|span| span.to.index);
         advice.extend(last.map(|last| format!("  --at-index {last} takes the last of them")));
     }

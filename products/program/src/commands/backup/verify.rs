@@ -79,7 +79,7 @@ async fn check(backup: &Backup, archive: &Archive) -> Result<Report, Error> {
     };
     let checked = backup.check_history(archive, &mut tell).await;
     let checked = checked.map_err(|error| read_error(&error))?;
-    damage.extend(checked.archive.troubles().iter().map(ToString::to_string));
+    damage.extend(checked.archive.defects().iter().map(ToString::to_string));
     damage.extend(checked.conflicts.iter().map(ToString::to_string));
     Ok(Report { checked, damage })
 }
