@@ -43,9 +43,11 @@ mod tail;
 mod upload_record;
 
 pub use ferrolite_backup::{
-    Archive, Bucket, Catalogue, ClockStep, Cluster, Config, Conflict, History, Moment, Place,
-    Refusal, Span, Target, Time, Trouble, duration,
+    Archive, Bucket, Catalogue, ClockStep, Cluster, Config, Conflict, Defect, History, Location,
+    PlanError, RestorePoint, Span, Target, Time, duration,
 };
+#[doc(hidden)]
+pub use ferrolite_backup::{Moment, Place, Refusal, Trouble};
 
 pub use self::check::Checked;
 pub use self::rebuild::{Database, Rebuilt};
