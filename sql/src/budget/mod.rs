@@ -372,6 +372,22 @@ pub(crate) fn check_interrupt() -> Result<(), LimboError> {
     }
 }
 
+/// Polls the interrupt callback and the clock at once, if a statement is being prepared. It fails from then on, because the engine
+/// ignores the errors of some function lookups.
+pub(crate) fn poll_compilation() -> Result<(), LimboError> {
+    let stopped = with_current(|state| {
+        if state.run.program.is_some() {
+            return false;
+        }
+        state.run.ticks = (state.run.ticks + 1).next_multiple_of(TICKS_PER_POLL) - 1;
+        state.enforce(State::tick) || state.run.stop.is_some()
+    });
+    match stopped {
+        Some(true) => Err(LimboError::Interrupt),
+        _ => Ok(()),
+    }
+}
+
 /// Records that the engine compiles a statement. Inside a transaction, the current run can then no longer be restarted.
 pub(crate) fn note_compilation() {
     with_current(|state| {

@@ -26,7 +26,9 @@ use crate::foreign_keys::{
     defer_pragma, hazards, mismatch, parent_affinity, partial_indexes, replace_reinsert,
     self_referencing,
 };
-use crate::optimizer::{self, join_order_for_limit, prefer_filter_index, top_n_sort};
+use crate::optimizer::{
+    self, interrupt_points, join_order_for_limit, prefer_filter_index, top_n_sort,
+};
 use crate::parser::{balance_and_or, references_not_null};
 use crate::rule::RuleKind::{Check, Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::rule::{Rule, RuleInfo};
@@ -542,12 +544,25 @@ pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.optimizes(),
         apply: |it| join_order_for_limit::rewrite(it.stmt, it.scope.schema),
     },
-    // Last: it adds a term to ORDER BY, and uses the `+` by which `prefer_filter_index` has ruled out an index.
+    // After the rules that read ORDER BY: it adds a term to ORDER BY, and uses the `+` by which `prefer_filter_index` has ruled out an index.
     Rule {
         name: "top_n_sort",
         kind: Optimization,
         applies: |it| it.optimizes(),
         apply: |it| top_n_sort::rewrite(it.stmt, it.scope.schema),
+    },
+    // Last, so that no other rule sees its conditions. It also runs with the optimizer off.
+    Rule {
+        name: "interrupt_points",
+        kind: Optimization,
+        applies: |it| {
+            it.measured.terms >= interrupt_points::MIN_TERMS
+                && matches!(
+                    it.stmt,
+                    Stmt::Select(_) | Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
+                )
+        },
+        apply: |it| it.visit(interrupt_points::InterruptPoints),
     },
 ];
 

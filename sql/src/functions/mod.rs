@@ -44,6 +44,9 @@ pub(crate) use min_max_row::{BESIDE, Collation, Extreme};
 pub(crate) use pattern::{Case, MAX_PATTERN_BYTES, Pattern};
 pub(crate) use table::exists as function_exists;
 
+/// Always true. Resolving its name checks whether the statement that is being compiled has to stop.
+pub(crate) const INTERRUPT_POINT: &str = "ferrolite_interrupt_point";
+
 /// Added functions that accept any number of arguments.
 const OWN_FUNCTIONS: [&str; 5] = [
     foreign_keys::ENFORCED,
@@ -83,6 +86,10 @@ pub(crate) fn expr(function: &str, arguments: Vec<Expr>) -> Expr {
 
 /// Resolves a function name for the engine.
 pub(crate) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
+    if name == INTERRUPT_POINT {
+        crate::budget::poll_compilation()?;
+        return Ok(Some(Func::Dialect(INTERRUPT_POINT.to_owned())));
+    }
     let mut own = OWN_FUNCTIONS.iter();
     if let Some(own) = own.find(|own| own.eq_ignore_ascii_case(name)) {
         return Ok(Some(Func::Dialect((*own).to_owned())));
@@ -140,6 +147,7 @@ fn execute_own(
         foreign_keys::ENFORCED => {
             return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
         }
+        INTERRUPT_POINT => return Ok(Value::from_i64(1)),
         like::FUNCTION => return like::run(arguments),
         total_changes::FUNCTION => return Ok(total_changes::execute(connection)),
         foreign_keys::CHECK_REPLACED => return foreign_keys::look_up(connection),

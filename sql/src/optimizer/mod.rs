@@ -7,13 +7,14 @@
 //! [orders joins](join_order) and [materializes](materialize_subqueries) the remaining subqueries once. [`RULES`] lists
 //! these steps.
 //!
-//! [`prefer_filter_index`], [`join_order_for_limit`] and [`top_n_sort`] need no qualified names, and are separate rules
-//! of the pipeline.
+//! [`prefer_filter_index`], [`join_order_for_limit`], [`top_n_sort`] and [`interrupt_points`] need no qualified names,
+//! and are separate rules of the pipeline.
 
 pub(crate) mod affinity;
 pub(crate) mod eliminate_left_join;
 pub(crate) mod flatten_subqueries;
 pub(crate) mod in_to_exists;
+pub(crate) mod interrupt_points;
 pub(crate) mod join_order;
 pub(crate) mod join_order_for_limit;
 pub(crate) mod keep_correlated_subquery;

@@ -1,5 +1,8 @@
 //! Statements that grow exponentially when they are compiled. Without the limits these tests do not end.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use ferrolite_sql::Error;
 
 use crate::support::{open, run};
@@ -304,4 +307,46 @@ fn compilation_stops_on_an_interrupt() {
         run(&mut other, "SELECT b FROM t WHERE a = 2").unwrap(),
         "second"
     );
+}
+
+/// The engine's own compilation stops too, at any query of the statement. With the rule `interrupt_points` off, turso_core 0.9.0-pre.2
+/// never polls; the rule can go once it does.
+#[test]
+fn the_engines_compilation_stops_on_an_interrupt() {
+    const LEVELS: usize = 9;
+    let check = |sql: &str| {
+        let (_directory, _database, mut session) = open();
+        run(&mut session, "CREATE TABLE t(a, b)").unwrap();
+        for view in views("", LEVELS, DOUBLING[3]) {
+            run(&mut session, &view).unwrap();
+        }
+        let prepare = |allowed_polls: usize| {
+            let polls = Arc::new(AtomicUsize::new(0));
+            let counter = Arc::clone(&polls);
+            session
+                .interrupt_when(move || counter.fetch_add(1, Ordering::Relaxed) >= allowed_polls);
+            let prepared = session.prepare(sql).map(drop);
+            (prepared, polls.load(Ordering::Relaxed))
+        };
+        session.trace_rules(&["interrupt_points"]).unwrap();
+        let (_, without) = prepare(usize::MAX);
+        session.trace_rules(&[]).unwrap();
+        let (prepared, with) = prepare(usize::MAX);
+        prepared.unwrap();
+        assert!(with >= without + (1 << LEVELS), "{without} and {with}");
+        for allowed_polls in [without + 1, with / 2, with - 2] {
+            let (prepared, polls) = prepare(allowed_polls);
+            assert!(matches!(prepared, Err(Error::Interrupted)), "{sql:.80}");
+            assert!(polls <= allowed_polls + 1, "{sql:.80}");
+        }
+        session.interrupt_when(|| false);
+        assert_eq!(run(&mut session, sql).unwrap(), "");
+    };
+    let thread = std::thread::Builder::new().stack_size(64 << 20);
+    let work = move || {
+        check("SELECT * FROM v9");
+        check("DELETE FROM t WHERE a IN v9");
+        check(&with(LEVELS, UNION));
+    };
+    thread.spawn(work).unwrap().join().unwrap();
 }
