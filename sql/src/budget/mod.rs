@@ -9,6 +9,7 @@
 //! | the engine's progress handler, [`tick`] | every 128 instructions | allowance, stack, interrupt, time, memory |
 //! | SQL functions, [`admit_value`] | before they allocate a result | value size, memory |
 //! | rewrites and long functions, [`check_interrupt`] | in their loops | interrupt, time, memory |
+//! | the engine's compiler, [`poll_compilation`] | for each query of a very large statement | interrupt, time, memory |
 //! | database files, [`note_page`] | for each page that is read | memory, if the page is part of a large value |
 //! | [temporary files](temp_files) | for each transfer | temporary space, memory |
 //!
