@@ -65,7 +65,7 @@
 //! installs no logger; the application decides where the output goes. The SQL engine emits many events of its own
 //! through `tracing`. They are not needed to operate a node, and `ferrolite` is compiled without them.
 
-// From the bottom layer to the top: a module uses only those listed before it, which tests/node/layers.rs checks. The
+// From the bottom layer to the top: a module uses only those listed before it, which `cargo xtask tidy` checks. The
 // empty lines keep rustfmt from sorting the list.
 
 mod error;

@@ -1,4 +1,4 @@
-//! Layering checks. A module of this crate uses only lower modules, in the order that `src/lib.rs` lists them, and a
+//! Layering checks. A module of the node uses only lower modules, in the order that its `lib.rs` lists them, and a
 //! crate uses only lower crates. Each can thus be read, tested and changed without the layers above it.
 
 use std::fs;
@@ -58,7 +58,7 @@ fn modules_in(code: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn modules_use_only_lower_layers() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../node/src");
     let root = fs::read_to_string(source.join("lib.rs")).unwrap();
     let order: Vec<&str> = root
         .lines()
@@ -92,7 +92,7 @@ fn modules_use_only_lower_layers() {
 
 #[test]
 fn crates_use_only_lower_layers() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut seen = 0;
     for (own, name) in CRATES.iter().enumerate() {
         let manifest = fs::read_to_string(root.join(name).join("Cargo.toml")).unwrap();

@@ -37,7 +37,7 @@ fn named(text: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn every_file_that_is_named_exists() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let mut seen = 0;
     for page in pages(&root) {
         let text = fs::read_to_string(&page).unwrap();
