@@ -1,3 +1,4 @@
+//! Tests of sockets, with and without TLS.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;

@@ -1,3 +1,4 @@
+//! Unit tests of the node.
 #![allow(clippy::unwrap_used)]
 use std::sync::Arc;
 use std::time::Duration;

@@ -126,7 +126,7 @@ impl Driver {
         self.waiting.lock().push_back(event);
     }
 
-    /// Whether so many events are queued that callers should apply backpressure.
+    /// Whether the event queue is long enough that callers should apply backpressure.
     pub(crate) fn is_behind(&self) -> bool {
         self.waiting.lock().len() > BACKPRESSURE_EVENTS
     }

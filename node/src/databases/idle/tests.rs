@@ -1,3 +1,4 @@
+//! Tests of closing idle databases.
 #![allow(clippy::unwrap_used)]
 use std::cell::Cell;
 

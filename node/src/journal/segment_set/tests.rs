@@ -1,3 +1,4 @@
+//! Tests of the journal's segments.
 #![allow(clippy::unwrap_used)]
 use std::cell::Cell;
 

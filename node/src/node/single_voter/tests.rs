@@ -1,3 +1,4 @@
+//! Tests of starting a single voter.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 use std::io::{self, Read, Write};
 use std::path::Path;

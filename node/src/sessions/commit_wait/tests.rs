@@ -1,3 +1,4 @@
+//! Tests of the commit wait.
 #![allow(clippy::unwrap_used)]
 use std::io;
 use std::pin::pin;

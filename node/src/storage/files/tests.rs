@@ -1,3 +1,4 @@
+//! Tests of the cache of open database files.
 #![allow(clippy::unwrap_used)]
 use std::path::Path;
 

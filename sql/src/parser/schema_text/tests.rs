@@ -1,3 +1,4 @@
+//! Tests of the text that `sqlite_schema` stores.
 #![allow(clippy::unwrap_used)]
 
 use super::*;

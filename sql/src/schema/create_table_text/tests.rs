@@ -1,3 +1,4 @@
+//! Tests of the edits to the text of CREATE TABLE.
 #![allow(clippy::unwrap_used)]
 
 use super::{kept, kept_as};

@@ -1,3 +1,4 @@
+//! Tests of the group commit session.
 #![allow(clippy::unwrap_used)]
 use super::*;
 use crate::sessions::commit_wait::tests::database;
