@@ -115,6 +115,8 @@ pub(crate) struct Snapshots {
     /// A complete snapshot that must be moved into place, with the token of its last chunk. If the disk was full, that
     /// chunk's job is repeated and must find the snapshot here.
     arrived: Option<(u64, Install)>,
+    /// The token of the last chunk of a snapshot that is durably recorded as complete, until it is in place.
+    recorded: Option<u64>,
     /// If set, only this database of a received snapshot is kept.
     pub(crate) only: Option<String>,
     buffers: Arc<Buffers>,
@@ -130,6 +132,7 @@ impl Snapshots {
             next_id,
             receiving: None,
             arrived: None,
+            recorded: None,
             only: None,
             buffers: Buffers::new(),
         }
@@ -281,6 +284,7 @@ impl Snapshots {
         install.put_in_place(&self.store)?;
         // The snapshots that this node was sending refer to files that no longer exist.
         self.sending.clear();
+        self.recorded = None;
         let (_, install) = self
             .arrived
             .take()
@@ -293,6 +297,10 @@ impl Snapshots {
 
     /// Durably records that the snapshot that ends with this chunk will be installed, if it is complete.
     fn complete(&mut self, write: &Write) -> Result<Option<Install>, Error> {
+        // A retry after the record was written but could not be read back, for example for lack of a file descriptor.
+        if self.recorded == Some(write.token) {
+            return Install::pending(&self.store);
+        }
         let receiving = self.receiving.take();
         let receiving = receiving.filter(|receiving| receiving.id == write.meta.id);
         // The files hold everything up to the snapshot's index, so a valid trailer is never below it.
@@ -305,7 +313,10 @@ impl Snapshots {
             newest,
         };
         match sink.finish(&note.encode()?) {
-            Ok(()) => Install::pending(&self.store),
+            Ok(()) => {
+                self.recorded = Some(write.token);
+                Install::pending(&self.store)
+            }
             Err(error) if error.is_corrupt() => {
                 log::warn!(error:%; "a snapshot is not complete; it starts over");
                 Ok(None)
