@@ -181,10 +181,13 @@ async fn from_a_snapshot_under_small_changes() {
     let load = Load::start(&cluster.builder(), 0, WRITERS).await;
     load.proceed(500).await;
     let away = cluster.follower().await;
-    let has = eventually("a node says how it is", async || cluster.status(away).await)
-        .await
-        .last;
     cluster.node(away).kill();
+    // Writes continue, so only a position that is read after the crash bounds the node's log.
+    let leader = cluster.leader().await;
+    let status = eventually("the leader reports its status", async || {
+        cluster.status(leader).await
+    });
+    let has = status.await.last;
     let mut rounds = 0;
     while !all_begin_after(&cluster, has).await {
         rounds += 1;
