@@ -9,7 +9,7 @@
 //! | the engine's progress handler, [`tick`] | every 128 instructions | allowance, stack, interrupt, time, memory |
 //! | SQL functions, [`admit_value`] | before they allocate a result | value size, memory |
 //! | rewrites and long functions, [`check_interrupt`] | in their loops | interrupt, time, memory |
-//! | the engine's compiler, [`poll_compilation`] | for each query of a very large statement | interrupt, time, memory |
+//! | the engine's [compiler](compilation) | regularly, for a very large statement | interrupt, time, memory |
 //! | database files, [`note_page`] | for each page that is read | memory, if the page is part of a large value |
 //! | [temporary files](temp_files) | for each transfer | temporary space, memory |
 //!
@@ -22,6 +22,7 @@
 //! A statement is stopped once. The statements that undo its work run afterwards under the same budget, and must
 //! complete.
 
+pub(crate) mod compilation;
 mod limits;
 mod memory;
 pub(crate) mod temp_files;
@@ -247,25 +248,35 @@ impl State {
         if is_writer && self.run.stack_start.abs_diff(stack_position()) > self.limits.stack_bytes {
             return Err(Exceeded::Recursion.into());
         }
-        let polls = is_writer || self.run.ticks.is_multiple_of(TICKS_PER_POLL);
-        if polls && self.interrupted.as_ref().is_some_and(|ask| ask()) {
-            return Err(Error::Interrupted);
+        if is_writer || self.run.ticks.is_multiple_of(TICKS_PER_POLL) {
+            self.check_callback()?;
         }
         if self.limits.time.is_none() && self.limits.resources.is_none() {
             return Ok(());
         }
         let now = Instant::now();
-        let (began, measured) = self.run.clock.get_or_insert((now, now));
-        if let Some(limit) = self.limits.time
-            && now - *began > limit
-        {
-            return Err(Exceeded::Time { limit }.into());
-        }
+        let measured = self.check_time(now)?;
         if now - *measured < MEASURE_INTERVAL {
             return Ok(());
         }
         *measured = now;
         self.reserve(0)
+    }
+
+    fn check_callback(&self) -> Result<(), Error> {
+        match &self.interrupted {
+            Some(is_interrupted) if is_interrupted() => Err(Error::Interrupted),
+            _ => Ok(()),
+        }
+    }
+
+    /// Checks the time limit, and returns the time of the last memory measurement.
+    fn check_time(&mut self, now: Instant) -> Result<&mut Instant, Error> {
+        let (began, measured) = self.run.clock.get_or_insert((now, now));
+        match self.limits.time {
+            Some(limit) if now - *began > limit => Err(Exceeded::Time { limit }.into()),
+            _ => Ok(measured),
+        }
     }
 
     /// Checks that the statement may allocate `bytes` more.
@@ -307,12 +318,17 @@ fn with_current<T>(act: impl FnOnce(&mut State) -> T) -> Option<T> {
     CURRENT.with_borrow(|budget| Some(act(&mut budget.as_ref()?.0.lock())))
 }
 
-/// Runs `check` on the current budget, if there is one, and returns an engine error if that stops the statement.
-fn enforce(check: impl FnOnce(&mut State) -> Result<(), Error>) -> Result<(), LimboError> {
-    match with_current(|state| state.enforce(check)) {
+/// Returns the engine's error for an interrupt if there is a current budget and `has_stopped` holds for it.
+fn stop_if(has_stopped: impl FnOnce(&mut State) -> bool) -> Result<(), LimboError> {
+    match with_current(has_stopped) {
         Some(true) => Err(LimboError::Interrupt),
         _ => Ok(()),
     }
+}
+
+/// Runs `check` on the current budget, if there is one, and returns an engine error if that stops the statement.
+fn enforce(check: impl FnOnce(&mut State) -> Result<(), Error>) -> Result<(), LimboError> {
+    stop_if(|state| state.enforce(check))
 }
 
 /// Runs `work` outside of any budget: it cannot be stopped.
@@ -362,31 +378,11 @@ pub(crate) fn check_interrupt() -> Result<(), LimboError> {
     if !checks.is_multiple_of(CHECKS_PER_TICK) {
         return Ok(());
     }
-    let stopped = with_current(|state| {
+    stop_if(|state| {
         // Rewrites may recover from an error, so a compilation keeps failing. It has nothing to undo.
-        let is_compiling = state.run.program.is_none();
+        let is_compiling = state.run.program.is_none() || compilation::is_active();
         state.enforce(State::tick) || is_compiling && state.run.stop.is_some()
-    });
-    match stopped {
-        Some(true) => Err(LimboError::Interrupt),
-        _ => Ok(()),
-    }
-}
-
-/// Polls the interrupt callback and the clock at once, if a statement is being prepared. It fails from then on, because the engine
-/// ignores the errors of some function lookups.
-pub(crate) fn poll_compilation() -> Result<(), LimboError> {
-    let stopped = with_current(|state| {
-        if state.run.program.is_some() {
-            return false;
-        }
-        state.run.ticks = (state.run.ticks + 1).next_multiple_of(TICKS_PER_POLL) - 1;
-        state.enforce(State::tick) || state.run.stop.is_some()
-    });
-    match stopped {
-        Some(true) => Err(LimboError::Interrupt),
-        _ => Ok(()),
-    }
+    })
 }
 
 /// Records that the engine compiles a statement. Inside a transaction, the current run can then no longer be restarted.

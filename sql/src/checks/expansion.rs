@@ -166,8 +166,9 @@ impl Measured {
     }
 }
 
-/// Checks the triggers that a statement fires, and its foreign key actions if `foreign_keys` are enforced.
-pub(crate) fn check_actions(stmt: &Stmt, schemas: &Schemas, foreign_keys: bool) -> Result {
+/// Checks the triggers that a statement fires, and its foreign key actions if `foreign_keys` are enforced. Returns their
+/// size in terms.
+pub(crate) fn check_actions(stmt: &Stmt, schemas: &Schemas, foreign_keys: bool) -> Result<u64> {
     actions::check(Measure::new(schemas.visible()), stmt, schemas, foreign_keys)
 }
 

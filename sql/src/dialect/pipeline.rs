@@ -13,6 +13,7 @@ use turso_parser::ast::Stmt;
 use super::features::Features;
 use super::stages::{self, Analysis, Owner, Parse, Preparation, Rewrite, Text};
 use super::{stored_ast, temporary_schema};
+use crate::budget::compilation;
 use crate::checks::{definitions, drop_column, expansion, statements};
 use crate::compat::{
     case_sensitive_like, declared_types, double_quoted_strings, expand_in_table, expand_views,
@@ -291,7 +292,8 @@ pub(super) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
                 return Ok(());
             };
             let foreign_keys = session.connection.foreign_keys_enabled();
-            expansion::check_actions(it.stmt, schemas, foreign_keys)
+            let terms = expansion::check_actions(it.stmt, schemas, foreign_keys)?;
+            compilation::watch(&session.connection, terms)
         },
     },
 ];
@@ -551,20 +553,25 @@ pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.optimizes(),
         apply: |it| top_n_sort::rewrite(it.stmt, it.scope.schema),
     },
-    // Last, so that no other rule sees its conditions. It also runs with the optimizer off.
-    Rule {
-        name: "interrupt_points",
-        kind: Optimization,
-        applies: |it| {
-            it.measured.terms >= interrupt_points::MIN_TERMS
-                && matches!(
-                    it.stmt,
-                    Stmt::Select(_) | Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-                )
-        },
-        apply: |it| it.visit(interrupt_points::InterruptPoints),
-    },
 ];
+
+/// Stage 8: runs last, so that no other rule sees the conditions that it adds. It also runs with the optimizer off.
+pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
+    name: "interrupt_points",
+    kind: Optimization,
+    applies: |it| {
+        let min_terms = match it.owner {
+            Owner::Session { .. } => interrupt_points::MIN_TERMS,
+            Owner::Schema | Owner::TemporaryTrigger(_) => interrupt_points::MIN_TRIGGER_TERMS,
+        };
+        it.measured.terms >= min_terms
+            && matches!(
+                it.stmt,
+                Stmt::Select(_) | Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
+            )
+    },
+    apply: |it| it.visit(interrupt_points::InterruptPoints),
+}];
 
 /// Returns all rules in the order in which they run, followed by those of the optimizer. Each is listed once.
 pub(crate) fn rules() -> Vec<RuleInfo> {
@@ -575,7 +582,7 @@ pub(crate) fn rules() -> Vec<RuleInfo> {
         .chain(PREPARATION.iter().map(Rule::info))
         .chain(ANALYSIS.iter().map(Rule::info))
         .chain(
-            [EXPANSION, REWRITE, SESSION]
+            [EXPANSION, REWRITE, SESSION, FINAL]
                 .into_iter()
                 .flatten()
                 .map(Rule::info),

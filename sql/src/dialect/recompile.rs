@@ -110,7 +110,7 @@ fn recompile(
 ) -> Result<Option<StatementInfo>> {
     let sql = statement.get_sql();
     let (compiled, findings) = client.with_context(sql.as_ptr().addr(), || {
-        let compiled = client.connection.consume_stmt(sql)?;
+        let compiled = budget::compilation::interruptible(|| client.connection.consume_stmt(sql))?;
         crate::dialect::finish(compiled.ok_or(LimboError::SchemaUpdated)?.0)
     });
     *statement = compiled?;

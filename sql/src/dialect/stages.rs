@@ -1,7 +1,7 @@
 //! The stages of the [pipeline](super::pipeline): what the rules of each can see, and the drivers that run them.
 //!
 //! A client's statement passes through all stages. The ASTs of triggers, indexes and tables pass only through
-//! [`EXPANSION`] and [`REWRITE`].
+//! [`EXPANSION`], [`REWRITE`] and [`FINAL`].
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use limbo_core::{Dialect as _, PrepareContext, SqliteDialect};
 use turso_parser::ast::{Cmd, Stmt};
 
 use super::features::Features;
-use super::pipeline::{ANALYSIS, EXPANSION, PARSE, PREPARATION, REWRITE, SESSION, TEXT};
+use super::pipeline::{ANALYSIS, EXPANSION, FINAL, PARSE, PREPARATION, REWRITE, SESSION, TEXT};
 use super::statement_info::{self, StatementInfo};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
@@ -324,5 +324,5 @@ fn rewrite(
     if matches!(owner, Owner::Session { .. }) {
         rule::run(SESSION, &mut input, trace)?;
     }
-    Ok(())
+    rule::run(FINAL, &mut input, trace)
 }

@@ -87,7 +87,7 @@ pub(crate) fn expr(function: &str, arguments: Vec<Expr>) -> Expr {
 /// Resolves a function name for the engine.
 pub(crate) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
     if name == INTERRUPT_POINT {
-        crate::budget::poll_compilation()?;
+        crate::budget::compilation::poll()?;
         return Ok(Some(Func::Dialect(INTERRUPT_POINT.to_owned())));
     }
     let mut own = OWN_FUNCTIONS.iter();

@@ -18,6 +18,8 @@ use crate::functions::{self, INTERRUPT_POINT};
 
 /// A statement with fewer terms after expansion, about 250 queries, compiles in milliseconds and is left alone.
 pub(crate) const MIN_TERMS: u64 = 20_000;
+/// The same for one command of a trigger. It is lower because a statement can fire many triggers.
+pub(crate) const MIN_TRIGGER_TERMS: u64 = 4_000;
 
 pub(crate) struct InterruptPoints;
 

@@ -36,7 +36,7 @@ impl Session {
     }
 
     /// Polls `interrupted` at least every few thousand instructions while a statement is compiled or run. Once it returns true, the
-    /// statement ends with [`Error::Interrupted`].
+    /// statement ends with [`Error::Interrupted`]. During a long compilation, the callback may run on another thread.
     pub fn interrupt_when(&self, interrupted: impl Fn() -> bool + Send + Sync + 'static) {
         self.budget.set_callback(Box::new(interrupted));
     }

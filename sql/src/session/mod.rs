@@ -148,7 +148,7 @@ impl Session {
     }
 
     fn compile(&self, sql: &str, kind: Kind, marks: Marks) -> Result<Option<Statement>, Error> {
-        let parse = || self.connection.consume_stmt(sql);
+        let parse = || budget::compilation::interruptible(|| self.connection.consume_stmt(sql));
         let (prepared, findings) = self.client.with_context(sql.as_ptr().addr(), parse);
         // The dialect recognizes the statement by the address of its text. A copy would silently skip every rule.
         debug_assert!(

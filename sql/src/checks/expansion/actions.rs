@@ -46,13 +46,13 @@ struct Search<'a> {
     size: Size,
 }
 
-/// Checks everything that a statement fires.
+/// Checks everything that a statement fires, and returns its size in terms.
 pub(super) fn check<'a>(
     measure: Measure<'a>,
     stmt: &Stmt,
     schemas: &'a Schemas,
     foreign_keys: bool,
-) -> Result {
+) -> Result<u64> {
     let mut search = Search {
         measure,
         foreign_keys,
@@ -87,7 +87,8 @@ pub(super) fn check<'a>(
             search.actions(schema, tbl_name.name.as_str(), &Change::Delete)
         }
         _ => Ok(()),
-    }
+    }?;
+    Ok(search.size.terms)
 }
 
 impl Change<'_> {

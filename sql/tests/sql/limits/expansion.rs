@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use ferrolite_sql::Error;
+use ferrolite_sql::{Error, Session};
 
 use crate::support::{open, run};
 
@@ -309,6 +309,17 @@ fn compilation_stops_on_an_interrupt() {
     );
 }
 
+/// Interrupts a session once this thread has polled `allowed_polls` times, and returns the count. A watchdog's polls are ignored.
+fn interrupt_after(session: &Session, allowed_polls: usize) -> Arc<AtomicUsize> {
+    let polls = Arc::new(AtomicUsize::new(0));
+    let (counter, this_thread) = (Arc::clone(&polls), std::thread::current().id());
+    session.interrupt_when(move || {
+        std::thread::current().id() == this_thread
+            && counter.fetch_add(1, Ordering::Relaxed) >= allowed_polls
+    });
+    polls
+}
+
 /// The engine's own compilation stops too, at any query of the statement. With the rule `interrupt_points` off, turso_core 0.9.0-pre.2
 /// never polls; the rule can go once it does.
 #[test]
@@ -321,10 +332,7 @@ fn the_engines_compilation_stops_on_an_interrupt() {
             run(&mut session, &view).unwrap();
         }
         let prepare = |allowed_polls: usize| {
-            let polls = Arc::new(AtomicUsize::new(0));
-            let counter = Arc::clone(&polls);
-            session
-                .interrupt_when(move || counter.fetch_add(1, Ordering::Relaxed) >= allowed_polls);
+            let polls = interrupt_after(&session, allowed_polls);
             let prepared = session.prepare(sql).map(drop);
             (prepared, polls.load(Ordering::Relaxed))
         };
@@ -347,6 +355,97 @@ fn the_engines_compilation_stops_on_an_interrupt() {
         check("SELECT * FROM v9");
         check("DELETE FROM t WHERE a IN v9");
         check(&with(LEVELS, UNION));
+    };
+    thread.spawn(work).unwrap().join().unwrap();
+}
+
+/// The views of a trigger are interruptible too, both at the first compilation and at the one that follows a schema change.
+#[test]
+fn the_compilation_of_a_trigger_stops_on_an_interrupt() {
+    const LEVELS: usize = 8;
+    let check = |trigger: &str| {
+        let (_directory, _database, mut session) = open();
+        let tables = ["CREATE TABLE t(a, b)", "CREATE TABLE s(x)"].map(str::to_owned);
+        let views = views("", LEVELS, DOUBLING[3]);
+        for sql in tables.iter().chain(&views) {
+            run(&mut session, sql).unwrap();
+        }
+        run(&mut session, trigger).unwrap();
+        let insert = "INSERT INTO s VALUES (1)";
+        let mut statement = session.prepare(insert).unwrap().unwrap();
+        let allowed_polls = 1 << (LEVELS - 1);
+
+        let polls = interrupt_after(&session, allowed_polls);
+        assert!(matches!(session.prepare(insert), Err(Error::Interrupted)));
+        assert_eq!(polls.load(Ordering::Relaxed), allowed_polls + 1);
+
+        session.interrupt_when(|| false);
+        run(&mut session, "CREATE TABLE other(a)").unwrap();
+        run(&mut session, "BEGIN IMMEDIATE").unwrap();
+        let polls = interrupt_after(&session, allowed_polls);
+        let stepped = session.step(&mut statement);
+        assert!(matches!(stepped, Err(Error::Interrupted)), "{stepped:?}");
+        assert_eq!(polls.load(Ordering::Relaxed), allowed_polls + 1);
+        drop(statement);
+
+        session.interrupt_when(|| false);
+        run(&mut session, insert).unwrap();
+        assert_eq!(run(&mut session, "SELECT count(*) FROM s").unwrap(), "1");
+    };
+    let thread = std::thread::Builder::new().stack_size(64 << 20);
+    let work = move || {
+        check("CREATE TRIGGER g AFTER INSERT ON s BEGIN SELECT a FROM v8; END");
+        check("CREATE TRIGGER g AFTER INSERT ON s BEGIN DELETE FROM t WHERE a IN v8; END");
+        check("CREATE TRIGGER g AFTER INSERT ON s WHEN NEW.x IN v8 BEGIN SELECT 1; END");
+    };
+    thread.spawn(work).unwrap().join().unwrap();
+}
+
+/// Many foreign key actions or trigger commands are compiled under a watchdog thread, and never within an allowance.
+#[test]
+fn the_compilation_of_many_actions_stops_on_an_interrupt() {
+    let cascade = |level: usize| {
+        let parent = format!("REFERENCES t{} ON DELETE CASCADE", level - 1);
+        vec![format!(
+            "CREATE TABLE t{level}(id INTEGER PRIMARY KEY, a {parent}, b {parent})"
+        )]
+    };
+    let trigger = |level: usize| {
+        let delete = format!("DELETE FROM t{level} WHERE a = OLD.id;");
+        vec![
+            format!("CREATE TABLE t{level}(id INTEGER PRIMARY KEY, a, b)"),
+            format!(
+                "CREATE TRIGGER g{level} AFTER DELETE ON t{} BEGIN {delete} {delete} END",
+                level - 1
+            ),
+        ]
+    };
+    let check = |level: fn(usize) -> Vec<String>| {
+        let (_directory, _database, mut session) = open();
+        run(&mut session, "PRAGMA foreign_keys = ON").unwrap();
+        run(&mut session, "CREATE TABLE t0(id INTEGER PRIMARY KEY)").unwrap();
+        for sql in (1..=7).flat_map(level) {
+            run(&mut session, &sql).unwrap();
+        }
+        run(&mut session, "INSERT INTO t0 VALUES (1)").unwrap();
+        run(&mut session, "INSERT INTO t1 VALUES (1, 1, 1)").unwrap();
+        let inline = session.prepare_within("DELETE FROM t0", Some(u64::MAX));
+        assert!(matches!(inline, Err(Error::AllowanceExceeded)));
+
+        let this_thread = std::thread::current().id();
+        session.interrupt_when(move || std::thread::current().id() != this_thread);
+        let prepared = session.prepare("DELETE FROM t0");
+        assert!(matches!(prepared, Err(Error::Interrupted)));
+        run(&mut session, "DELETE FROM t7").unwrap();
+
+        session.interrupt_when(|| false);
+        run(&mut session, "DELETE FROM t0").unwrap();
+        assert_eq!(run(&mut session, "SELECT count(*) FROM t1").unwrap(), "0");
+    };
+    let thread = std::thread::Builder::new().stack_size(64 << 20);
+    let work = move || {
+        check(cascade);
+        check(trigger);
     };
     thread.spawn(work).unwrap().join().unwrap();
 }
