@@ -312,15 +312,9 @@ fn work(
                 token: *token,
             })
         }
-        Job::ReadSnapshot(read) => Some(match snapshots.read(read) {
-            Ok(Some(chunk)) => Outcome::Read(chunk),
-            Ok(None) => Outcome::Unavailable { token: read.token },
-            // A page or an entry is corrupt. It will be repaired, and the snapshot restarted.
-            Err(error) if error.is_rot() || matches!(error, Error::NoAnchor { .. }) => {
-                log::error!(error:%; "a snapshot cannot be sent now");
-                Outcome::Unavailable { token: read.token }
-            }
-            Err(error) => return Err(error),
+        Job::ReadSnapshot(read) => Some(match snapshots.read(read)? {
+            Some(chunk) => Outcome::Read(chunk),
+            None => Outcome::Unavailable { token: read.token },
         }),
         Job::WriteSnapshot(write) => {
             if write.done {

@@ -23,6 +23,7 @@
 //! the note is removed.
 
 mod copy;
+mod failures;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ use ferrolite_consensus::{Configuration, Index, NodeId, Position, SnapshotMeta};
 use ferrolite_pager::snapshot::DatabaseFiles;
 use ferrolite_pager::{Directory, PageFile, PendingInstall, SnapshotSink, SnapshotSource};
 use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
 
 use crate::buffers::Buffers;
 use crate::error::Error;
@@ -40,6 +42,7 @@ use crate::storage::membership;
 use crate::storage::store::Store;
 
 pub(crate) use self::copy::{CopiedChunk, CopyChunk};
+use self::failures::Failures;
 
 const TRAILER_MAGIC: &[u8; 8] = b"FRLTSNAP";
 const TRAILER_BYTES: usize = 20;
@@ -111,6 +114,7 @@ pub(crate) struct Snapshots {
     store: Arc<Store>,
     sending: BTreeMap<u64, Sending>,
     next_id: u64,
+    failures: Failures,
     receiving: Option<Receiving>,
     /// A complete snapshot that must be moved into place, with the token of its last chunk. If the disk was full, that
     /// chunk's job is repeated and must find the snapshot here.
@@ -130,6 +134,7 @@ impl Snapshots {
             store,
             sending: BTreeMap::new(),
             next_id,
+            failures: Failures::default(),
             receiving: None,
             arrived: None,
             recorded: None,
@@ -138,8 +143,21 @@ impl Snapshots {
         }
     }
 
-    /// Reads a chunk; `None` if the stream has none at that offset.
+    /// Reads a chunk; `None` if the stream has none at that offset, or if it cannot be read until a repair.
     pub(crate) fn read(&mut self, read: &Read) -> Result<Option<ChunkRead>, Error> {
+        match self.try_read(read) {
+            // A page or an entry is corrupt. It will be repaired, and the snapshot restarted.
+            Err(error) if error.is_rot() || matches!(error, Error::NoAnchor { .. }) => {
+                if let Some(suppressed) = self.failures.record(Instant::now()) {
+                    log::error!(error:%, peer = read.peer, suppressed; "a snapshot cannot be sent now");
+                }
+                Ok(None)
+            }
+            result => result,
+        }
+    }
+
+    fn try_read(&mut self, read: &Read) -> Result<Option<ChunkRead>, Error> {
         // A node that was offline for a while has most of the pages.
         let known = read.id.filter(|id| self.sending.contains_key(id));
         let (id, offset) = match known {
@@ -211,7 +229,12 @@ impl Snapshots {
         let files = Arc::clone(&self.store);
         let source = SnapshotSource::on_demand(names.collect(), files, self.store.page_size, base)?;
         self.next_id += 1;
-        log::info!(peer, index, done, base, bytes = source.len(); "sending a snapshot");
+        // Retries of a failing snapshot would flood the log.
+        let level = match self.failures.is_recent(Instant::now()) {
+            true => log::Level::Debug,
+            false => log::Level::Info,
+        };
+        log::log!(level, peer, index, done, base, bytes = source.len(); "sending a snapshot");
         self.sending.insert(self.next_id, Sending { index, source });
         Ok(self.next_id)
     }
