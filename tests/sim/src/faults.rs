@@ -2,7 +2,8 @@
 //!
 //! Each kind of fault in the plan has its own task, which injects it at random intervals until the cluster is healed.
 //! No fault exceeds what a cluster must tolerate: corruption and misdirected writes affect the database files and the
-//! log of only one machine, whose pages and entries the others have, and a crash loses only unsynced data.
+//! log of only one machine, whose pages and entries [another member has](crate::redundancy), and a crash loses only
+//! unsynced data.
 
 mod bucket;
 mod clock;

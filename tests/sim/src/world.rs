@@ -1,6 +1,6 @@
 //! The shared state of a simulation: machines, network and statistics.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,6 +19,7 @@ use crate::logging::LogContext;
 use crate::machine::{Machine, Suspension, up_to};
 use crate::network::{Frame, NetworkState, Outbox};
 use crate::plan::{Fault, Plan};
+use crate::redundancy::Redundancy;
 use crate::trace::{Source, Trace};
 
 /// The only machine whose disk is corrupted.
@@ -87,6 +88,7 @@ pub(crate) struct World {
     pub(crate) counts: RefCell<Counts>,
     pub(crate) network: NetworkState,
     machines: RefCell<BTreeMap<u64, Machine>>,
+    redundancy: RefCell<Redundancy>,
     queue: UnboundedSender<Frame>,
     failure: RefCell<Option<String>>,
     /// Whether every statement is traced.
@@ -117,6 +119,7 @@ impl World {
             trace: Trace::default(),
             counts: RefCell::default(),
             machines: RefCell::default(),
+            redundancy: RefCell::default(),
             queue,
             failure: RefCell::default(),
             statements,
@@ -462,6 +465,15 @@ impl World {
             && (self.plan.has(Fault::Corruption) || self.plan.has(Fault::Misdirected))
     }
 
+    /// Returns the current record of which members can repair corruption.
+    pub(crate) fn redundancy(&self) -> RefMut<'_, Redundancy> {
+        let mut redundancy = self.redundancy.borrow_mut();
+        for node in self.nodes() {
+            redundancy.observe(node.id(), &node.status());
+        }
+        redundancy
+    }
+
     /// Compares a node's database at index `at` with the first one seen at that index.
     pub(crate) fn compare_with_others(&self, id: u64, at: u64, bytes: &[u8]) {
         // Before its first transaction, a database may be empty on one node and absent on another.
@@ -486,6 +498,7 @@ impl World {
         loop {
             tokio::time::sleep(Duration::from_millis(20)).await;
             let status = node.status();
+            self.redundancy.borrow_mut().observe(node.id(), &status);
             let id = Source::Node(node.id());
             if status.serves && !before.serves {
                 self.counts.borrow_mut().elections += 1;

@@ -101,6 +101,9 @@ pub(super) fn corrupt_page(world: &World, rng: &mut Rng) {
         return;
     };
     let bit = rng.u64(..len * 8);
+    if !world.redundancy().admit_corruption() {
+        return;
+    }
     let page = bit / 8 / PAGE_BYTES + 1;
     record_fault(
         world,
@@ -131,6 +134,9 @@ pub(super) fn corrupt_log(world: &World, rng: &mut Rng) {
         return;
     };
     let bit = rng.u64(..len.max(1) * 8);
+    if !world.redundancy().admit_corruption() {
+        return;
+    }
     let what = format!("byte {} of {name} rots", bit / 8);
     record_fault(
         world,
@@ -147,7 +153,7 @@ pub(super) fn misdirect(world: &World, rng: &mut Rng) {
     };
     let pages = len / PAGE_BYTES;
     let (from, to) = (rng.u64(..pages), rng.u64(..pages));
-    if from == to {
+    if from == to || !world.redundancy().admit_corruption() {
         return;
     }
     let copied = (|| {

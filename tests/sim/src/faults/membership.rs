@@ -75,6 +75,9 @@ pub(super) async fn members(world: &Rc<World>, rng: &mut Rng) {
         let Some((id, _)) = rng.choice(members) else {
             return;
         };
+        if !world.redundancy().allows_removal(&leader.status(), id) {
+            return;
+        }
         record_fault(world, Fault::Members, Source::Node(id), "is to leave");
         let suspension = world.suspension(leader.id());
         let leave = suspension.gate(leader.remove(id));

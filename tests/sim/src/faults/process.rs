@@ -117,7 +117,7 @@ pub(super) async fn suspend(world: &World, rng: &mut Rng) {
     suspension.begin();
     pause(world, rng).await;
     suspension.end();
-    world.record(Source::Node(id), "goes on");
+    world.record(Source::Node(id), "resumes");
 }
 
 /// Shuts a node down gracefully. Returns whether the shutdown was clean.
