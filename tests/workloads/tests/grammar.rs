@@ -99,3 +99,19 @@ fn no_unsupported_statement_is_generated() {
         );
     }
 }
+
+/// Rowids are assigned in insertion order, which must not depend on the query plan: sessions may differ in whether they
+/// have loaded the statistics of an `ANALYZE`.
+#[test]
+fn rows_copied_from_a_table_are_ordered() {
+    let all = (0..20).flat_map(|seed| steps(seed, 500));
+    let copies: Vec<_> = all
+        .flat_map(|step| step.statements)
+        .map(|statement| statement.sql)
+        .filter(|sql| sql.starts_with("INSERT") && sql.contains(") SELECT c"))
+        .collect();
+    assert!(copies.len() > 100, "only {} statements", copies.len());
+    for sql in copies {
+        assert!(sql.contains(" ORDER BY "), "{sql}");
+    }
+}

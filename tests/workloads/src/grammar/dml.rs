@@ -129,6 +129,7 @@ impl StatementBuilder {
         self.write(true)
     }
 
+    /// Generates an `INSERT … SELECT`. The rows are ordered, or their rowids would depend on the query plan.
     fn insert_select(&mut self) -> Statement {
         self.note(Production::InsertSelect);
         let (table, from) = (self.table(), self.table());
@@ -145,7 +146,7 @@ impl StatementBuilder {
                 self.push_few_rows_of(from);
             }
             _ => self.push(format_args!(
-                " (c1, c3) SELECT c1, count(*) FROM {from} WHERE c1 < 10 GROUP BY c1"
+                " (c1, c3) SELECT c1, count(*) FROM {from} WHERE c1 < 10 GROUP BY c1 ORDER BY c1"
             )),
         }
         self.write(false)

@@ -57,8 +57,9 @@ impl StatementBuilder {
             2 => self.push(format_args!(
                 "DELETE FROM {table} WHERE {failing_expression}"
             )),
+            // Without the order, the new rowids would depend on the query plan. Rows with the same c0 are identical.
             3 => self.push(format_args!(
-                "INSERT INTO {table} (c0, c1) SELECT c0 + {by}, {failing_expression} FROM {table}"
+                "INSERT INTO {table} (c0, c1) SELECT c0 + {by}, {failing_expression} FROM {table} ORDER BY c0"
             )),
             4 => {
                 let key = self.rng.u16(..);
