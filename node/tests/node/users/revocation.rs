@@ -219,16 +219,19 @@ async fn feeds_end() {
             wires.push(wire.await);
         }
         administer(leader, revocation).await;
-        let insert = "INSERT INTO t VALUES ('secret')";
-        assert_eq!(writer.runs(insert, vec![]).await, None);
-        read_until(&mut bystander, "secret").await;
+        // A feed on a lagging follower may still deliver the row of the previous round.
+        let secret = format!("hidden from {user}");
+        let insert = format!("INSERT INTO t VALUES ('{secret}')");
+        assert_eq!(writer.runs(&insert, vec![]).await, None);
+        read_until(&mut bystander, &secret).await;
         for stream in streams {
             let events = String::from_utf8(rest(stream).await).unwrap();
-            assert!(!events.contains("secret"), "{user}: {events}");
+            assert!(!events.contains(&secret), "{user}: {events}");
         }
         for wire in wires {
             let events = wire.rest().await;
-            assert!(events.contains("was revoked") && !events.contains("secret"));
+            assert!(events.contains("was revoked"), "{user}: {events:?}");
+            assert!(!events.contains(&secret), "{user}: {events:?}");
         }
     }
     drop(bystander);
