@@ -8,9 +8,11 @@ that the answers have to be the same, row by row. Prints the first difference an
 
 import csv
 import itertools
+import re
 import sys
 
 csv.field_size_limit(1 << 30)
+REAL = re.compile(r"-?\d+\.\d+(e[+-]\d+)?")
 
 
 def rows(path):
@@ -21,13 +23,10 @@ def rows(path):
 def same(expected, actual):
     if expected == actual:
         return True
-    # Only what sqlite3 writes as a real number is compared as one: text such as 007 is not.
-    if not any(mark in expected for mark in (".", "e", "Inf")):
+    # Only two real numbers are compared as numbers: 1.0 is not the integer 1, and text such as 007 is not 7.
+    if not (REAL.fullmatch(expected) and REAL.fullmatch(actual)):
         return False
-    try:
-        return f"{float(expected):.14e}" == f"{float(actual):.14e}"
-    except ValueError:
-        return False
+    return f"{float(expected):.14e}" == f"{float(actual):.14e}"
 
 
 for number, (expected, actual) in enumerate(itertools.zip_longest(rows(sys.argv[1]), rows(sys.argv[2])), 1):
