@@ -19,6 +19,9 @@ pub fn run(arguments: &Arguments) -> Result<Vec<&'static str>, String> {
     let chosen = BUGS
         .iter()
         .filter(|bug| arguments.choose("consensus", &bug.mutant));
+    if chosen.clone().next().is_none() {
+        return Err(crate::NONE_SELECTED.to_owned());
+    }
     if arguments.list {
         for bug in chosen {
             println!("{:<32} {}", bug.mutant.name, bug.mutant.defect);

@@ -11,6 +11,7 @@ mod search;
 use std::time::Duration;
 
 use crate::mutant::{Mutant, expression, statements, text};
+use crate::run::Verdict;
 use crate::{Arguments, build};
 
 /// The cargo arguments that build the simulator. Building its test also builds the program, and shares the dependencies
@@ -72,11 +73,14 @@ pub fn circumstances(mutant: &str) -> &'static [&'static str] {
 ///
 /// For each mutant, the simulator runs one seed after another until a simulation fails. A seed that also fails without
 /// a mutant proves nothing and is skipped; such seeds are cached until the sources change. If no seed fails, the tests
-/// of the mutated crate are tried.
+/// of the mutated crate are tried. A timeout ends the search for a mutant, which then counts as not detected.
 pub fn run(arguments: &Arguments) -> Result<Vec<&'static str>, String> {
     let chosen: Vec<(&str, &Mutant)> = all()
         .filter(|(layer, mutant)| arguments.choose(layer, mutant))
         .collect();
+    if chosen.is_empty() {
+        return Err(crate::NONE_SELECTED.to_owned());
+    }
     if arguments.list {
         for (layer, mutant) in chosen {
             println!("{:<28} {layer:<8} {}", mutant.name, mutant.defect);
@@ -104,17 +108,15 @@ pub fn run(arguments: &Arguments) -> Result<Vec<&'static str>, String> {
         };
         let head = format!("| {layer} | {} | `{place}` | {asked} |", mutant.defect);
         let progress = format!("{} of {}, {}", nth + 1, chosen.len(), mutant.name);
-        match search.first_failure(mutant.name, &progress)? {
-            (Some(caught), tried) => {
-                println!("{head} {} | {} | {tried} |", caught.why, caught.seed);
-            }
-            (None, tried) => match own.first_failure(mutant)? {
-                Some(test) => println!("{head} {test} | – | {tried} |"),
-                None => {
-                    println!("{head} **nothing** | – | {tried} |");
-                    missed.push(mutant.name);
-                }
-            },
+        let (finding, tried) = search.first_failure(mutant.name, &progress)?;
+        let (verdict, seed) = match finding {
+            Some(finding) => (Some(finding.verdict), finding.seed.to_string()),
+            None => (own.first_failure(mutant)?, "–".to_owned()),
+        };
+        let caught_by = verdict.as_ref().map_or("**nothing**", Verdict::describe);
+        println!("{head} {caught_by} | {seed} | {tried} |");
+        if !matches!(verdict, Some(Verdict::Detected(_))) {
+            missed.push(mutant.name);
         }
     }
     println!(

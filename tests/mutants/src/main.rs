@@ -27,6 +27,9 @@ use std::process::ExitCode;
 use clap::{Parser, ValueEnum};
 use mutant::Mutant;
 
+/// The error for a selection that would pass without testing anything.
+const NONE_SELECTED: &str = "--only matches no mutant of this suite; --list shows their names";
+
 /// Puts defects into the database, one at a time, and prints what a simulator catches each of them with.
 #[derive(Debug, Parser)]
 struct Arguments {
@@ -51,7 +54,7 @@ struct Arguments {
     /// What clients do to whole clusters, instead of what each seed says.
     #[arg(long)]
     workload: Option<String>,
-    /// A simulation of a whole cluster that takes more seconds does not end.
+    /// The timeout for one simulation of a whole cluster. A mutant whose simulation times out counts as not caught.
     #[arg(long, default_value_t = 60, value_name = "SECONDS")]
     patience: u64,
 }

@@ -22,6 +22,25 @@ pub enum End {
     Stopped,
 }
 
+/// How a check reacted to a mutant.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verdict {
+    /// The check failed for this reason, and thus detected the mutant.
+    Detected(String),
+    /// The check was killed after its timeout. That detects nothing, because a slow machine has the same effect.
+    TimedOut,
+}
+
+impl Verdict {
+    /// Returns the text for the table.
+    pub fn describe(&self) -> &str {
+        match self {
+            Self::Detected(why) => why,
+            Self::TimedOut => "**nothing: timed out**",
+        }
+    }
+}
+
 /// The result of a run.
 pub struct Ended {
     pub end: End,
@@ -29,6 +48,18 @@ pub struct Ended {
     pub said: String,
     /// The standard error.
     pub complained: String,
+}
+
+impl Ended {
+    /// Returns the verdict, or `None` if the program succeeded or was stopped. `why` explains a failed exit.
+    pub fn verdict(&self, why: impl FnOnce(ExitStatus) -> String) -> Option<Verdict> {
+        match self.end {
+            End::Exited(status) if status.success() => None,
+            End::Exited(status) => Some(Verdict::Detected(why(status))),
+            End::TimedOut => Some(Verdict::TimedOut),
+            End::Stopped => None,
+        }
+    }
 }
 
 /// Runs a program until it exits, `timeout` expires, or `is_enough` returns `true` for its output file.
@@ -79,4 +110,28 @@ pub fn run(
 pub fn text(path: &Path) -> String {
     let bytes = std::fs::read(path).unwrap_or_default();
     String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn verdict(script: &str, timeout: Duration) -> Option<Verdict> {
+        let prepare = |command: &mut Command| {
+            command.args(["-c", script]);
+        };
+        let ended = run(Path::new("sh"), prepare, None, timeout, |_| false).unwrap();
+        ended.verdict(|_| "failed".to_owned())
+    }
+
+    /// Only a program that fails by itself detects a mutant.
+    #[test]
+    fn a_timeout_detects_nothing() {
+        let failed = Some(Verdict::Detected("failed".to_owned()));
+        assert_eq!(verdict("exit 0", Duration::MAX), None);
+        assert_eq!(verdict("exit 1", Duration::MAX), failed);
+        let hung = verdict("while :; do :; done", Duration::ZERO);
+        assert_eq!(hung, Some(Verdict::TimedOut));
+    }
 }

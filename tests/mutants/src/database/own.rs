@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::build::{Built, build};
 use crate::mutant::Mutant;
-use crate::run::{End, run, text};
+use crate::run::{Verdict, run, text};
 
 /// The time after which a test is considered to hang.
 const PATIENCE: Duration = Duration::from_secs(900);
@@ -37,8 +37,8 @@ const TESTS: &[&str] = &[
 pub struct Tests(Option<Built>);
 
 impl Tests {
-    /// Returns a test of the mutated crates that fails because of the mutant.
-    pub fn first_failure(&mut self, mutant: &Mutant) -> Result<Option<String>, String> {
+    /// Returns the verdict of the first test of the mutated crates that fails or times out because of the mutant.
+    pub fn first_failure(&mut self, mutant: &Mutant) -> Result<Option<Verdict>, String> {
         let built = match self.0.take() {
             Some(built) => built,
             None => build(TESTS)?,
@@ -51,8 +51,12 @@ impl Tests {
         for home in homes {
             let directory = built.scratch().join(home);
             for program in built.tests(Path::new(home)) {
-                if let Some(name) = failure(program, &directory, mutant.name)? {
-                    return Ok(Some(format!("`{home}`: {name}")));
+                match failure(program, &directory, mutant.name)? {
+                    Some(Verdict::Detected(name)) => {
+                        return Ok(Some(Verdict::Detected(format!("`{home}`: {name}"))));
+                    }
+                    Some(Verdict::TimedOut) => return Ok(Some(Verdict::TimedOut)),
+                    None => {}
                 }
             }
         }
@@ -60,7 +64,7 @@ impl Tests {
     }
 }
 
-fn failure(program: &Path, directory: &Path, mutant: &str) -> Result<Option<String>, String> {
+fn failure(program: &Path, directory: &Path, mutant: &str) -> Result<Option<Verdict>, String> {
     let tests = |mutant, only: &[&str], is_enough: &dyn Fn(&Path) -> bool| {
         let prepare = |command: &mut Command| {
             command.args(only).current_dir(directory).envs(SEEDS);
@@ -68,15 +72,19 @@ fn failure(program: &Path, directory: &Path, mutant: &str) -> Result<Option<Stri
         run(program, prepare, mutant, PATIENCE, is_enough)
     };
     let ended = tests(Some(mutant), &[], &|said| failed(&text(said)).is_some())?;
-    let (only, name) = match (failed(&ended.said), ended.end) {
-        (Some(name), _) => (vec!["--exact", name], name),
-        (None, End::Exited(status)) if status.success() => return Ok(None),
-        (None, _) => (Vec::new(), "the tests do not come to an end"),
+    let (only, verdict) = match failed(&ended.said) {
+        Some(name) => (vec!["--exact", name], Verdict::Detected(name.to_owned())),
+        None => match ended.verdict(|status| format!("the tests crash with {status}")) {
+            Some(verdict) => (Vec::new(), verdict),
+            None => return Ok(None),
+        },
     };
     // A test that also fails without a mutant proves nothing.
-    let without = tests(None, &only, &|_| false)?;
-    let passes = matches!(without.end, End::Exited(status) if status.success());
-    Ok(passes.then(|| name.to_owned()))
+    match tests(None, &only, &|_| false)?.verdict(|_| String::new()) {
+        None => Ok(Some(verdict)),
+        Some(Verdict::Detected(_)) => Ok(None),
+        Some(Verdict::TimedOut) => Err(format!("{} timed out without a mutant", program.display())),
+    }
 }
 
 /// Returns the name of the first failed test in the output.

@@ -13,16 +13,16 @@ use parking_lot::Mutex;
 
 use super::circumstances;
 use crate::build::Built;
-use crate::run::{End, run};
+use crate::run::{Verdict, run};
 
 /// The maximum length of a failure reason in the table.
 const MAX_REASON_CHARS: usize = 100;
 
-/// A failed simulation.
+/// A simulation that failed or timed out.
 #[derive(Debug, Clone)]
-pub struct Caught {
+pub struct Finding {
     pub seed: u64,
-    pub why: String,
+    pub verdict: Verdict,
 }
 
 /// A seed and the extra simulator arguments.
@@ -44,7 +44,7 @@ pub struct Search {
 #[derive(Default)]
 struct State {
     next: u64,
-    caught: Option<Caught>,
+    finding: Option<Finding>,
     error: Option<String>,
 }
 
@@ -94,12 +94,12 @@ impl Search {
         }
     }
 
-    /// Returns the first seed that fails because of `mutant`, if any, and the number of seeds tried.
+    /// Returns the first seed that fails or times out because of `mutant`, if any, and the number of seeds tried.
     pub fn first_failure(
         &self,
         mutant: &str,
         progress: &str,
-    ) -> Result<(Option<Caught>, usize), String> {
+    ) -> Result<(Option<Finding>, usize), String> {
         let bar = ProgressBar::new_spinner();
         if let Ok(style) = ProgressStyle::with_template("{spinner} {prefix}: {msg} ({elapsed})") {
             bar.set_style(style);
@@ -118,15 +118,15 @@ impl Search {
                     while let Some(seed) = self.take(&state, simulation) {
                         bar.set_message(format!("seed {seed}"));
                         let is_obsolete = || {
-                            let caught = &state.lock().caught;
-                            caught.as_ref().is_some_and(|other| other.seed < seed)
+                            let finding = &state.lock().finding;
+                            finding.as_ref().is_some_and(|other| other.seed < seed)
                         };
                         match self.judge(mutant, seed, &asked, is_obsolete) {
                             Ok(None) => {}
-                            Ok(Some(caught)) => {
+                            Ok(Some(finding)) => {
                                 let mut state = state.lock();
-                                if state.caught.as_ref().is_none_or(|other| seed < other.seed) {
-                                    state.caught = Some(caught);
+                                if state.finding.as_ref().is_none_or(|other| seed < other.seed) {
+                                    state.finding = Some(finding);
                                 }
                             }
                             Err(error) => state.lock().error = Some(error),
@@ -140,17 +140,17 @@ impl Search {
         if let Some(error) = state.error {
             return Err(error);
         }
-        let last = state.caught.as_ref().map_or(*self.seeds.end(), |c| c.seed);
+        let last = state.finding.as_ref().map_or(*self.seeds.end(), |c| c.seed);
         let unsound = self.unsound();
         let tried =
             (*self.seeds.start()..=last).filter(|seed| !unsound.contains(&simulation(*seed)));
-        Ok((state.caught, tried.count()))
+        Ok((state.finding, tried.count()))
     }
 
     /// Returns the next seed to simulate.
     fn take(&self, state: &Mutex<State>, simulation: impl Fn(u64) -> Simulation) -> Option<u64> {
         let mut state = state.lock();
-        if state.caught.is_some() || state.error.is_some() {
+        if state.finding.is_some() || state.error.is_some() {
             // All earlier seeds have already been started.
             return None;
         }
@@ -162,27 +162,35 @@ impl Search {
         seed
     }
 
-    /// Returns the failure if this seed fails with the mutant and passes without it.
+    /// Returns a finding if this seed fails or times out with the mutant and passes without it.
     fn judge(
         &self,
         mutant: &str,
         seed: u64,
         asked: &[String],
         is_obsolete: impl Fn() -> bool,
-    ) -> Result<Option<Caught>, String> {
-        let Some(why) = self.simulate(Some(mutant), seed, asked, is_obsolete)? else {
+    ) -> Result<Option<Finding>, String> {
+        let Some(verdict) = self.simulate(Some(mutant), seed, asked, is_obsolete)? else {
             return Ok(None);
         };
-        Ok(self.passes(seed, asked)?.then_some(Caught { seed, why }))
+        Ok(self
+            .passes(seed, asked)?
+            .then_some(Finding { seed, verdict }))
     }
 
-    /// Returns whether this seed passes without a mutant.
+    /// Returns whether this seed passes without a mutant. A timeout is an error, and is not cached.
     fn passes(&self, seed: u64, asked: &[String]) -> Result<bool, String> {
         let simulation = (seed, asked.join(" "));
         if let Some(passes) = self.sound.lock().get(&simulation) {
             return Ok(*passes);
         }
-        let passes = self.simulate(None, seed, asked, || false)?.is_none();
+        let verdict = self.simulate(None, seed, asked, || false)?;
+        if verdict == Some(Verdict::TimedOut) {
+            return Err(format!(
+                "seed {seed} timed out without a mutant; increase --patience"
+            ));
+        }
+        let passes = verdict.is_none();
         let said = if passes { "passes" } else { "fails" };
         let noted = File::options()
             .create(true)
@@ -194,14 +202,14 @@ impl Search {
         Ok(passes)
     }
 
-    /// Runs a simulation, and returns the reason if it fails. It is killed as soon as `is_obsolete` returns `true`.
+    /// Runs a simulation, and returns a verdict unless it passes. It is killed as soon as `is_obsolete` returns `true`.
     fn simulate(
         &self,
         mutant: Option<&str>,
         seed: u64,
         asked: &[String],
         is_obsolete: impl Fn() -> bool,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<Verdict>, String> {
         let seed = seed.to_string();
         let ended = run(
             &self.program,
@@ -212,15 +220,7 @@ impl Search {
             self.timeout,
             |_| is_obsolete(),
         )?;
-        Ok(match ended.end {
-            End::Exited(status) if status.success() => None,
-            End::Exited(status) => Some(why(&ended.said, &ended.complained, status)),
-            End::TimedOut => {
-                let seconds = self.timeout.as_secs();
-                Some(format!("the simulation does not end within {seconds} s"))
-            }
-            End::Stopped => None,
-        })
+        Ok(ended.verdict(|status| why(&ended.said, &ended.complained, status)))
     }
 }
 
