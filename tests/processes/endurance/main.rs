@@ -18,7 +18,8 @@
 //!   installed, accepts the file, and `ferrolite verify` accepts every data directory. No node has exited unexpectedly
 //!   or logged an error.
 //! - *Availability.* No write outage is longer than [`failovers`] allows.
-//! - *Stable memory*, within the bound that [`memory`] defines.
+//! - *Stable memory*, within the bound that [`memory`] defines. This takes five minutes; a shorter run fails unless
+//!   `--no-memory-bound` is given.
 //!
 //! An invalid read ends the run immediately. Ctrl-C ends the load early and still runs the checks; a second Ctrl-C
 //! skips them. The exit status is 0 if all checks passed, 1 if one failed, and 2 if the test could not be run. After a
@@ -46,7 +47,7 @@ use tokio::sync::watch;
 use crate::checks::Tally;
 use crate::failovers::{Failover, Failovers, KINDS};
 use crate::ledger::Ledger;
-use crate::memory::{Samples, Watcher, mib};
+use crate::memory::{SHORTEST_RUN, Samples, Watcher, mib};
 use crate::writers::{Outcome, WriterLog};
 
 const NODES: u64 = 3;
@@ -56,12 +57,15 @@ const LINE_EVERY: Duration = Duration::from_secs(10);
 #[derive(Debug, Parser)]
 #[command(
     about = "Three nodes under load for minutes, with failovers; then everything is checked",
-    after_help = "Example:\n  ferrolite-endurance --minutes 2 --period 10 --seed 7"
+    after_help = "Example:\n  ferrolite-endurance --minutes 2 --no-memory-bound --period 10 --seed 7"
 )]
 struct Options {
     /// For how long
     #[arg(long, value_name = "N", default_value_t = 10.0, value_parser = minutes)]
     minutes: f64,
+    /// Do not check that memory is stable, which takes five minutes
+    #[arg(long)]
+    no_memory_bound: bool,
     /// Clients that write
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clients)]
     writers: usize,
@@ -106,6 +110,13 @@ async fn main() -> ExitCode {
 
 /// Returns whether all checks passed.
 async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<bool> {
+    let shortest = SHORTEST_RUN.as_secs_f64() / 60.0;
+    if options.minutes < shortest && !options.no_memory_bound {
+        return Err(format!(
+            "the memory bound needs {shortest} minutes: run longer, or pass --no-memory-bound"
+        )
+        .into());
+    }
     let own = std::env::current_exe()?;
     let beside = own.parent().ok_or("this program is nowhere")?;
     let program = options
@@ -137,8 +148,12 @@ async fn run(options: &Options, interrupted: watch::Receiver<u32>) -> Result<boo
     let (tally, mut wrong) = check(&mut cluster, &program, &load).await;
     println!("checked    with SQLite {sqlite}");
     let (memory, not_flat) = load.samples.report(load.ran);
-    wrong.extend(not_flat);
     load.describe(tally, &memory);
+    if options.no_memory_bound {
+        println!("unchecked  the memory bound");
+    } else {
+        wrong.extend(not_flat);
+    }
     for wrong in &wrong {
         println!("WRONG      {wrong}");
     }

@@ -21,7 +21,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// The start of the baseline minute.
 const SETTLED: Duration = Duration::from_secs(120);
 /// In a shorter run, the baseline and the last minute are too close for a comparison.
-const SHORTEST_RUN: Duration = Duration::from_secs(300);
+pub(crate) const SHORTEST_RUN: Duration = Duration::from_secs(300);
 /// The allowed growth from the baseline to the last minute.
 pub(crate) const GROWTH_PERCENT: u64 = 25;
 
@@ -145,10 +145,9 @@ impl Samples {
         })
     }
 
-    /// Returns a report with one line per minute and a summary, and a violation if memory is not stable.
-    pub(crate) fn report(&self, ran: Duration) -> (String, Vec<String>) {
+    /// Returns a report with one line per minute and a summary, and a violation unless memory is known to be stable.
+    pub(crate) fn report(&self, ran: Duration) -> (String, Option<String>) {
         let mut text = String::new();
-        let mut wrong = Vec::new();
         let minutes = ran.as_secs().div_ceil(60);
         for minute in 0..minutes {
             let from = MINUTE * u32::try_from(minute).unwrap_or(u32::MAX);
@@ -176,21 +175,27 @@ impl Samples {
             mib(highest),
             slope / 1024.0
         );
-        if let (Some(settled), Some(last)) = (settled, last) {
-            let bound = settled + settled * GROWTH_PERCENT / 100;
-            if ran >= SHORTEST_RUN && last > bound {
-                wrong.push(format!(
-                    "memory of the largest node has grown from {} to {} MiB, and may at most have grown to {}",
-                    mib(Some(settled)),
-                    mib(Some(last)),
-                    mib(Some(bound))
-                ));
-            }
-        } else if ran >= SHORTEST_RUN {
-            wrong.push("the memory of the nodes could not be measured".to_owned());
-        }
-        (text, wrong)
+        (text, violation(ran, settled, last))
     }
+}
+
+/// Compares the last minute's median with the baseline. A comparison that cannot be made is a violation too.
+fn violation(ran: Duration, settled: Option<u64>, last: Option<u64>) -> Option<String> {
+    if ran < SHORTEST_RUN {
+        return Some("the run was too short to check the memory bound".to_owned());
+    }
+    let (Some(settled), Some(last)) = (settled, last) else {
+        return Some("the memory of the nodes could not be measured".to_owned());
+    };
+    let bound = settled + settled * GROWTH_PERCENT / 100;
+    (last > bound).then(|| {
+        format!(
+            "memory of the largest node has grown from {} to {} MiB, and may at most have grown to {}",
+            mib(Some(settled)),
+            mib(Some(last)),
+            mib(Some(bound))
+        )
+    })
 }
 
 /// Returns the median.
@@ -224,4 +229,19 @@ pub(crate) fn mib(kib: Option<u64>) -> String {
     kib.map_or("—".to_owned(), |kib| {
         format!("{:.1}", kib as f64 / 1024.0)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The bound holds only if it was checked.
+    #[test]
+    fn an_unchecked_bound_is_a_violation() {
+        let check = |ran, last| violation(ran, Some(1000), last).unwrap_or_default();
+        assert_eq!(check(SHORTEST_RUN, Some(1250)), "");
+        assert!(check(SHORTEST_RUN, Some(1251)).contains("has grown"));
+        assert!(check(SHORTEST_RUN, None).contains("could not be measured"));
+        assert!(check(SHORTEST_RUN - SAMPLE_EVERY, Some(1000)).contains("too short"));
+    }
 }
