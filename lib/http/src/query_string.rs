@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ferrolite_time::{Units, parse_nanos};
 use percent_encoding::percent_decode_str;
 
 use crate::refusal::Refusal;
@@ -68,37 +69,16 @@ impl QueryString {
 
 /// Parses a Go duration. A negative duration becomes zero.
 fn duration(text: &str) -> Option<Duration> {
-    let is_past = text.starts_with('-');
-    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
-    if rest == "0" {
+    const SECOND: u128 = 1_000_000_000;
+    let nanos = match text.strip_prefix(['-', '+']).unwrap_or(text) {
+        "0" => 0,
+        unsigned => parse_nanos(unsigned, Units::UpToHours)?,
+    };
+    if text.starts_with('-') {
         return Some(Duration::ZERO);
     }
-    if rest.is_empty() {
-        return None;
-    }
-    let mut seconds = 0.0;
-    while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.find(|c: char| c != '.' && !c.is_ascii_digit())?);
-        let (unit, tail) = tail.split_at(
-            tail.find(|c: char| c == '.' || c.is_ascii_digit())
-                .unwrap_or(tail.len()),
-        );
-        let scale = match unit {
-            "ns" => 1e-9,
-            "us" | "µs" | "μs" => 1e-6,
-            "ms" => 1e-3,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            _ => return None,
-        };
-        seconds += number.parse::<f64>().ok()? * scale;
-        rest = tail;
-    }
-    if is_past {
-        return Some(Duration::ZERO);
-    }
-    Duration::try_from_secs_f64(seconds).ok()
+    let seconds = (nanos / SECOND).try_into().ok()?;
+    Some(Duration::new(seconds, (nanos % SECOND).try_into().ok()?))
 }
 
 /// Percent-decodes a string. Invalid escapes are kept, and invalid UTF-8 is replaced.
@@ -134,6 +114,8 @@ mod tests {
             ("3000µs", 3),
             ("0", 0),
             ("-5s", 0),
+            ("-9999999999999999999999h", 0),
+            ("99999999999s", 99_999_999_999_000),
         ] {
             assert_eq!(
                 duration(text),
@@ -146,6 +128,7 @@ mod tests {
             "5",
             "s",
             "1x",
+            "1d",
             "1.2.3s",
             "-",
             "1e9h",

@@ -18,6 +18,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolite_time::{Units, parse_nanos};
+
 pub(crate) use credentials::{
     AwsIdentity, AzureIdentity, Credentials, GoogleIdentity, Secret, amazon_endpoint,
 };
@@ -192,38 +194,14 @@ impl fmt::Display for Store {
 /// # Errors
 /// Returns a message if the duration is malformed or zero.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is no length of time: expected one like 10s, 5m, 12h or 30d");
-    let read = || {
-        let mut nanos = 0_u128;
-        let mut rest = text.strip_prefix('+').unwrap_or(text);
-        while !rest.is_empty() {
-            let is_number = |c: char| c == '.' || c.is_ascii_digit();
-            let (number, tail) = rest.split_at(rest.find(|c| !is_number(c))?);
-            let (unit, tail) = tail.split_at(tail.find(is_number).unwrap_or(tail.len()));
-            let unit: u128 = match unit {
-                "ns" => 1,
-                "us" | "µs" | "μs" => 1_000,
-                "ms" => 1_000_000,
-                "s" => 1_000_000_000,
-                "m" => 60_000_000_000,
-                "h" => 3_600_000_000_000,
-                "d" => 86_400_000_000_000,
-                "w" => 604_800_000_000_000,
-                _ => return None,
-            };
-            let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-            // Ten digits suffice in practice and cannot overflow.
-            if number.len() > 10 || whole.len() + fraction.len() == 0 {
-                return None;
-            }
-            let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
-            nanos += digits * unit / 10_u128.pow(u32::try_from(fraction.len()).ok()?);
-            rest = tail;
-        }
-        let nanos = u64::try_from(nanos).ok().filter(|nanos| *nanos > 0)?;
-        Some(Duration::from_nanos(nanos))
-    };
-    read().ok_or_else(wrong)
+    let unsigned = text.strip_prefix('+').unwrap_or(text);
+    parse_nanos(unsigned, Units::UpToWeeks)
+        .and_then(|nanos| u64::try_from(nanos).ok())
+        .filter(|nanos| *nanos > 0)
+        .map(Duration::from_nanos)
+        .ok_or_else(|| {
+            format!("{text:?} is no length of time: expected one like 10s, 5m, 12h or 30d")
+        })
 }
 
 #[cfg(test)]

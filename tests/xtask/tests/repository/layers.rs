@@ -13,6 +13,7 @@ const CRATES: &[&str] = &[
     "sql",
     "lib/wire",
     "lib/socket",
+    "lib/time",
     "lib/tls",
     "lib/users",
     "lib/client",
