@@ -1,7 +1,7 @@
 //! Lexical checks on statements.
 
 use ferrolite_sql_text::classify;
-use ferrolite_sql_text::lexer::{TokenKind, tokens};
+use ferrolite_sql_text::lexer::{Scanner, TokenKind, tokens};
 
 /// PRAGMAs that would interfere with the node's storage, and whether each is disallowed only with a value.
 const DISALLOWED: [(&str, bool); 5] = [
@@ -39,7 +39,7 @@ pub(super) fn pragma(sql: &str) -> Option<(String, Option<String>)> {
 
 /// A token in lowercase and without its quotes, for comparing names.
 pub(super) fn unquoted(token: &str) -> String {
-    let name = token.trim_matches(['"', '\'', '`', '[', ']']);
+    let name = Scanner::new(token).next().map_or(token, |it| it.inner());
     name.to_ascii_lowercase()
 }
 
@@ -71,6 +71,9 @@ mod tests {
             "PRAGMA wal_checkpoint(TRUNCATE)",
             "PRAGMA synchronous = OFF",
             "PRAGMA query_only=1",
+            "PRAGMA [Query_Only]=1",
+            "PRAGMA `query_only`=1",
+            "PRAGMA 'query_only'=1",
         ] {
             assert!(is_disallowed(sql), "{sql}");
         }
