@@ -25,7 +25,7 @@ pub(crate) mod record;
 pub(crate) mod table_page;
 
 pub(crate) use header::offset;
-pub use header::{HEADER_BYTES, Header, MAGIC, RawHeader};
+pub use header::{HEADER_BYTES, Header, MAGIC, RawHeader, set_wal_mode};
 pub use page::{Cell, Payload, TreeKind, TreePage};
 pub(crate) use page::{MIN_CELL_BYTES, local_bytes, page_type};
 

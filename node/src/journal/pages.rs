@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use ferrolite_consensus::{EntryKind, Index};
 use ferrolite_pager::PageFile;
+use ferrolite_pager::format::RawHeader;
 use ferrolite_sql::rows::{Reader, State};
 use ferrolite_wal::frames::{self, Assembler, Committed, Frame, Part, PartHeader};
 use ferrolite_wal::view::FrameLocation;
@@ -22,8 +23,6 @@ use crate::storage::store::Store;
 
 /// Maximum size of the page cache for each database.
 const MAX_CACHE_BYTES: usize = 4 << 20;
-/// The header field that holds the database size in pages.
-const SIZE: std::ops::Range<usize> = 28..32;
 /// Maximum number of retries when the log is compacted during a read.
 pub(super) const ATTEMPTS: usize = 10;
 
@@ -307,8 +306,7 @@ fn size_of(file: &PageFile) -> Result<u32, Error> {
         return Ok(0);
     }
     let first = file.read_page(1)?.bytes;
-    let in_header = first.get(SIZE).and_then(|bytes| bytes.first_chunk());
-    let in_header = in_header.map_or(0, |bytes| u32::from_be_bytes(*bytes));
+    let in_header = RawHeader::new(&first).database_pages();
     Ok(if in_header == 0 {
         pages
     } else {

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_consensus::Index;
+use ferrolite_pager::format::set_wal_mode;
 use ferrolite_sql::PageSnapshot;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
@@ -226,8 +227,8 @@ fn read_all(
         let mut content = BytesMut::zeroed(usize::try_from(count).unwrap_or(0) * bytes_per_page);
         for (page_no, page) in (first..).zip(content.chunks_exact_mut(bytes_per_page)) {
             copy.read(page_no, page)?;
-            if let (1, Some(versions)) = (page_no, page.get_mut(18..20)) {
-                versions.fill(1);
+            if page_no == 1 {
+                set_wal_mode(page, false);
             }
         }
         let pages = Pages {

@@ -23,10 +23,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_pager::auto_vacuum::{FreedPages, has_pointer_map, pointer_map_pages};
+use ferrolite_pager::format::{RawHeader, set_wal_mode};
 use ferrolite_sql::convert::ConversionOptions;
-use ferrolite_sql::{
-    NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock, schema_cookie, schema_format,
-};
+use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock, schema_cookie};
 use ferrolite_wal::frames::PartWriter;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::oneshot;
@@ -257,11 +256,12 @@ impl Import {
 
     /// Inspects the first page, and starts the log transaction if the pages can be used without conversion.
     fn inspect_first_page(&mut self, image: &[u8]) -> Result<(), Failure> {
-        if !image.starts_with(ferrolite_pager::format::MAGIC) {
+        let header = RawHeader::new(image);
+        if !header.has_magic() {
             return Err(refused("it is not an SQLite database, or it is encrypted"));
         }
-        self.schema_format = schema_format(image);
-        if self.page_size == self.cluster_page_size as usize && !is_foreign(image) {
+        self.schema_format = header.schema_format();
+        if self.page_size == self.cluster_page_size as usize && !is_foreign(header) {
             self.begin_transaction()?;
         }
         Ok(())
@@ -310,18 +310,17 @@ impl Import {
     }
 }
 
-/// Whether a database with this first page reserves bytes on every page, or uses an encoding other than UTF-8.
-fn is_foreign(page: &[u8]) -> bool {
-    page.get(20) != Some(&0) || !matches!(page.get(56..60), Some([0, 0, 0, 0 | 1]))
+/// Whether a database with this header reserves bytes on every page, or uses an encoding other than UTF-8.
+fn is_foreign(header: RawHeader<'_>) -> bool {
+    // An empty database may have no encoding yet, which is stored as 0.
+    header.reserved_bytes() != 0 || header.text_encoding() > 1
 }
 
 /// Adapts the header in page 1 to the cluster: WAL mode, the newest schema format, and a schema cookie that differs
 /// from the replaced database's, so that cached schemas are invalidated.
 fn adapt_header(page: &mut [u8], cookie: u32) {
-    let was = schema_format(page);
-    if let Some(versions) = page.get_mut(18..20) {
-        versions.fill(2);
-    }
+    let was = RawHeader::new(page).schema_format();
+    set_wal_mode(page, true);
     if let Some(stands) = page.get_mut(SCHEMA_COOKIE) {
         stands.copy_from_slice(&cookie.to_be_bytes());
     }

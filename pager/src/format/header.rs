@@ -175,6 +175,24 @@ impl<'a> RawHeader<'a> {
     }
 }
 
+/// Marks the file that begins with `first_page` as using a write-ahead log, or else a rollback journal (section 1.3.3).
+///
+/// ```
+/// use ferrolite_pager::format::{RawHeader, set_wal_mode};
+///
+/// let mut page = ferrolite_pager::blank_page(4096).to_vec();
+/// for (is_wal, version) in [(false, 1), (true, 2)] {
+///     set_wal_mode(&mut page, is_wal);
+///     let header = RawHeader::new(&page);
+///     assert_eq!((header.write_version(), header.read_version()), (version, version));
+/// }
+/// ```
+pub fn set_wal_mode(first_page: &mut [u8], is_wal: bool) {
+    if let Some(versions) = first_page.get_mut(offset::WRITE_VERSION..=offset::READ_VERSION) {
+        versions.fill(if is_wal { 2 } else { 1 });
+    }
+}
+
 /// A validated database header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]

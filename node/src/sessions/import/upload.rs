@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use ferrolite_pager::format::{HEADER_BYTES, RawHeader};
 use ferrolite_sql::convert::ConversionOptions;
 
 use super::staging::StagingFile;
@@ -16,8 +17,6 @@ use crate::sessions::failure::Failure;
 
 /// The size of one write or read.
 const PART_BYTES: usize = 1 << 20;
-/// The size of the SQLite file header.
-const HEADER_BYTES: usize = 100;
 
 /// A staged upload. Its file is deleted on drop.
 pub(crate) struct FileUpload {
@@ -88,20 +87,10 @@ impl FileUpload {
 
 /// Reads the page size and page count from the header of a file of `len` bytes.
 fn announced(header: &[u8], len: u64) -> Option<FileInfo> {
-    let page_size = header.get(16..).and_then(<[u8]>::first_chunk::<2>)?;
-    let page_size = match u16::from_be_bytes(*page_size) {
-        1 => 65536,
-        size => u64::from(size),
-    };
-    let field = |at: usize| {
-        let field = header.get(at..).and_then(<[u8]>::first_chunk::<4>)?;
-        Some(u32::from_be_bytes(*field))
-    };
+    let header = RawHeader::new(header);
+    let page_size = u64::from(header.page_size());
     let in_file = len.checked_div(page_size)?;
-    // Old versions of SQLite write no page count, or leave a stale one.
-    let is_true = field(24) == field(92);
-    let told = field(28).filter(|pages| *pages > 0 && is_true);
-    let pages = told.map_or(in_file, u64::from);
+    let pages = header.valid_database_pages().map_or(in_file, u64::from);
     (pages <= in_file).then_some(FileInfo {
         page_size,
         pages,
