@@ -1,7 +1,7 @@
 //! The messages by which a follower checks that it shares its leader's history.
 //!
 //! ```text
-//! u8 'H' · u8 version = 1 · u8 kind · u128 cluster · u64 term
+//! u8 'H' · u8 version = 1 · u8 kind · u128 cluster · u64 term · u64 match index, or 0
 //!   0 check   (u64 index · u64 term · u32 CRC-32 of the payload) for each sample
 //!   1 report  u64 index of a sample that differs, or 0 · (u64 index · u64 term) for each committed position
 //! ```
@@ -14,7 +14,7 @@ const VERSION: u8 = 1;
 const CHECK: u8 = 0;
 const REPORT: u8 = 1;
 /// Maximum number of samples in a check. The leader reads an entry for each.
-const MAX_SAMPLES: usize = 2;
+pub(crate) const MAX_SAMPLES: usize = 32;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub(crate) struct HistoryMessage {
     pub(crate) cluster: ClusterId,
     /// The leader's term.
     pub(crate) term: Term,
+    /// The index at which the follower has found the same term in both logs, or 0. A report repeats its check's.
+    pub(crate) matched: Index,
     pub(crate) body: HistoryBody,
 }
 
@@ -54,6 +56,7 @@ impl HistoryMessage {
         let mut out = BytesMut::from(&[HISTORY, VERSION, kind][..]);
         out.put_u128_le(self.cluster);
         out.put_u64_le(self.term);
+        out.put_u64_le(self.matched);
         match &self.body {
             HistoryBody::Check(samples) => {
                 for sample in samples {
@@ -74,6 +77,7 @@ impl HistoryMessage {
         let mut bytes = bytes.strip_prefix(&[HISTORY, VERSION])?;
         let kind = bytes.try_get_u8().ok()?;
         let (cluster, term) = (bytes.try_get_u128_le().ok()?, bytes.try_get_u64_le().ok()?);
+        let matched = bytes.try_get_u64_le().ok()?;
         let body = match kind {
             CHECK => {
                 let mut samples = Vec::new();
@@ -93,6 +97,7 @@ impl HistoryMessage {
         Some(Self {
             cluster,
             term,
+            matched,
             body,
         })
     }
@@ -141,16 +146,17 @@ mod tests {
         for (body, bytes) in [
             (
                 check,
-                [&b"H\x01\0"[..], &words(&[7, 0, 5, 3, 2]), &[9, 0, 0, 0]].concat(),
+                [&b"H\x01\0"[..], &words(&[7, 0, 5, 6, 3, 2]), &[9, 0, 0, 0]].concat(),
             ),
             (
                 report,
-                [&b"H\x01\x01"[..], &words(&[7, 0, 5, 4, 3, 2])].concat(),
+                [&b"H\x01\x01"[..], &words(&[7, 0, 5, 6, 4, 3, 2])].concat(),
             ),
         ] {
             let message = HistoryMessage {
                 cluster: 7,
                 term: 5,
+                matched: 6,
                 body,
             };
             assert_eq!(message.encode(), bytes);

@@ -5,21 +5,24 @@
 //! - The leader's log has dropped the point where the histories diverge, so that it sends a snapshot. Each node
 //!   therefore keeps the [`Terms`] of its committed entries, and a follower accepts no snapshot before it has compared
 //!   the leader's terms with its own log.
-//! - A voter with a restored disk has voted twice in one term, so that different entries have the same index and term.
-//!   The follower therefore sends checksums of entries, which the leader compares with its own.
+//! - Voters with restored disks have used a term twice, so that different entries have the same index and term, and
+//!   Raft takes two different logs for equal up to there. A follower therefore holds the first append that matches its
+//!   log, and sends checksums of the entries at that point, which the leader compares with its own. The checksums
+//!   reach back to the last transaction. Its id is unique, so logs that share it also share all earlier entries.
 
 use ferrolite_consensus::{Body, EntryKind, Index, Message, NodeId, Position, Term};
 use ferrolite_wal::Record;
 
 use super::fence::Fence;
 use super::terms::{self, Terms};
-use crate::messages::history::{HistoryBody, HistoryMessage, Sample};
+use crate::messages::history::{HistoryBody, HistoryMessage, MAX_SAMPLES, Sample};
 use crate::messages::{PeerMessage, SUPPORTS_HISTORY_CHECK};
 use crate::replica::Replica;
 use crate::storage::log_writer::Work;
 
 /// How many entries are searched for one that holds a transaction. Other entries can be equal in different histories.
-const SEARCH_ENTRIES: usize = 16;
+/// A check searches from two indexes.
+const SEARCH_ENTRIES: usize = MAX_SAMPLES / 2;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -33,15 +36,24 @@ pub(in crate::replica) struct History {
 struct Check {
     leader: NodeId,
     term: Term,
+    /// The index at which the two logs were first found to have the same term; 0 until then.
+    matched: Index,
     samples: Vec<Sample>,
     /// When to repeat the request; `None` once a report has covered the leader's own term.
     ask_at: Option<u64>,
     is_answered: bool,
+    /// The first message that waits for the report. Later ones are dropped, and the leader sends them again.
+    held: Option<Message>,
 }
 
 impl History {
     pub(in crate::replica) const fn new(terms: Terms) -> Self {
         Self { terms, check: None }
+    }
+
+    fn check_of(&mut self, leader: NodeId, term: Term) -> Option<&mut Check> {
+        let check = self.check.as_mut();
+        check.filter(|check| (check.leader, check.term) == (leader, term))
     }
 }
 
@@ -63,67 +75,124 @@ impl Replica {
 
     /// Whether there is something to check against this leader, and it supports the check.
     fn checks(&self, leader: NodeId) -> bool {
-        self.raft.last_index() > 0
+        self.halted.is_none()
+            && self.raft.last_index() > 0
             && self
                 .node
                 .freshness
                 .has_capability(leader, SUPPORTS_HISTORY_CHECK)
     }
 
-    /// Whether a message is part of a snapshot whose sender has not been checked yet. The leader sends it again.
-    pub(in crate::replica) fn is_unchecked_snapshot(&self, message: &Message) -> bool {
-        let is_checked = |check: &Check| {
-            (check.leader, check.term) == (message.from, message.term) && check.is_answered
-        };
-        matches!(message.body, Body::Snapshot { .. })
-            && self.checks(message.from)
-            && !self.history.check.as_ref().is_some_and(is_checked)
+    /// Whether `node` can be the leader of `term`, and no later term is known.
+    fn may_lead(&self, node: NodeId, term: Term) -> bool {
+        let is_uncontested = self.raft.leader().is_none_or(|leader| leader == node);
+        term > self.raft.term() || (term == self.raft.term() && is_uncontested)
     }
 
-    /// Requests the leader's report if that is due. Called after each consensus message, before its entries are
-    /// written.
+    /// If the message may change the log, returns the last index at which it shows the same term in both logs, or 0.
+    fn match_index(&self, body: &Body) -> Option<Index> {
+        let matched = |position: Position| {
+            (self.raft.term_at(position.index) == Some(position.term)).then_some(position.index)
+        };
+        match body {
+            Body::Append { prev, entries, .. } => {
+                let mut entries = entries.iter().rev();
+                let is_compacted = prev.index.saturating_add(1) < self.raft.first_index();
+                entries
+                    .find_map(|entry| matched(entry.position()))
+                    .or_else(|| matched(*prev))
+                    .or(is_compacted.then_some(0))
+            }
+            Body::Snapshot { meta, .. } => Some(matched(meta.position).unwrap_or(0)),
+            _ => None,
+        }
+    }
+
+    /// Returns the message, unless it may change the log and its sender has not been checked yet.
+    pub(in crate::replica) fn hold_until_checked(
+        &mut self,
+        now: u64,
+        message: Message,
+    ) -> Option<Message> {
+        let (leader, term) = (message.from, message.term);
+        let known = self.history.check_of(leader, term);
+        if known.is_some_and(|check| check.is_answered && check.matched > 0) {
+            return Some(message);
+        }
+        let Some(matched) = self.match_index(&message.body).filter(|_| {
+            message.cluster == self.raft.cluster()
+                && self.may_lead(leader, term)
+                && self.checks(leader)
+        }) else {
+            return Some(message);
+        };
+        let known = self.history.check_of(leader, term);
+        if known.is_none_or(|check| check.matched == 0 && matched > 0) {
+            self.begin_check(now, leader, term, matched);
+        }
+        let check = self.history.check.as_mut();
+        let Some(check) = check.filter(|check| !check.is_answered) else {
+            return Some(message);
+        };
+        check.held.get_or_insert(message);
+        self.request_report(now);
+        None
+    }
+
+    /// Checks a leader that has sent no entries yet, and repeats the request until the report is complete. Called after
+    /// each consensus message.
     pub(in crate::replica) fn check_history(&mut self, now: u64, from: NodeId) {
         if self.raft.leader() != Some(from) {
             return;
         }
         let term = self.raft.term();
-        let known = self.history.check.as_ref();
-        if known.is_none_or(|check| (check.leader, check.term) != (from, term)) {
+        if self.history.check_of(from, term).is_none() {
             if !self.checks(from) {
                 return;
             }
-            let ends = [self.applied_in_log(), self.node.store.log.last_index()];
-            let mut samples: Vec<_> = ends
-                .into_iter()
-                .filter_map(|end| self.sample(end))
-                .collect();
-            samples.dedup();
-            self.history.check = Some(Check {
-                leader: from,
-                term,
-                samples,
-                ask_at: Some(now),
-                is_answered: false,
-            });
+            self.begin_check(now, from, term, 0);
         }
+        self.request_report(now);
+    }
+
+    fn begin_check(&mut self, now: u64, leader: NodeId, term: Term, matched: Index) {
+        let shared = if matched > 0 {
+            matched
+        } else {
+            self.applied_in_log()
+        };
+        let mut samples = self.samples(shared);
+        if shared != self.raft.last_index() {
+            samples.extend(self.samples(self.raft.last_index()));
+        }
+        self.history.check = Some(Check {
+            leader,
+            term,
+            matched,
+            samples,
+            ask_at: Some(now),
+            is_answered: false,
+            held: None,
+        });
+    }
+
+    /// Requests the leader's report if that is due.
+    fn request_report(&mut self, now: u64) {
         let is_due = |check: &&mut Check| check.ask_at.is_some_and(|at| at <= now);
         if let Some(check) = self.history.check.as_mut().filter(is_due) {
             check.ask_at = Some(now.saturating_add(self.raft.options().heartbeat_ms));
-            let body = HistoryBody::Check(check.samples.clone());
-            self.send_history(from, body);
+            let message = HistoryMessage {
+                cluster: self.raft.cluster(),
+                term: check.term,
+                matched: check.matched,
+                body: HistoryBody::Check(check.samples.clone()),
+            };
+            self.messages
+                .push((check.leader, PeerMessage::History(message)));
         }
     }
 
-    fn send_history(&mut self, to: NodeId, body: HistoryBody) {
-        let (cluster, term) = (self.raft.cluster(), self.raft.term());
-        let message = HistoryMessage {
-            cluster,
-            term,
-            body,
-        };
-        self.messages.push((to, PeerMessage::History(message)));
-    }
-
+    /// Reads an entry, unless the disk lacks it or still has the one that it replaces.
     fn record(&self, index: Index) -> Option<Record> {
         self.node
             .store
@@ -131,30 +200,34 @@ impl Replica {
             .read(index, index.checked_add(1)?, 1)
             .ok()?
             .pop()
+            .filter(|record| self.raft.term_at(index) == Some(record.term))
     }
 
-    /// The last entry with a transaction, up to `end`.
-    fn sample(&self, end: Index) -> Option<Sample> {
+    /// The entries from `end` back to the last one with a transaction.
+    fn samples(&self, end: Index) -> Vec<Sample> {
         let indexes = (1..=end).rev().take(SEARCH_ENTRIES);
-        let mut records = indexes.map_while(|index| self.record(index));
-        let record = records.find(|record| record.kind == EntryKind::Normal.to_byte())?;
-        Some(Sample {
-            position: Position::new(record.index, record.term),
-            checksum: crc32fast::hash(&record.payload),
-        })
+        let mut samples = Vec::new();
+        for record in indexes.filter_map(|index| self.record(index)) {
+            samples.push(Sample {
+                position: Position::new(record.index, record.term),
+                checksum: crc32fast::hash(&record.payload),
+            });
+            if record.kind == EntryKind::Normal.to_byte() {
+                break;
+            }
+        }
+        samples
     }
 
     /// Whether a follower's entry cannot stem from this leader's history.
-    fn is_foreign(&self, sample: &Sample) -> bool {
+    fn is_foreign(&self, sample: &Sample, matched: Index) -> bool {
         let Position { index, term } = sample.position;
-        // A leader holds every entry of its own term.
-        let is_missing = term == self.raft.term()
-            && index >= self.raft.first_index()
-            && self.raft.term_at(index) != Some(term);
-        is_missing
-            || self.record(index).is_some_and(|own| {
-                own.term == term && crc32fast::hash(&own.payload) != sample.checksum
-            })
+        if self.raft.term_at(index) == Some(term) {
+            let own = self.record(index);
+            return own.is_some_and(|own| crc32fast::hash(&own.payload) != sample.checksum);
+        }
+        // Logs are equal up to an entry that matches, and a leader holds every entry of its own term.
+        index >= self.raft.first_index() && (index <= matched || term == self.raft.term())
     }
 
     pub(in crate::replica) fn peer_history(
@@ -163,28 +236,48 @@ impl Replica {
         from: NodeId,
         message: HistoryMessage,
     ) {
-        if (message.cluster, message.term) != (self.raft.cluster(), self.raft.term()) {
+        let HistoryMessage {
+            cluster,
+            term,
+            matched,
+            body,
+        } = message;
+        if cluster != self.raft.cluster() {
             return;
         }
-        match message.body {
-            HistoryBody::Check(samples) if self.raft.is_leader() => {
-                let foreign = samples.iter().find(|sample| self.is_foreign(sample));
+        match body {
+            HistoryBody::Check(samples) if self.raft.is_leader() && term == self.raft.term() => {
+                let foreign = samples
+                    .iter()
+                    .find(|sample| self.is_foreign(sample, matched));
                 let fork = foreign.map(|sample| sample.position.index);
                 let mut terms = self.history.terms.clone();
                 terms.extend(self.raft.committed_terms());
                 let committed = terms.into_positions();
-                self.send_history(from, HistoryBody::Report { fork, committed });
+                let body = HistoryBody::Report { fork, committed };
+                let report = HistoryMessage {
+                    cluster,
+                    term,
+                    matched,
+                    body,
+                };
+                self.messages.push((from, PeerMessage::History(report)));
             }
-            HistoryBody::Report { fork, committed } if self.raft.leader() == Some(from) => {
+            HistoryBody::Report { fork, committed }
+                if self.may_lead(from, term) && self.history.check_of(from, term).is_some() =>
+            {
                 if let Some(index) = fork {
                     self.fence(now, Fence::Diverged { index });
                 } else if self.raft.verify_committed(&committed)
-                    && let Some(check) = &mut self.history.check
-                    && check.term == message.term
+                    && let Some(check) = self.history.check_of(from, term)
+                    && check.matched == matched
                 {
                     check.is_answered = true;
-                    if committed.last().is_some_and(|last| last.term == check.term) {
+                    if committed.last().is_some_and(|last| last.term == term) {
                         check.ask_at = None;
+                    }
+                    if let Some(held) = check.held.take() {
+                        self.consensus_message(now, held);
                     }
                 }
             }

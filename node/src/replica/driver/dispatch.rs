@@ -1,6 +1,6 @@
 //! Event dispatch: routes each event to the Raft core or to the responsible part of the replica.
 
-use ferrolite_consensus::{Body, Event as Input, NodeId};
+use ferrolite_consensus::{Body, Event as Input, Message, NodeId};
 
 use crate::databases::checkpoint::{Job, Outcome};
 use crate::messages::{PageMessage, PeerMessage};
@@ -62,14 +62,10 @@ impl Replica {
     fn peer_message(&mut self, now: u64, from: NodeId, message: PeerMessage) {
         self.connections.received(now, from);
         match message {
-            PeerMessage::Consensus(message) if self.is_unchecked_snapshot(&message) => {}
             PeerMessage::Consensus(message) => {
-                self.node.store.counters.catch_up.note(&message.body);
-                if let Body::HeartbeatResponse { round, .. } = message.body {
-                    self.node.store.counters.round_trips.answered(from, round);
+                if let Some(message) = self.hold_until_checked(now, message) {
+                    self.consensus_message(now, message);
                 }
-                self.step(now, Input::Message(message));
-                self.check_history(now, from);
             }
             PeerMessage::History(message) => self.peer_history(now, from, message),
             PeerMessage::Page(PageMessage::Question(page)) => self.send_job(Job::ReadPage {
@@ -86,6 +82,16 @@ impl Replica {
             }
             PeerMessage::Freshness(message) => self.peer_freshness(now, from, message),
         }
+    }
+
+    pub(in crate::replica) fn consensus_message(&mut self, now: u64, message: Message) {
+        let from = message.from;
+        self.node.store.counters.catch_up.note(&message.body);
+        if let Body::HeartbeatResponse { round, .. } = message.body {
+            self.node.store.counters.round_trips.answered(from, round);
+        }
+        self.step(now, Input::Message(message));
+        self.check_history(now, from);
     }
 
     fn stored(&mut self, now: u64, stored: Stored) {

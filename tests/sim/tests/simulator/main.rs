@@ -1,7 +1,9 @@
 //! The simulations that run as part of `cargo test`.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod cluster;
 mod disks;
+mod divergence;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};

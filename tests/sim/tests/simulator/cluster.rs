@@ -1,0 +1,205 @@
+//! A three-node cluster in virtual time, for tests that script their own faults.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use ferrolite_node::Options;
+use ferrolite_node::simulation::{Network, Setup, SimClock, SimNode};
+use ferrolite_wal::backend::FaultBackend;
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
+use tokio::task::{JoinHandle, LocalSet, spawn_local};
+use tokio::time::{Instant, sleep};
+
+const DEFAULT_CAPACITY: u64 = 1 << 30;
+/// The latency of a healthy disk.
+const QUICK: Duration = Duration::from_millis(1);
+/// Longer than any test runs.
+const FOREVER: Duration = Duration::from_secs(1 << 20);
+/// Several default election timeouts.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+
+type Frame = (u64, u64, Bytes);
+
+#[derive(Debug)]
+struct Clock(Instant);
+
+impl SimClock for Clock {
+    fn now_ms(&self) -> u64 {
+        u64::try_from(self.0.elapsed().as_millis()).unwrap()
+    }
+}
+
+struct Wire(u64, UnboundedSender<Frame>);
+
+impl Network for Wire {
+    fn send(&mut self, to: u64, frame: Bytes) {
+        // The receiver lives as long as the nodes.
+        let _ = self.1.send((self.0, to, frame));
+    }
+}
+
+pub(crate) struct Machine {
+    pub(crate) node: Rc<SimNode>,
+    /// Distinguishes this run of the node from all others.
+    life: u64,
+    tasks: [JoinHandle<()>; 3],
+    disk: FaultBackend,
+    capacity: Arc<AtomicU64>,
+    pub(crate) hangs: Rc<Cell<bool>>,
+}
+
+impl Machine {
+    fn start(id: u64, life: u64, disk: FaultBackend, wires: &UnboundedSender<Frame>) -> Self {
+        let capacity = Arc::new(AtomicU64::new(DEFAULT_CAPACITY));
+        let mut options = Options::default();
+        options.reserve_bytes = 1 << 20;
+        let node = SimNode::start(Setup {
+            id,
+            address: format!("node-{id}"),
+            options,
+            disk: disk.clone(),
+            capacity: Arc::clone(&capacity),
+            life,
+            clock: Arc::new(Clock(Instant::now())),
+            seed: life,
+            network: Box::new(Wire(id, wires.clone())),
+            bucket: None,
+            bootstrap: id == 1,
+            leaves_role: false,
+        });
+        let (node, hangs) = (Rc::new(node.unwrap()), Rc::new(Cell::new(false)));
+        let takes = {
+            let hangs = Rc::clone(&hangs);
+            move || if hangs.get() { FOREVER } else { QUICK }
+        };
+        let (replica, log, pages) = (Rc::clone(&node), Rc::clone(&node), Rc::clone(&node));
+        let tasks = [
+            spawn_local(async move { replica.run_replica().await }),
+            spawn_local(async move { log.run_log(takes).await }),
+            spawn_local(async move { pages.run_pages(|_| QUICK, |_| {}).await }),
+        ];
+        Self {
+            node,
+            life,
+            tasks,
+            disk,
+            capacity,
+            hangs,
+        }
+    }
+
+    /// Fills the disk until only `left` bytes are free.
+    pub(crate) fn fill(&self, left: u64) {
+        let capacity = self.disk.used() + left;
+        self.disk.set_capacity(Some(capacity));
+        self.capacity.store(capacity, Ordering::Relaxed);
+    }
+}
+
+/// The running machines, by id.
+type Machines = Rc<RefCell<BTreeMap<u64, Rc<Machine>>>>;
+
+pub(crate) struct Cluster {
+    machines: Machines,
+    wires: UnboundedSender<Frame>,
+    starts: Cell<u64>,
+}
+
+impl Cluster {
+    /// Starts three voters, with the first as leader.
+    pub(crate) async fn start() -> Self {
+        let (wires, frames) = unbounded_channel();
+        let cluster = Self {
+            machines: Machines::default(),
+            wires,
+            starts: Cell::new(0),
+        };
+        for id in 1..=3 {
+            cluster.power_on(id, FaultBackend::new());
+        }
+        spawn_local(carry(Rc::clone(&cluster.machines), frames));
+        let first = cluster.leader_other_than(0).await;
+        for id in [2, 3] {
+            let node = &cluster.machine(first).node;
+            node.add(id, &format!("node-{id}")).await.unwrap();
+            node.promote(id).await.unwrap();
+        }
+        cluster.write("CREATE TABLE t(a)").await;
+        cluster
+    }
+
+    pub(crate) fn machine(&self, id: u64) -> Rc<Machine> {
+        Rc::clone(self.machines.borrow().get(&id).unwrap())
+    }
+
+    pub(crate) fn power_on(&self, id: u64, disk: FaultBackend) {
+        self.starts.set(self.starts.get() + 1);
+        let machine = Machine::start(id, self.starts.get(), disk, &self.wires);
+        self.machines.borrow_mut().insert(id, Rc::new(machine));
+    }
+
+    /// Cuts a machine's power, and returns its disk.
+    pub(crate) fn power_off(&self, id: u64) -> FaultBackend {
+        let machine = self.machines.borrow_mut().remove(&id).unwrap();
+        machine.node.cut();
+        machine.tasks.iter().for_each(JoinHandle::abort);
+        machine.disk.crash(|_| true);
+        machine.disk.fork()
+    }
+
+    pub(crate) fn leader(&self) -> Option<u64> {
+        let machines = self.machines.borrow();
+        let serving = machines.values().map(|machine| &machine.node);
+        let serving = serving.filter(|node| node.status().serves);
+        let newest = serving.max_by_key(|node| node.status().term);
+        newest.map(|node| node.id())
+    }
+
+    /// Waits until a node other than `id` is the serving leader.
+    pub(crate) async fn leader_other_than(&self, id: u64) -> u64 {
+        let begun = Instant::now();
+        loop {
+            if let Some(leader) = self.leader().filter(|leader| *leader != id) {
+                return leader;
+            }
+            assert!(
+                begun.elapsed() < TIMEOUT,
+                "node {id} is still the leader, or there is none"
+            );
+            sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    pub(crate) async fn write(&self, sql: &str) {
+        let node = &self.machine(self.leader().unwrap()).node;
+        let mut session = node.open("main").await.unwrap();
+        session.execute(sql, Vec::new()).await.unwrap();
+    }
+}
+
+async fn carry(machines: Machines, mut frames: UnboundedReceiver<Frame>) {
+    let mut met = BTreeSet::new();
+    while let Some((from, to, frame)) = frames.recv().await {
+        let machines = machines.borrow();
+        let (Some(sender), Some(receiver)) = (machines.get(&from), machines.get(&to)) else {
+            continue;
+        };
+        if met.insert((sender.life, receiver.life)) {
+            assert!(receiver.node.greet(&sender.node.greeting()));
+        }
+        assert!(receiver.node.deliver(from, frame));
+    }
+}
+
+pub(crate) fn simulate(scene: impl Future<Output = ()>) {
+    let executor = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .start_paused(true)
+        .build();
+    LocalSet::new().block_on(&executor.unwrap(), scene);
+}
