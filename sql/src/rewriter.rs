@@ -58,7 +58,8 @@ impl Rewriter {
 
     /// Starts to record which rules fire, and switches the rules in `disabled` off. All others are on.
     ///
-    /// This does not affect the bodies of triggers or the definitions of tables and indexes in the schema.
+    /// The bodies of all triggers are rewritten again, with these settings, for the next statement that writes. The
+    /// expressions of existing tables and indexes are not affected.
     ///
     /// ```
     /// let rewriter = ferrolite_sql::Rewriter::new(&["CREATE TABLE t(a)"])?;

@@ -107,24 +107,28 @@ pub(crate) fn viewed(schema: &Schema) -> Vec<Arc<View>> {
 
 /// Adds or removes the stand-in tables, so that the engine knows them exactly when a statement may change rows.
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
-    let changes = match stmt {
-        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => true,
-        Stmt::Select(_) => return Ok(()),
-        _ => false,
-    };
+    match stmt {
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => set_stand_ins(client, true),
+        Stmt::Select(_) => Ok(()),
+        _ => set_stand_ins(client, false),
+    }
+}
+
+/// Adds the stand-in tables of all permanent views, or removes them.
+pub(crate) fn set_stand_ins(client: &SessionContext, are_needed: bool) -> Result {
     let schema = client.connection.current_schema();
     let views = viewed(&schema);
     let Some(first) = views.first() else {
         return Ok(());
     };
     let is_there = schema.has_table(MAIN, &Event::Insert.stand_in(&first.name));
-    if is_there == changes {
+    if is_there == are_needed {
         return Ok(());
     }
     drop(schema);
     client.connection.with_schema_mut(|schema| {
         for view in views {
-            if changes {
+            if are_needed {
                 add_stand_ins(schema, &view)?;
                 continue;
             }
@@ -135,7 +139,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
         }
         Ok::<_, LimboError>(())
     })??;
-    if changes {
+    if are_needed {
         client.mark_rewritten(&client.connection.current_schema());
     }
     Ok(())

@@ -167,16 +167,25 @@ impl SessionContext {
         if Weak::as_ptr(&last) == Arc::as_ptr(schema) {
             return true;
         }
-        let is_known = self.rewritten.has(schema);
+        let is_known = self.trace.get().is_none() && self.rewritten.has(schema);
         if is_known {
             *last = Arc::downgrade(schema);
         }
         is_known
     }
 
-    /// Records that they are, for all sessions of the database.
+    /// Records that they are, for all sessions of the database. A session with a trace may have rules switched off, so it
+    /// neither shares its result nor accepts that of others.
     pub(crate) fn mark_rewritten(&self, schema: &Arc<Schema>) {
-        self.rewritten.add(schema);
+        match self.trace.get() {
+            None => self.rewritten.add(schema),
+            Some(_) => *self.last.lock() = Arc::downgrade(schema),
+        }
+    }
+
+    /// Makes a session with a trace rewrite the stored ASTs again before its next write.
+    pub(crate) fn forget_rewritten(&self) {
+        *self.last.lock() = Weak::new();
     }
 }
 

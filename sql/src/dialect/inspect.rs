@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use turso_parser::ast::Cmd;
 
-use super::{Dialect, pipeline, with_quotes};
+use super::{Dialect, pipeline, temporary_schema, with_quotes};
+use crate::compat::instead_of_triggers;
 use crate::context::SessionContext;
 use crate::error::{Error, code};
 use crate::guard;
@@ -37,6 +38,10 @@ impl SessionContext {
         });
         let names = names.collect::<Result<_, _>>()?;
         self.trace.get_or_init(Trace::default).reset(names);
+        self.forget_rewritten();
+        // The stand-in tables hold copies of the rewritten INSTEAD OF triggers.
+        instead_of_triggers::set_stand_ins(self, false)?;
+        temporary_schema::invalidate_triggers(self)?;
         self.recompile_statements();
         Ok(())
     }

@@ -257,7 +257,7 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         name: "temporary_trigger_body",
         kind: Compatibility,
         applies: |it| temporary::creates_trigger(it.stmt, it.on_temporary),
-        apply: |it| stages::for_temporary_trigger(it.stmt, it.schemas),
+        apply: |it| stages::for_temporary_trigger(it.stmt, it.schemas, it.session.trace.get()),
     },
 ];
 

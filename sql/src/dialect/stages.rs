@@ -91,7 +91,7 @@ pub(super) struct Rewrite<'a> {
 /// What a statement belongs to.
 #[derive(Clone, Copy)]
 pub(super) enum Owner<'a> {
-    /// A permanent trigger, index or table. All sessions share its AST, so no session's trace affects it.
+    /// A permanent trigger, index or table. All sessions share its AST.
     Schema,
     /// A temporary trigger. Its AST outlives schema changes, so nothing may be copied into it from the schema.
     TemporaryTrigger(&'a Schemas),
@@ -250,18 +250,22 @@ pub(super) fn parse(sql: &str, trace: Option<&Trace>) -> Result<Parsed> {
 }
 
 /// Rewrites a statement of the main schema: a table, an index, or a command of a trigger.
-pub(super) fn for_schema(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+pub(super) fn for_schema(stmt: &mut Stmt, scope: &Scope<'_>, trace: Option<&Trace>) -> Result {
     rewrite(
         Owner::Schema,
         stmt,
         scope,
         &mut StatementInfo::default(),
-        None,
+        trace,
     )
 }
 
 /// Rewrites the body of a temporary trigger when it is created or reloaded.
-pub(super) fn for_temporary_trigger(stmt: &mut Stmt, schemas: &Schemas) -> Result {
+pub(super) fn for_temporary_trigger(
+    stmt: &mut Stmt,
+    schemas: &Schemas,
+    trace: Option<&Trace>,
+) -> Result {
     expansion::check(stmt, schemas.visible())?;
     let schema = schemas.of_target(stmt);
     let Stmt::CreateTrigger {
@@ -278,7 +282,7 @@ pub(super) fn for_temporary_trigger(stmt: &mut Stmt, schemas: &Schemas) -> Resul
     scope.sources = triggers::scope(schema, tbl_name.name.as_str(), event).sources;
     let owner = Owner::TemporaryTrigger(schemas);
     let rewrite =
-        |stmt: &mut Stmt| rewrite(owner, stmt, &scope, &mut StatementInfo::default(), None);
+        |stmt: &mut Stmt| rewrite(owner, stmt, &scope, &mut StatementInfo::default(), trace);
     // A part that cannot be rewritten remains as written, as in a permanent trigger.
     for command in commands {
         if let Some(rewritten) = triggers::as_statement(command.clone(), rewrite) {

@@ -11,6 +11,9 @@
 //!
 //! ALTER TABLE generates the text of some triggers from their in-memory ASTs, so these are first restored to their
 //! written form.
+//!
+//! A session with a [`Trace`] rewrites the triggers for itself. The trace does not apply to tables and indexes, whose
+//! expressions must agree with the stored rows and index entries.
 
 mod rename_column;
 mod rename_table;
@@ -28,6 +31,7 @@ use crate::ast::visit::{self, Result};
 use crate::compat::double_quoted_strings::DoubleQuotedStrings;
 use crate::context::SessionContext;
 use crate::foreign_keys::parent_affinity;
+use crate::rule::Trace;
 
 pub(crate) use rename_column::RenamedColumn;
 pub(crate) use rename_table::rename_table;
@@ -53,7 +57,7 @@ pub(crate) fn fits(sql: &str, name: &QualifiedName, body: &CreateTableBody) -> b
 
 /// Builds the table that a CREATE TABLE defines, with rewritten expressions.
 pub(crate) fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
-    stages::for_schema(&mut stmt, &Scope::of(&EMPTY_SCHEMA))?;
+    stages::for_schema(&mut stmt, &Scope::of(&EMPTY_SCHEMA), None)?;
     match &stmt {
         Stmt::CreateTable { tbl_name, body, .. } => {
             BTreeTable::from_create_table_ast(tbl_name, body, root_page, false)
@@ -94,7 +98,8 @@ pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
 /// Rewrites the schema through the first connection of a database. Returns whether later connections get a changed
 /// schema.
 pub(crate) fn on_open(connection: &Arc<Connection>) -> Result<bool> {
-    let is_exchanged = exchange(connection, rewritten_triggers, rewritten_indexes)?;
+    let triggers = |schema: &Schema| rewritten_triggers(schema, None);
+    let is_exchanged = exchange(connection, triggers, rewritten_indexes)?;
     let is_changed = parent_affinity::install(connection)? || is_exchanged;
     if is_changed {
         connection.publish_schema_after_external_restore()?;
@@ -115,7 +120,8 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
         return Ok(());
     }
     drop(schema);
-    exchange(&client.connection, rewritten_triggers, rewritten_indexes)?;
+    let triggers = |schema: &Schema| rewritten_triggers(schema, client.trace.get());
+    exchange(&client.connection, triggers, rewritten_indexes)?;
     parent_affinity::install(&client.connection)?;
     client.mark_rewritten(&client.connection.current_schema());
     Ok(())
@@ -160,8 +166,10 @@ fn exchange(
 }
 
 /// Returns the triggers that need rewriting, with the names under which the engine keeps them.
-fn rewritten_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
-    other_triggers(schema, |trigger| trigger_bodies::rewritten(trigger, schema))
+fn rewritten_triggers(schema: &Schema, trace: Option<&Trace>) -> Vec<(String, Trigger)> {
+    other_triggers(schema, |trigger| {
+        trigger_bodies::rewritten(trigger, schema, trace)
+    })
 }
 
 fn written_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
@@ -210,7 +218,7 @@ fn rewritten_index(kept: &Index, schema: &Schema) -> Option<Index> {
         where_clause: kept.where_clause.clone(),
     };
     let mut stmt = written.clone();
-    stages::for_schema(&mut stmt, &Scope::of(schema)).ok()?;
+    stages::for_schema(&mut stmt, &Scope::of(schema), None).ok()?;
     if stmt == written {
         return None;
     }

@@ -20,13 +20,14 @@ use turso_parser::ast::{AlterTable, AlterTableBody, Name, QualifiedName, Stmt};
 use super::temporary_reload::Reload;
 use super::{SessionContext, stages, stored_ast};
 use crate::ast::visit::Result;
-use crate::compat::instead_of_triggers;
+use crate::compat::{instead_of_ddl, instead_of_triggers};
 use crate::context::corrections::{Corrections, KeyId, TriggerForm};
 use crate::context::settings;
 use crate::context::temporary::{COPY, Cache, ROOT, Schemas, Temporary, creates, defines};
 use crate::ddl;
 use crate::foreign_keys::{mismatch, parent_affinity};
 use crate::parser::unresolved_view;
+use crate::rule::Trace;
 use crate::transaction::Nested;
 
 /// Runs before a client's statement is compiled.
@@ -111,6 +112,18 @@ pub(crate) fn reload(client: &SessionContext, views: &[String]) -> Result {
     client.temporary.read(&client.connection)?;
     let schemas = client.temporary.over(client.connection.current_schema())?;
     load(client, &schemas, Corrections::default(), Some(views))
+}
+
+/// Makes the engine reload the temporary triggers, if there are any, before the next write.
+pub(super) fn invalidate_triggers(client: &SessionContext) -> Result {
+    client
+        .temporary
+        .refresh(&client.connection, &instead_of_ddl::nothing())?;
+    let own = client.temporary.schema();
+    if own.is_some_and(|own| own.triggers(ROOT).next().is_some()) {
+        client.temporary.loaded().last = Some((Corrections::default(), None));
+    }
+    Ok(())
 }
 
 fn keys(own: &Schema, is_selected: impl Fn(&BTreeTable, &ForeignKey) -> bool) -> Vec<KeyId> {
@@ -213,7 +226,12 @@ fn load(
         return Ok(());
     }
     let rows = temporary.cache().rows.clone();
-    let reload = corrections.reload(schemas, &rows, edited_views.unwrap_or_default())?;
+    let reload = corrections.reload(
+        schemas,
+        &rows,
+        edited_views.unwrap_or_default(),
+        client.trace.get(),
+    )?;
     let done = reload.run(connection);
     temporary.loaded().last = Some((corrections, context().filter(|_| done.is_ok())));
     done
@@ -242,7 +260,13 @@ impl Corrections {
     }
 
     /// Builds the reload. `rows` are those of the schema table, oldest first.
-    fn reload(&self, schemas: &Schemas, rows: &[Vec<Value>], views: &[String]) -> Result<Reload> {
+    fn reload(
+        &self,
+        schemas: &Schemas,
+        rows: &[Vec<Value>],
+        views: &[String],
+        trace: Option<&Trace>,
+    ) -> Result<Reload> {
         let mut reload = Reload::default();
         let Some(own) = schemas.temporary() else {
             return Ok(reload);
@@ -277,7 +301,7 @@ impl Corrections {
                     }
                 }
                 ("trigger", Some(sql)) if !self.hidden_triggers.iter().any(|it| it == name) => {
-                    let trigger = self.trigger(name, sql, schemas)?;
+                    let trigger = self.trigger(name, sql, schemas, trace)?;
                     let is_on_permanent = match trigger.target_database_id {
                         Some(database) => database == MAIN_DB_ID,
                         None => !older.iter().any(|it| it.eq_ignore_ascii_case(table)),
@@ -315,11 +339,17 @@ impl Corrections {
     }
 
     /// Builds one of the client's triggers in the form that the engine needs.
-    fn trigger(&self, name: &str, sql: &str, schemas: &Schemas) -> Result<Trigger> {
+    fn trigger(
+        &self,
+        name: &str,
+        sql: &str,
+        schemas: &Schemas,
+        trace: Option<&Trace>,
+    ) -> Result<Trigger> {
         let mut stmt = crate::parser::definition(sql).ok_or_else(|| lost(name))?;
         match self.trees {
             TriggerForm::Rewritten | TriggerForm::ExactlyNamed => {
-                stages::for_temporary_trigger(&mut stmt, schemas)?;
+                stages::for_temporary_trigger(&mut stmt, schemas, trace)?;
             }
             TriggerForm::Written => {}
             TriggerForm::WithStrings => {

@@ -16,6 +16,7 @@ use limbo_core::{Dialect, SqliteDialect};
 use turso_parser::ast::{Cmd, Stmt};
 
 use crate::ast::triggers::{as_statement, scope, when};
+use crate::rule::Trace;
 
 /// Returns the trigger with the ASTs of its text.
 pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
@@ -38,10 +39,14 @@ pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
 }
 
 /// Returns the trigger with rewritten ASTs. An invalid trigger remains as written, and fails when it fires.
-pub(crate) fn rewritten(trigger: &Trigger, schema: &Schema) -> Option<Trigger> {
+pub(crate) fn rewritten(
+    trigger: &Trigger,
+    schema: &Schema,
+    trace: Option<&Trace>,
+) -> Option<Trigger> {
     let written = as_written(trigger)?;
     let scope = scope(schema, &trigger.table_name, &trigger.event);
-    let rewrite = |stmt: &mut Stmt| super::stages::for_schema(stmt, &scope);
+    let rewrite = |stmt: &mut Stmt| super::stages::for_schema(stmt, &scope, trace);
     let commands = written.commands.iter().cloned();
     let commands: Option<Vec<_>> = commands.map(|one| as_statement(one, rewrite)).collect();
     let when_clause = written.when_clause.clone().map(|one| when(one, rewrite));
