@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use turso_parser::ast::Cmd;
 
-use super::{Dialect, pipeline, temporary_schema, with_quotes};
+use super::{Dialect, edit_input, pipeline, temporary_schema};
 use crate::compat::instead_of_triggers;
 use crate::context::SessionContext;
 use crate::error::{Error, code};
@@ -16,8 +16,8 @@ impl SessionContext {
     pub(crate) fn rewrite(self: &Arc<Self>, sql: &str) -> Result<Option<String>, Error> {
         let place = guard::inspect(sql)?.place;
         let sql = sql.get(place).unwrap_or_default();
-        let quoted = with_quotes(sql)?;
-        let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
+        let edited = edit_input(self, sql)?;
+        let sql = edited.as_ref().map_or(sql, |edited| &edited.text);
         let parse = || limbo_core::Dialect::parse(&Dialect, sql);
         let (parsed, _) = self.with_context(sql.as_ptr().addr(), parse);
         let (Some(Cmd::Stmt(stmt) | Cmd::Explain(stmt) | Cmd::ExplainQueryPlan { stmt, .. }), _) =

@@ -62,9 +62,9 @@ pub(crate) use crate::foreign_keys::mismatch::{
 pub(crate) use crate::foreign_keys::parent_affinity::{is_internal, may_miss_children};
 pub(crate) use crate::foreign_keys::self_referencing::Orphans;
 pub(crate) use crate::functions::guard_functions;
-pub(crate) use crate::parser::bracket_identifiers::with_quotes;
 pub(crate) use pipeline::rules;
 pub(crate) use recompile::step as step_guarded;
+pub(crate) use stages::edit_input;
 pub(crate) use statement_info::StatementInfo;
 pub(crate) use stored_ast::{
     RenamedColumn, after_change, before_change, on_open, rename_table, rewritten_table,

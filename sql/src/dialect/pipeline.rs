@@ -11,7 +11,7 @@ use std::sync::Arc;
 use turso_parser::ast::Stmt;
 
 use super::features::Features;
-use super::stages::{self, Analysis, Owner, Parse, Preparation, Rewrite, Text};
+use super::stages::{self, Analysis, Input, Owner, Parse, Preparation, Rewrite, Text};
 use super::{stored_ast, temporary_schema};
 use crate::budget::compilation;
 use crate::checks::{definitions, drop_column, expansion, statements};
@@ -30,7 +30,7 @@ use crate::foreign_keys::{
 use crate::optimizer::{
     self, interrupt_points, join_order_for_limit, prefer_filter_index, top_n_sort,
 };
-use crate::parser::{balance_and_or, references_not_null};
+use crate::parser::{balance_and_or, bracket_identifiers, references_not_null};
 use crate::rule::RuleKind::{Check, Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::rule::{Rule, RuleInfo};
 use crate::schema::{autoincrement, create_table_text, without_rowid};
@@ -39,7 +39,19 @@ use crate::workarounds::{
     replace_index_entry, rowid_auto_index, upsert_replace_constraint,
 };
 
-/// Stage 1: edits to the text of a client's statement, where the engine could not parse it or would store it wrongly.
+/// Stage 1: edits that the session makes before it calls the engine. The later stages, and the text that the engine
+/// stores, treat the result as what the client sent.
+pub(super) const INPUT: &[Rule<Input<'static>>] = &[Rule {
+    name: "bracket_identifiers",
+    kind: Workaround,
+    applies: |_| true,
+    apply: |it| {
+        it.edited = bracket_identifiers::with_quotes(it.sql)?;
+        Ok(())
+    },
+}];
+
+/// Stage 2: edits to the text of a client's statement, where the engine could not parse it or would store it wrongly.
 pub(super) const TEXT: &[Rule<Text<'static>>] = &[
     Rule {
         name: "create_table_text",
@@ -62,7 +74,7 @@ pub(super) const TEXT: &[Rule<Text<'static>>] = &[
     },
 ];
 
-/// Stage 2: recovery from errors of the engine's parser. It also runs for the engine's own statements.
+/// Stage 3: recovery from errors of the engine's parser. It also runs for the engine's own statements.
 pub(super) const PARSE: &[Rule<Parse<'static>>] = &[Rule {
     name: "expression_depth",
     kind: Compatibility,
@@ -75,7 +87,7 @@ pub(super) const PARSE: &[Rule<Parse<'static>>] = &[Rule {
     },
 }];
 
-/// Stage 3: adjustments to the engine's in-memory schema for a client's statement, and the checks that query the
+/// Stage 4: adjustments to the engine's in-memory schema for a client's statement, and the checks that query the
 /// database. No reference to the schema is held during this stage, because each change would then copy it.
 pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
     Rule {
@@ -171,7 +183,7 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
     },
 ];
 
-/// Stage 4: rules that need a client's statement as it was written, before views and subqueries are rewritten.
+/// Stage 5: rules that need a client's statement as it was written, before views and subqueries are rewritten.
 pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "replace_reinsert",
@@ -261,7 +273,7 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     },
 ];
 
-/// Stage 5: size checks. They precede every rule that copies a part of the statement, and their result determines the
+/// Stage 6: size checks. They precede every rule that copies a part of the statement, and their result determines the
 /// [work limit](crate::ast::work_limit) of the next stage.
 pub(super) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
     // First, so that the query which it builds on the view is measured and rewritten like any other.
@@ -298,7 +310,7 @@ pub(super) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
     },
 ];
 
-/// Stage 6: rewrites of the AST. The statement's [`Features`] determine which of them apply.
+/// Stage 7: rewrites of the AST. The statement's [`Features`] determine which of them apply.
 pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     HAVING_WITHOUT_AGGREGATE,
     // Before `expand_views`: the columns of a view are named differently from those of a subquery.
@@ -531,7 +543,7 @@ const HAVING_WITHOUT_AGGREGATE: Rule<Rewrite<'static>> = Rule {
     apply: |it| it.visit(statements::HavingWithoutAggregate),
 };
 
-/// Stage 7: rewrites for a client's own statement only. They depend on the session's settings, or on the statement
+/// Stage 8: rewrites for a client's own statement only. They depend on the session's settings, or on the statement
 /// being the outermost query.
 pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
     Rule {
@@ -575,9 +587,10 @@ pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
 
 /// Returns all rules in the order in which they run, followed by those of the optimizer. Each is listed once.
 pub(crate) fn rules() -> Vec<RuleInfo> {
-    let listed = TEXT
+    let listed = INPUT
         .iter()
         .map(Rule::info)
+        .chain(TEXT.iter().map(Rule::info))
         .chain(PARSE.iter().map(Rule::info))
         .chain(PREPARATION.iter().map(Rule::info))
         .chain(ANALYSIS.iter().map(Rule::info))

@@ -10,7 +10,9 @@ use limbo_core::{Dialect as _, PrepareContext, SqliteDialect};
 use turso_parser::ast::{Cmd, Stmt};
 
 use super::features::Features;
-use super::pipeline::{ANALYSIS, EXPANSION, FINAL, PARSE, PREPARATION, REWRITE, SESSION, TEXT};
+use super::pipeline::{
+    ANALYSIS, EXPANSION, FINAL, INPUT, PARSE, PREPARATION, REWRITE, SESSION, TEXT,
+};
 use super::statement_info::{self, StatementInfo};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
@@ -28,6 +30,14 @@ const STEPS_PER_TERM: u64 = 100;
 
 /// The first statement of a text, and the offset of its end.
 type Parsed = (Option<Cmd>, usize);
+
+/// The text of a client's statement, before the engine receives it.
+#[derive(Debug)]
+pub(super) struct Input<'a> {
+    pub(super) sql: &'a str,
+    /// The replacement for the text.
+    pub(super) edited: Option<EditedText>,
+}
 
 /// The text of a client's statement, before it is parsed.
 #[derive(Debug)]
@@ -135,6 +145,14 @@ impl Rewrite<'_> {
     }
 }
 
+impl Stage for Input<'static> {
+    type Input<'a> = Input<'a>;
+
+    fn snapshot(input: &Input<'_>) -> Snapshot {
+        Snapshot::of(&input.edited)
+    }
+}
+
 impl Stage for Text<'static> {
     type Input<'a> = Text<'a>;
 
@@ -179,7 +197,14 @@ impl Stage for Rewrite<'static> {
     }
 }
 
-/// Parses the first statement of a client's text, runs all rules, and [reports](statement_info::report) the result.
+/// Returns the text that the engine must receive instead of a client's text, if the two differ.
+pub(crate) fn edit_input(session: &SessionContext, sql: &str) -> Result<Option<EditedText>> {
+    let mut input = Input { sql, edited: None };
+    rule::run(INPUT, &mut input, session.trace.get())?;
+    Ok(input.edited)
+}
+
+/// Parses the first statement of a client's text, runs the remaining rules, and [reports](statement_info::report) the result.
 pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Parsed> {
     let trace = session.trace.get();
     let mut text = Text {

@@ -42,7 +42,8 @@ fn expands_too_far(entries: &[&SchemaEntry]) -> Option<Unsupported> {
 
 /// Returns the reason why a statement must not be parsed, if there is one.
 fn reason(sql: &str) -> Option<String> {
-    let looked_at = guard::inspect(sql).and_then(|_| dialect::with_quotes(sql));
+    let looked_at =
+        guard::inspect(sql).and_then(|_| Ok(crate::parser::bracket_identifiers::with_quotes(sql)?));
     match looked_at {
         Ok(None) => None,
         Ok(Some(_)) => Some(

@@ -9,11 +9,10 @@
 //! parses their content, which can overflow its stack if the content is deeply nested queries. In that position the
 //! brackets are replaced by backquotes, also in the stored text of views and triggers. The type of a column is not such
 //! a position.
-//!
-//! The session applies this edit before it calls the engine, so it is not a rule of the pipeline.
+
+use limbo_core::LimboError;
 
 use super::balance_and_or::EditedText;
-use crate::error::{Error, code};
 use crate::guard::Words;
 
 /// Reserved keywords that cannot end an expression.
@@ -67,7 +66,7 @@ enum Types {
 ///
 /// # Errors
 /// Returns an "unrecognized token" error if a bracket is not closed.
-pub(crate) fn with_quotes(sql: &str) -> Result<Option<EditedText>, Error> {
+pub(crate) fn with_quotes(sql: &str) -> Result<Option<EditedText>, LimboError> {
     if !sql.contains('[') {
         return Ok(None);
     }
@@ -85,7 +84,7 @@ pub(crate) fn with_quotes(sql: &str) -> Result<Option<EditedText>, Error> {
             let is_closed = end == start + word.len() + 2;
             if !is_closed {
                 let message = format!("unrecognized token: \"{rest}\"");
-                return Err(Error::statement(code::ERROR, message));
+                return Err(LimboError::ParseError(message));
             }
             if follows_expression && types != Types::In(open) {
                 changed.push(sql.get(done..start).unwrap_or_default(), start);

@@ -131,15 +131,15 @@ impl Session {
         let start = place.start;
         let sql = sql.get(place).unwrap_or_default();
         self.admit_text(sql, is_urgent)?;
-        let quoted = dialect::with_quotes(sql)?;
-        let sql = quoted.as_ref().map_or(sql, |quoted| &quoted.text);
+        let edited = dialect::edit_input(&self.client, sql)?;
+        let sql = edited.as_ref().map_or(sql, |edited| &edited.text);
         let prepared = if kind == Kind::Pragma {
             self.prepare_pragma(sql, marks)
         } else {
             self.compile(sql, kind, marks)
         };
         Ok(prepared?.map(|statement| {
-            let tail = quoted.map_or(statement.tail, |quoted| quoted.origin(statement.tail));
+            let tail = edited.map_or(statement.tail, |edited| edited.origin(statement.tail));
             Statement {
                 tail: start + tail,
                 ..statement
