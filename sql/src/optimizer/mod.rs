@@ -97,15 +97,15 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
             Ok(())
         },
     },
-    // After flattening, for the subqueries that remain. Includes `push_down_limit` and `subquery_to_lateral`, which
-    // run in the same traversal.
+    // After flattening, for the subqueries that remain. Its traversal also runs `push_down_limit` and
+    // `subquery_to_lateral`, which depend on the conditions that have just moved.
     Rule {
         name: "push_down_predicates",
         kind: Optimization,
         applies: |it| it.is_qualified,
         apply: |it| {
             let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = PushDown::new(tables, it.scope.schema);
+            let mut rule = PushDown::new(tables, it.scope.schema, it.trace);
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             Ok(())
@@ -137,14 +137,15 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
             Ok(())
         },
     },
-    // After the rules that change the tables and conditions of a join.
+    // After the rules that change the tables and conditions of a join. It runs `subquery_to_lateral` too.
     Rule {
         name: "join_order",
         kind: Optimization,
         applies: |it| it.is_qualified,
         apply: |it| {
             let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = join_order::JoinOrder::new(PushDown::new(tables, it.scope.schema));
+            let mut rule =
+                join_order::JoinOrder::new(PushDown::new(tables, it.scope.schema, it.trace));
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             it.reached_once = rule.reached_once;
@@ -172,6 +173,7 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
 struct Optimizer<'a> {
     stmt: &'a mut Stmt,
     scope: &'a Scope<'a>,
+    trace: Option<&'a Trace>,
     /// Whether `qualify_names` has run. All other rules require it.
     is_qualified: bool,
     /// Shared by two rules, so that they have one limit on the growth of the statement.
@@ -204,9 +206,13 @@ fn tables<'t>(
     })
 }
 
-/// Returns the optimizer's rules in order.
+/// Returns the optimizer's rules in order, followed by the two that run within others.
 pub(crate) fn rules() -> impl Iterator<Item = RuleInfo> {
-    RULES.iter().map(Rule::info)
+    let nested = [
+        push_down_limit::RULE.info(),
+        subquery_to_lateral::RULE.info(),
+    ];
+    RULES.iter().map(Rule::info).chain(nested)
 }
 
 /// Optimizes a statement. It remains unchanged if no rule improves it, if a name is ambiguous, or if the result would
@@ -224,6 +230,7 @@ pub(crate) fn rewrite(
         let mut input = Optimizer {
             stmt: &mut changed,
             scope,
+            trace,
             is_qualified: false,
             flatten: Flatten::new(scope.schema),
             tables: None,

@@ -16,13 +16,50 @@ use turso_parser::ast::{
 };
 
 use super::affinity::Tables;
-use super::push_down_predicates::{column, names};
+use super::push_down_predicates::{PushDown, column, names};
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
+use crate::rule::{self, Rule, RuleKind, Snapshot, Stage};
+
+/// Runs within [predicate pushdown](super::push_down_predicates), for each query whose conditions have all moved down.
+pub(super) const RULE: Rule<Query<'static>> = Rule {
+    name: "push_down_limit",
+    kind: RuleKind::Optimization,
+    applies: |it| it.query.limit.is_some() && it.query.body.compounds.is_empty(),
+    apply: |it| {
+        it.push.done += usize::from(push_down(it.query, it.push.tables, it.push.schema)?);
+        Ok(())
+    },
+};
+
+/// One query of a statement.
+pub(super) struct Query<'a> {
+    query: &'a mut Select,
+    push: PushDown<'a>,
+}
+
+impl Stage for Query<'static> {
+    type Input<'a> = Query<'a>;
+
+    fn snapshot(input: &Query<'_>) -> Snapshot {
+        Snapshot::of(input.push.done)
+    }
+}
+
+/// Runs [`RULE`] for a query.
+pub(super) fn run(push: &mut PushDown<'_>, query: &mut Select) -> Result {
+    let mut input = Query {
+        query,
+        push: push.nested(),
+    };
+    rule::run(&[RULE], &mut input, push.trace)?;
+    push.done += input.push.done;
+    Ok(())
+}
 
 /// Copies the ORDER BY and LIMIT of a query into the arms of the compound query that it reads, unless the query filters
 /// their rows further. Returns whether it did.
-pub(crate) fn push_down(query: &mut Select, tables: &Tables, schema: &Schema) -> Result<bool> {
+fn push_down(query: &mut Select, tables: &Tables, schema: &Schema) -> Result<bool> {
     let Some(limit) = &query.limit else {
         return Ok(false);
     };

@@ -34,6 +34,7 @@ use crate::ast::from_clause;
 use crate::ast::properties::{self, ExprProperties, nothing};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::rule::Trace;
 
 /// The maximum number of operators, names and values by which a condition may grow when it moves down one level.
 const MAX_GROWTH: usize = 2_000;
@@ -42,6 +43,8 @@ const MAX_GROWTH: usize = 2_000;
 pub(crate) struct PushDown<'s> {
     pub(crate) schema: &'s Schema,
     pub(crate) tables: &'s Tables,
+    /// For the rules that run within this one.
+    pub(super) trace: Option<&'s Trace>,
     /// The conditions that hold for every row of this query and the enclosing ones. Names are unique, so they cannot be
     /// confused.
     known: Vec<Expr>,
@@ -52,14 +55,20 @@ pub(crate) struct PushDown<'s> {
 }
 
 impl<'s> PushDown<'s> {
-    pub(crate) fn new(tables: &'s Tables, schema: &'s Schema) -> Self {
+    pub(crate) fn new(tables: &'s Tables, schema: &'s Schema, trace: Option<&'s Trace>) -> Self {
         Self {
             schema,
             tables,
+            trace,
             known: Vec::new(),
             depths: Vec::new(),
             done: 0,
         }
+    }
+
+    /// Returns the state for a rule that runs within this one, and counts its own changes.
+    pub(super) fn nested(&self) -> Self {
+        Self::new(self.tables, self.schema, self.trace)
     }
 
     fn look(&self, expr: &Expr) -> Result<ExprProperties> {
@@ -83,11 +92,8 @@ impl Visitor for PushDown<'_> {
         if !select.body.compounds.is_empty() {
             self.known.truncate(around);
         }
-        if is_whole
-            && select.body.compounds.is_empty()
-            && push_down_limit::push_down(select, self.tables, self.schema)?
-        {
-            self.done += 1;
+        if is_whole {
+            push_down_limit::run(self, select)?;
         }
         Ok(())
     }

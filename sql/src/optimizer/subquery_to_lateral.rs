@@ -30,6 +30,35 @@ use super::push_down_predicates::PushDown;
 use crate::ast::from_clause;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
+use crate::rule::{self, Rule, RuleKind, Snapshot, Stage};
+
+/// Runs within predicate pushdown and join ordering, for each subquery and condition that they select.
+pub(super) const RULE: Rule<Subquery<'static>> = Rule {
+    name: "subquery_to_lateral",
+    kind: RuleKind::Optimization,
+    applies: |_| true,
+    apply: |it| {
+        it.is_correlated = push_through(&mut it.push, it.query, it.called, it.condition)?;
+        Ok(())
+    },
+};
+
+/// A subquery in FROM, and a condition by which it [may be correlated](may_correlate).
+pub(super) struct Subquery<'a> {
+    query: &'a mut Select,
+    called: &'a str,
+    condition: &'a Expr,
+    push: PushDown<'a>,
+    is_correlated: bool,
+}
+
+impl Stage for Subquery<'static> {
+    type Input<'a> = Subquery<'a>;
+
+    fn snapshot(input: &Subquery<'_>) -> Snapshot {
+        Snapshot::of(input.is_correlated)
+    }
+}
 
 /// Correlates the right sides of a query's LEFT JOINs. `known` holds for all rows of the query; if it leaves few rows,
 /// expensive subqueries are correlated too. Otherwise only plain joins of tables are.
@@ -101,9 +130,27 @@ pub(crate) fn may_correlate(
         && finds(push, query, called, condition)?)
 }
 
-/// Pushes such a condition into a subquery, and through its nested subqueries down to the tables. Returns whether it
-/// did.
+/// Runs [`RULE`] for a subquery and such a condition. Returns whether the subquery must become LATERAL.
 pub(crate) fn correlate_by(
+    push: &mut PushDown<'_>,
+    query: &mut Select,
+    called: &str,
+    condition: &Expr,
+) -> Result<bool> {
+    let mut input = Subquery {
+        query,
+        called,
+        condition,
+        push: push.nested(),
+        is_correlated: false,
+    };
+    rule::run(&[RULE], &mut input, push.trace)?;
+    push.done += input.push.done;
+    Ok(input.is_correlated)
+}
+
+/// Pushes the condition into a subquery, and through its nested subqueries down to the tables. Returns whether it did.
+fn push_through(
     push: &mut PushDown<'_>,
     query: &mut Select,
     called: &str,
@@ -122,7 +169,7 @@ pub(crate) fn correlate_by(
             } = table
                 && about.contains(alias.name().as_str())
             {
-                correlate_by(push, select, alias.name().as_str(), condition)?;
+                push_through(push, select, alias.name().as_str(), condition)?;
             }
         }
     }

@@ -379,3 +379,39 @@ fn switches_do_not_reach_the_triggers_of_other_sessions() {
         assert_eq!(run_all(&mut other, fire, false).0, "ok; ok; ('ab')");
     }
 }
+
+#[test]
+fn rules_within_predicate_pushdown_are_switched_off_alone() {
+    let rewriter = Rewriter::new(&[
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, a INTEGER)",
+        "CREATE TABLE u(id INTEGER PRIMARY KEY, b INTEGER)",
+    ])
+    .unwrap();
+    for (rule, sql, pushed, effect) in [
+        (
+            "push_down_limit",
+            "SELECT id FROM (SELECT id FROM t UNION ALL SELECT id FROM u) WHERE id > 3 ORDER BY id LIMIT 2",
+            "u.id > 3",
+            "ORDER BY 1 LIMIT 2",
+        ),
+        (
+            "subquery_to_lateral",
+            "SELECT v.b FROM t AS x LEFT JOIN (SELECT t.id AS id, b FROM t JOIN u ON u.id = t.a) AS v ON v.id = x.a AND v.b > 3",
+            "u.b > 3",
+            "LATERAL",
+        ),
+    ] {
+        for disabled in [&[][..], &[rule]] {
+            rewriter.trace_rules(disabled).unwrap();
+            let rewritten = rewriter.rewrite(sql).unwrap().unwrap();
+            assert!(rewritten.contains(pushed), "{rewritten}");
+            assert_eq!(
+                rewritten.contains(effect),
+                disabled.is_empty(),
+                "{rewritten}"
+            );
+            let has_fired = rewriter.take_fired_rules().contains(&rule);
+            assert_eq!(has_fired, disabled.is_empty(), "{rule}");
+        }
+    }
+}
