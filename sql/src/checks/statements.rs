@@ -4,7 +4,6 @@
 //! ```sql
 //! SELECT a FROM t HAVING a > 1                    -- HAVING clause on a non-aggregate query
 //! CREATE INDEX IF NOT EXISTS i ON missing(a)      -- no such table, also where there is an index i; triggers are alike
-//! ALTER TABLE t ADD COLUMN a DEFAULT 1 REFERENCES p   -- Cannot add a REFERENCES column with non-NULL default value
 //! ```
 
 use std::sync::Arc;
@@ -12,8 +11,7 @@ use std::sync::Arc;
 use limbo_core::schema::{Column, Schema};
 use limbo_core::{Connection, Dialect, Func, LimboError, NamespaceId, SqliteDialect};
 use turso_parser::ast::{
-    AlterTable, AlterTableBody, ColumnConstraint, Expr, GroupBy, Literal, Name, OneSelect,
-    ResultColumn, Select, Stmt, TriggerCmd, Update,
+    AlterTableBody, Expr, GroupBy, Name, OneSelect, ResultColumn, Select, Stmt, TriggerCmd, Update,
 };
 
 use crate::ast::properties;
@@ -213,39 +211,6 @@ pub(crate) fn altered(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
         Some(_) => Ok(()),
         None => Err(LimboError::ParseError(refusal)),
     }
-}
-
-/// Rejects a new REFERENCES column with a non-NULL default if the table has rows, whose parents would have to exist.
-pub(crate) fn added_reference(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
-    let Stmt::AlterTable(AlterTable {
-        name,
-        body: AlterTableBody::AddColumn(column),
-    }) = stmt
-    else {
-        return Ok(());
-    };
-    let mut constraints = column.constraints.iter().map(|it| &it.constraint);
-    let refers = constraints
-        .clone()
-        .any(|it| matches!(it, ColumnConstraint::ForeignKey { .. }));
-    let has_value = constraints.any(|it| match it {
-        ColumnConstraint::Default(value) => !matches!(**value, Expr::Literal(Literal::Null)),
-        _ => false,
-    });
-    if !(refers && has_value && connection.foreign_keys_enabled()) {
-        return Ok(());
-    }
-    let rows = connection.prepare(format!("SELECT 1 FROM {} LIMIT 1", name));
-    // The engine reports a missing table.
-    let Ok(mut rows) = rows else {
-        return Ok(());
-    };
-    if rows.run_collect_rows()?.is_empty() {
-        return Ok(());
-    }
-    Err(LimboError::ParseError(
-        "Cannot add a REFERENCES column with non-NULL default value".to_owned(),
-    ))
 }
 
 /// Refuses a write to the temporary schema table. The engine protects the schema table only under its permanent names.

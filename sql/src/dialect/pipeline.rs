@@ -155,12 +155,6 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         applies: |_| true,
         apply: |it| statements::table(it.stmt, &it.session.connection),
     },
-    Rule {
-        name: "added_reference",
-        kind: Check,
-        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
-        apply: |it| statements::added_reference(it.stmt, &it.session.connection),
-    },
     // For temporary tables, `temporary_corrections` adds the same triggers.
     Rule {
         name: "replace_triggers",

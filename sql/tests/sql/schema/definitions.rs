@@ -79,6 +79,23 @@ fn key_columns_are_dropped_and_renamed() {
     );
 }
 
+/// A default could name a parent that does not exist, so the table must be empty.
+#[test]
+fn a_new_reference_with_a_default_needs_an_empty_table() {
+    for kind in ["TABLE", "TEMP TABLE"] {
+        play(&format!(
+            "PRAGMA foreign_keys = ON
+            CREATE {kind} p(id INTEGER PRIMARY KEY)
+            CREATE {kind} t(a)
+            INSERT INTO t VALUES (1)
+            ALTER TABLE t ADD COLUMN b DEFAULT 1 REFERENCES p => !Cannot add a REFERENCES column with non-NULL default value
+            ALTER TABLE t ADD COLUMN b REFERENCES p
+            DELETE FROM t
+            ALTER TABLE t ADD COLUMN c DEFAULT 1 REFERENCES p"
+        ));
+    }
+}
+
 /// Migrations such as Django's and LXD's replace a table under `legacy_alter_table`.
 #[test]
 fn legacy_alter_table_keeps_the_old_name() {
