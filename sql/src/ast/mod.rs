@@ -5,6 +5,7 @@ pub(crate) mod from_clause;
 pub(crate) mod patterns;
 pub(crate) mod properties;
 pub(crate) mod scope;
+pub(crate) mod table_references;
 pub(crate) mod tables;
 pub(crate) mod triggers;
 pub(crate) mod visit;

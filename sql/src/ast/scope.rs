@@ -5,7 +5,12 @@
 //!
 //! The columns of a table can be unknown, because the table does not exist yet or a WITH defines it later. A name that
 //! is not [found](Scope::find) may then still be a column. Only [`Scope::lacks`] proves that it is not.
+//!
+//! The [visitor](super::visit) builds scopes that bind a common table expression to its columns, and an alias to its
+//! expression. A rule with a traversal of its own binds other values, such as sizes, and uses the same [`lookup`].
 
+mod bindings;
+mod lookup;
 mod source;
 
 use std::cell::RefCell;
@@ -20,9 +25,11 @@ use turso_parser::ast::{
 };
 
 use super::patterns;
-use crate::context::temporary;
+use lookup::explicit_alias;
 use source::Columns;
 
+pub(crate) use bindings::Bindings;
+pub(crate) use lookup::{Reference, Relation, aliased_in};
 pub(crate) use source::{Origin, Output, ResolvedColumn, Source};
 
 /// The columns of a view that is nested deeper than this in other views are unknown.
@@ -49,23 +56,24 @@ pub(crate) fn has_aliases(select: &OneSelect) -> bool {
     };
     columns
         .iter()
-        .any(|column| matches!(column, ResultColumn::Expr(_, Some(alias)) if alias.is_explicit()))
+        .any(|column| explicit_alias(column).is_some())
 }
 
-/// The names that are in scope at one point of a statement.
-pub(crate) struct Scope<'a> {
+/// The names that are in scope at one point of a statement. `C` is the value of a common table expression, and `A` that
+/// of a result alias.
+pub(crate) struct Scope<'a, C = Rc<[Output]>, A = &'a Expr> {
     pub(crate) schema: &'a Schema,
-    outer: Option<&'a Scope<'a>>,
-    /// The common table expressions, with their columns.
-    defined: Vec<(String, Rc<[Output]>)>,
+    outer: Option<&'a Scope<'a, C, A>>,
+    /// The common table expressions of the query.
+    pub(crate) ctes: Bindings<'a, C>,
     /// The tables of the query, in their order.
     pub(crate) sources: Vec<Source>,
-    /// The result columns, in the clauses where their aliases are in scope.
-    results: &'a [ResultColumn],
+    /// The result aliases of the query, in the clauses where they are in scope.
+    pub(crate) aliases: Bindings<'a, A>,
     /// Unqualified table names resolve in the main schema only, as in a permanent view.
     main_only: bool,
     /// The outermost scope, unless this is the outermost. It caches the columns of views.
-    root: Option<&'a Scope<'a>>,
+    root: Option<&'a Scope<'a, C, A>>,
     views: RefCell<Vec<ViewColumns>>,
     /// The number of views that enclose this scope.
     view_depth: usize,
@@ -73,16 +81,16 @@ pub(crate) struct Scope<'a> {
 
 type ViewColumns = (Arc<View>, Rc<[Output]>);
 
-impl<'a> Scope<'a> {
-    /// Creates a scope that contains only the schema.
-    pub(crate) fn of(schema: &'a Schema) -> Self {
+impl<'a, C, A> Scope<'a, C, A> {
+    /// Creates a scope that contains only the schema. `main_only` is set for a permanent view or trigger.
+    pub(crate) fn outermost(schema: &'a Schema, main_only: bool) -> Self {
         Self {
             schema,
             outer: None,
-            defined: Vec::new(),
+            ctes: Bindings::default(),
             sources: Vec::new(),
-            results: &[],
-            main_only: false,
+            aliases: Bindings::default(),
+            main_only,
             root: None,
             views: RefCell::default(),
             view_depth: 0,
@@ -90,18 +98,17 @@ impl<'a> Scope<'a> {
     }
 
     /// Creates an empty scope inside `outer`.
-    pub(crate) fn within(outer: &'a Scope<'a>) -> Self {
+    pub(crate) fn within(outer: &'a Self) -> Self {
         Self {
             outer: Some(outer),
-            main_only: outer.main_only,
             root: outer.root.or(Some(outer)),
             view_depth: outer.view_depth,
-            ..Self::of(outer.schema)
+            ..Self::outermost(outer.schema, outer.main_only)
         }
     }
 
     /// Creates the scope for the query of a view that is used in `user`. It contains only the schema.
-    pub(crate) fn for_view(user: &'a Scope<'a>, is_permanent: bool) -> Self {
+    pub(crate) fn for_view(user: &'a Self, is_permanent: bool) -> Self {
         Self {
             outer: None,
             main_only: is_permanent,
@@ -110,22 +117,56 @@ impl<'a> Scope<'a> {
         }
     }
 
+    /// Records the columns that USING or NATURAL merges. The left side of the join begins with the source at `first`,
+    /// and the right side with the one at `right`.
+    pub(crate) fn merge(&mut self, first: usize, right: usize, join: &JoinedSelectTable) {
+        let sources = self.sources.get_mut(first..).unwrap_or_default();
+        let Some((left, right)) = sources.split_at_mut_checked(right - first) else {
+            return;
+        };
+        let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
+        for source in right {
+            let merged: Vec<String> = match &join.constraint {
+                Some(JoinConstraint::Using(columns)) => columns
+                    .iter()
+                    .map(|name| name.as_str().to_owned())
+                    .collect(),
+                _ if is_natural => {
+                    let shown = source.outputs(false).into_iter().map(|output| output.name);
+                    shown
+                        .filter(|name| left.iter().any(|left| left.position(name).is_some()))
+                        .collect()
+                }
+                _ => return,
+            };
+            source.merged.extend(merged);
+        }
+    }
+}
+
+impl<'a> Scope<'a> {
+    /// Creates a scope that contains only the schema.
+    pub(crate) fn of(schema: &'a Schema) -> Self {
+        Self::outermost(schema, false)
+    }
+
+    /// Adds the common table expressions of a WITH, with unknown columns.
+    pub(crate) fn declare(&mut self, with: &With) {
+        let unknown = Output::unknown();
+        for table in &with.ctes {
+            self.ctes
+                .bind(table.tbl_name.as_str().to_owned(), Rc::clone(&unknown));
+        }
+    }
+
     /// Adds the common table expressions of a WITH. Each can refer to itself and to later ones, whose columns are then
     /// unknown.
     pub(crate) fn define(&mut self, with: &With) {
-        let first = self.defined.len();
-        let unknown = Output::unknown();
-        let names = with
-            .ctes
-            .iter()
-            .map(|table| table.tbl_name.as_str().to_owned());
-        self.defined
-            .extend(names.map(|name| (name, Rc::clone(&unknown))));
+        let first = self.ctes.len();
+        self.declare(with);
         for (at, table) in (first..).zip(&with.ctes) {
             let outputs = renamed(self.outputs(&table.select), &table.columns);
-            if let Some((_, known)) = self.defined.get_mut(at) {
-                *known = outputs;
-            }
+            self.ctes.set(at, outputs);
         }
     }
 
@@ -136,47 +177,31 @@ impl<'a> Scope<'a> {
         for join in &from.joins {
             let right = self.sources.len();
             self.add_table(&join.table);
-            let sources = self.sources.get_mut(first..).unwrap_or_default();
-            if let Some((left, right)) = sources.split_at_mut_checked(right - first) {
-                merge(left, right, join);
-            }
+            self.merge(first, right, join);
         }
     }
 
     /// Adds a table of the schema under a name.
     pub(crate) fn add(&mut self, name: &str, table: Arc<Table>) {
-        self.sources.push(Source {
-            name: name.to_owned(),
-            columns: Columns::Of(table),
-            is_row: false,
-            merged: Vec::new(),
-        });
+        self.sources.push(Source::of_table(name, table));
     }
 
     /// Adds a row of a table, such as NEW, whose columns must be qualified with `name`.
     pub(crate) fn add_row(&mut self, name: &str, table: Arc<Table>) {
         self.sources.push(Source {
-            name: name.to_owned(),
-            columns: Columns::Of(table),
             is_row: true,
-            merged: Vec::new(),
+            ..Source::of_table(name, table)
         });
     }
 
     /// Adds a table that is not in the schema, or not yet.
     pub(crate) fn add_derived(&mut self, name: &str, columns: impl Iterator<Item = String>) {
-        let outputs = columns.map(Output::named);
-        self.sources.push(Source {
-            name: name.to_owned(),
-            columns: Columns::Made(outputs.collect()),
-            is_row: false,
-            merged: Vec::new(),
-        });
+        self.sources.push(Source::derived(name, columns));
     }
 
     /// Adds the table that a statement changes.
     pub(crate) fn add_target(&mut self, name: &QualifiedName) {
-        match temporary::table(self.schema, name, self.main_only) {
+        match self.table(name) {
             Some(table) => self.add(&name.identifier(), table),
             None => self.add_unknown(&name.identifier()),
         }
@@ -184,17 +209,15 @@ impl<'a> Scope<'a> {
 
     /// Adds a table that may have any columns.
     pub(crate) fn add_unknown(&mut self, name: &str) {
-        self.sources.push(Source {
-            name: name.to_owned(),
-            columns: Columns::Made(Output::unknown()),
-            is_row: false,
-            merged: Vec::new(),
-        });
+        self.sources
+            .push(Source::new(name, Columns::Made(Output::unknown())));
     }
 
     /// Adds the aliases of result columns.
     pub(crate) fn add_aliases(&mut self, columns: &'a [ResultColumn]) {
-        self.results = columns;
+        for (alias, expr) in columns.iter().filter_map(explicit_alias) {
+            self.aliases.bind(alias, expr);
+        }
     }
 
     fn add_table(&mut self, table: &SelectTable) {
@@ -217,28 +240,19 @@ impl<'a> Scope<'a> {
                 Columns::Made(inner.star().collect())
             }
         };
-        self.sources.push(Source {
-            name: alias.map_or(name, |alias| alias.name().as_str()).to_owned(),
-            columns,
-            is_row: false,
-            merged: Vec::new(),
-        });
+        let name = alias.map_or(name, |alias| alias.name().as_str());
+        self.sources.push(Source::new(name, columns));
     }
 
     fn columns_of(&self, name: &QualifiedName) -> Columns {
-        let called = name.name.as_str();
-        if name.namespace.is_none()
-            && let Some(outputs) = self.defined(called)
-        {
-            return Columns::Made(outputs);
+        match self.relation(name) {
+            Relation::Cte(outputs, _) => Columns::Made(Rc::clone(outputs)),
+            Relation::Table(table) => Columns::Of(table),
+            Relation::View(view, is_permanent) => {
+                Columns::Made(self.view_outputs(view, is_permanent))
+            }
+            Relation::Unknown => Columns::Made(Output::unknown()),
         }
-        if let Some(table) = temporary::table(self.schema, name, self.main_only) {
-            return Columns::Of(table);
-        }
-        Columns::Made(match temporary::view(self.schema, name, self.main_only) {
-            Some((view, is_permanent)) => self.view_outputs(view, is_permanent),
-            None => Output::unknown(),
-        })
     }
 
     /// The columns of a view. The engine's list is incomplete for VALUES, and for a view that was created before its tables.
@@ -273,26 +287,6 @@ impl<'a> Scope<'a> {
             *known = Rc::clone(&outputs);
         }
         outputs
-    }
-
-    /// Whether any common table expression is in scope.
-    pub(crate) fn defines(&self) -> bool {
-        !self.defined.is_empty() || self.outer.is_some_and(Scope::defines)
-    }
-
-    /// Whether a common table expression of this name is in scope.
-    pub(crate) fn is_defined(&self, name: &str) -> bool {
-        self.defined(name).is_some()
-    }
-
-    /// Returns the columns of the common table expression of this name.
-    fn defined(&self, name: &str) -> Option<Rc<[Output]>> {
-        let here = self.defined.iter().rev();
-        let mut here = here.filter(|(defined, _)| defined.eq_ignore_ascii_case(name));
-        match here.next() {
-            Some((_, outputs)) => Some(Rc::clone(outputs)),
-            None => self.outer?.defined(name),
-        }
     }
 
     /// Returns the result columns of a query that appears in this scope.
@@ -357,8 +351,7 @@ impl<'a> Scope<'a> {
     }
 
     fn star_of(&self, table: &Name) -> Vec<Output> {
-        let mut sources = self.sources.iter();
-        let source = sources.find(|source| source.name.eq_ignore_ascii_case(table.as_str()));
+        let source = self.candidates(Some(table.as_str())).next();
         source.map_or_else(
             || Output::unknown().to_vec(),
             |source| source.outputs(false),
@@ -380,44 +373,9 @@ impl<'a> Scope<'a> {
         }
     }
 
-    /// Resolves a column name.
-    pub(crate) fn find(&self, table: Option<&str>, column: &str) -> Option<ResolvedColumn<'_>> {
-        let is_asked = |source: &&Source| match table {
-            Some(table) => source.name.eq_ignore_ascii_case(table),
-            None => !source.is_row,
-        };
-        let here = self.sources.iter().filter(is_asked);
-        let is_open = || here.clone().any(|source| source.may_have(column));
-        let found = here.clone().find_map(|source| {
-            let column = Some(source.position(column)?);
-            Some(ResolvedColumn {
-                depth: 0,
-                source,
-                column,
-            })
-        });
-        let rowid = || {
-            let is_rowid = is_rowid(column);
-            let mut here = here.clone().filter(|source| is_rowid && source.has_rowid());
-            here.next().map(|source| ResolvedColumn {
-                depth: 0,
-                source,
-                column: None,
-            })
-        };
-        found.or_else(rowid).or_else(|| {
-            let found = self.outer.filter(|_| !is_open())?.find(table, column)?;
-            Some(ResolvedColumn {
-                depth: found.depth + 1,
-                ..found
-            })
-        })
-    }
-
     /// Whether it is certain that no table in scope has a column of this name.
     pub(crate) fn lacks(&self, column: &str) -> bool {
-        let scopes = std::iter::successors(Some(self), |scope| scope.outer);
-        let mut sources = scopes.flat_map(|scope| &scope.sources);
+        let mut sources = self.levels().flat_map(|scope| &scope.sources);
         self.find(None, column).is_none()
             && !sources.any(|source| !source.is_row && source.may_have(column))
     }
@@ -446,8 +404,7 @@ impl<'a> Scope<'a> {
 
     /// Returns the schema tables that are in scope, optionally only those with the given name.
     pub(crate) fn tables<'s>(&'s self, name: Option<&'s str>) -> impl Iterator<Item = &'s Table> {
-        let scopes = std::iter::successors(Some(self), |scope| scope.outer);
-        let sources = scopes.flat_map(|scope| &scope.sources);
+        let sources = self.levels().flat_map(|scope| &scope.sources);
         let sources = sources
             .filter(move |source| name.is_none_or(|name| source.name.eq_ignore_ascii_case(name)));
         sources.filter_map(|source| source.table().map(|table| &**table))
@@ -460,18 +417,7 @@ impl<'a> Scope<'a> {
 
     /// Returns the expression that a result alias refers to, and the scope of the query that defines it.
     pub(crate) fn aliased(&self, name: &str) -> Option<(&Scope<'a>, &Expr)> {
-        let mut results = self.results.iter();
-        let found = results.find_map(|column| match column {
-            ResultColumn::Expr(expr, Some(alias)) => {
-                let is_it = alias.is_explicit() && alias.name().as_str().eq_ignore_ascii_case(name);
-                is_it.then_some(&**expr)
-            }
-            _ => None,
-        });
-        match found {
-            Some(expr) => Some((self, expr)),
-            None => self.outer?.aliased(name),
-        }
+        self.alias(name).map(|(expr, scope)| (scope, *expr))
     }
 
     /// Expands `*` or `table.*` into columns.
@@ -500,29 +446,6 @@ impl<'a> Scope<'a> {
                 ResultColumn::Expr(Box::new(column), None)
             })
             .collect()
-    }
-}
-
-/// Records the columns that USING or NATURAL merges with those of the tables on the left.
-fn merge(left: &[Source], right: &mut [Source], join: &JoinedSelectTable) {
-    let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
-    for source in right {
-        let merged: Vec<String> = match &join.constraint {
-            Some(JoinConstraint::Using(columns)) => columns
-                .iter()
-                .map(|name| name.as_str().to_owned())
-                .collect(),
-            _ if is_natural => {
-                let is_shared = |name: &&str| left.iter().any(|left| left.position(name).is_some());
-                source
-                    .names()
-                    .filter(is_shared)
-                    .map(str::to_owned)
-                    .collect()
-            }
-            _ => return,
-        };
-        source.merged.extend(merged);
     }
 }
 

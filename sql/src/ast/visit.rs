@@ -27,8 +27,10 @@ pub(crate) trait Visitor {
     /// Whether the visitor changes the result columns of a query, as seen by the enclosing queries.
     const CHANGES_COLUMNS: bool = false;
 
-    /// Whether the visitor needs the common table expressions in its scope.
+    /// Whether the visitor needs the common table expressions in its scope, with their columns.
     const NEEDS_DEFINED: bool = Self::NEEDS_NAMES;
+    /// Whether it needs at least their names, which is cheaper.
+    const NEEDS_CTE_NAMES: bool = false;
 
     /// Whether the aliases of the result are in scope in ON, as in SQLite. Then ON is a [`filter`](Self::filter) too.
     const ALIASES_IN_ON: bool = false;
@@ -246,6 +248,8 @@ fn definitions<'a, R: Visitor>(
     if let Some(with) = with {
         if R::NEEDS_DEFINED {
             scope.define(with);
+        } else if R::NEEDS_CTE_NAMES {
+            scope.declare(with);
         }
         for table in &mut with.ctes {
             select(&mut table.select, &scope, rewrite)?;

@@ -25,6 +25,7 @@ use turso_parser::ast::{
     Stmt, Update,
 };
 
+use crate::ast::scope::Scope;
 use crate::ast::visit::Result;
 use crate::ast::work_limit;
 use crate::context::temporary::{self, Schemas};
@@ -97,27 +98,16 @@ impl Size {
     }
 }
 
-/// The common table expressions of one WITH.
-struct Ctes<'a> {
-    /// Each with its size once it is known. While it is being measured the size is zero, which a recursive reference then takes.
-    tables: Vec<(&'a CommonTableExpr, Cell<Option<Size>>)>,
-    outer: Context<'a>,
+/// A common table expression.
+struct Cte<'a> {
+    table: &'a CommonTableExpr,
+    /// Its size once it is known. While it is being measured the size is zero, which a recursive reference then takes.
+    size: Cell<Option<Size>>,
 }
 
-/// The aliases of one result.
-struct Aliases<'a> {
-    sizes: Vec<(&'a str, Size)>,
-    outer: Option<&'a Aliases<'a>>,
-}
-
-/// The names that are in scope at one point.
-#[derive(Default, Clone, Copy)]
-struct Context<'a> {
-    defined: Option<&'a Ctes<'a>>,
-    aliases: Option<&'a Aliases<'a>>,
-    /// The point is in a permanent view or trigger.
-    main_only: bool,
-}
+/// A scope with the sizes of common table expressions and result aliases. It has no columns, so a name that matches an
+/// alias always counts as a copy of its expression.
+type SizeScope<'a> = Scope<'a, Cte<'a>, Size>;
 
 struct Measure<'s> {
     schema: &'s Schema,
@@ -145,7 +135,7 @@ pub(crate) struct Measured {
 /// Checks a statement before it is rewritten.
 pub(crate) fn check(stmt: &Stmt, schema: &Schema) -> Result<Measured> {
     let mut measure = Measure::new(schema);
-    let size = measure.statement(stmt, Context::default())?;
+    let size = measure.statement(stmt, &measure.scope())?;
     measure.admit(size, None)?;
     Ok(Measured {
         terms: size.terms,
@@ -161,7 +151,7 @@ impl Measured {
             original: Some(self.written),
             ..Measure::new(schema)
         };
-        let size = measure.statement(stmt, Context::default())?;
+        let size = measure.statement(stmt, &measure.scope())?;
         measure.admit(size, None)
     }
 }
@@ -175,7 +165,7 @@ pub(crate) fn check_actions(stmt: &Stmt, schemas: &Schemas, foreign_keys: bool) 
 /// Checks one view before it is expanded.
 pub(crate) fn check_view(schema: &Schema, name: &QualifiedName) -> Result {
     Measure::new(schema)
-        .table(name, Context::default())
+        .table(name, &Scope::outermost(schema, false))
         .map(drop)
 }
 
@@ -196,7 +186,7 @@ pub(crate) fn check_stored_views<'a>(
     let mut measure = Measure::new(&schema);
     objects.iter().find_map(|(name, _)| {
         let qualified = QualifiedName::single(Name::exact((*name).to_owned()));
-        Some((*name, measure.table(&qualified, Context::default()).err()?))
+        Some((*name, measure.table(&qualified, &measure.scope()).err()?))
     })
 }
 
@@ -221,6 +211,11 @@ impl<'s> Measure<'s> {
             queries: 0,
             levels: 0,
         }
+    }
+
+    /// Returns the scope of a client's statement.
+    fn scope(&self) -> SizeScope<'s> {
+        Scope::outermost(self.schema, false)
     }
 
     fn fits(&self, size: Size) -> bool {
@@ -258,17 +253,17 @@ impl<'s> Measure<'s> {
         Ok(size)
     }
 
-    fn statement(&mut self, stmt: &Stmt, place: Context<'_>) -> Result<Size> {
+    fn statement(&mut self, stmt: &Stmt, scope: &SizeScope<'_>) -> Result<Size> {
         match stmt {
             Stmt::Select(query)
             | Stmt::CreateTable {
                 body: CreateTableBody::AsSelect(query),
                 ..
-            } => self.select(query, place),
+            } => self.select(query, scope),
             // As in SQLite, a view that is too large fails when it is used. Creating it expands only its own text.
             Stmt::CreateView { select, .. } => {
                 self.expands_views = false;
-                self.select(select, place)
+                self.select(select, scope)
             }
             Stmt::CreateTrigger {
                 when_clause,
@@ -276,18 +271,18 @@ impl<'s> Measure<'s> {
                 ..
             } => {
                 self.expands_views = false;
-                self.trigger(when_clause.as_deref(), commands, place)
+                self.trigger(when_clause.as_deref(), commands, scope)
             }
             Stmt::Insert {
                 with,
                 body,
                 returning,
                 ..
-            } => self.with(with.as_ref(), place, |this, place| {
-                let mut size = this.returning(returning, place)?;
+            } => self.with(with.as_ref(), scope, |this, scope| {
+                let mut size = this.returning(returning, scope)?;
                 if let InsertBody::Select(query, upsert) = body {
-                    size.add(this.select(query, place)?);
-                    size.add(this.upserts(upsert.as_deref(), place)?);
+                    size.add(this.select(query, scope)?);
+                    size.add(this.upserts(upsert.as_deref(), scope)?);
                 }
                 Ok(size)
             }),
@@ -298,9 +293,9 @@ impl<'s> Measure<'s> {
                 where_clause,
                 returning,
                 ..
-            }) => self.with(with.as_ref(), place, |this, place| {
-                let mut size = this.changes(sets, from.as_ref(), where_clause.as_deref(), place)?;
-                size.add(this.returning(returning, place)?);
+            }) => self.with(with.as_ref(), scope, |this, scope| {
+                let mut size = this.changes(sets, from.as_ref(), where_clause.as_deref(), scope)?;
+                size.add(this.returning(returning, scope)?);
                 Ok(size)
             }),
             Stmt::Delete {
@@ -308,9 +303,9 @@ impl<'s> Measure<'s> {
                 where_clause,
                 returning,
                 ..
-            } => self.with(with.as_ref(), place, |this, place| {
-                let mut size = this.each(where_clause.as_deref(), place)?;
-                size.add(this.returning(returning, place)?);
+            } => self.with(with.as_ref(), scope, |this, scope| {
+                let mut size = this.each(where_clause.as_deref(), scope)?;
+                size.add(this.returning(returning, scope)?);
                 Ok(size)
             }),
             Stmt::CreateTable {
@@ -335,7 +330,7 @@ impl<'s> Measure<'s> {
                 ..
             } => {
                 let columns = columns.iter().map(|column| &*column.expr);
-                self.each(columns.chain(where_clause.as_deref()), place)
+                self.each(columns.chain(where_clause.as_deref()), scope)
             }
             _ => Ok(Size::default()),
         }
@@ -344,7 +339,7 @@ impl<'s> Measure<'s> {
     /// Checks each view: the engine compiles them all when a column is renamed or dropped.
     fn all_views(&mut self) -> Result<Size> {
         for view in temporary::view_names(self.schema) {
-            match self.table(&view, Context::default()) {
+            match self.table(&view, &self.scope()) {
                 Err(LimboError::ParseError(reason)) => {
                     return refuse(format!("error in view {}: {reason}", view.name.as_str()));
                 }

@@ -23,7 +23,7 @@ use super::expand_in_table::{self, ExpandInTable};
 use super::subquery_column_names;
 use crate::ast::from_clause::{froms, tables};
 use crate::ast::properties;
-use crate::ast::scope::{self, Scope};
+use crate::ast::scope::{self, Relation, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
 use crate::context::temporary;
@@ -124,10 +124,7 @@ impl ExpandViews {
         let SelectTable::Table(name, alias, _) = table else {
             return Ok(());
         };
-        if name.namespace.is_none() && scope.is_defined(name.name.as_str()) {
-            return Ok(());
-        }
-        let Some((view, is_permanent)) = temporary::view(scope.schema, name, false) else {
+        let Relation::View(view, is_permanent) = scope.relation(name) else {
             return Ok(());
         };
         if self.inside.iter().any(|outer| Arc::ptr_eq(outer, &view)) {

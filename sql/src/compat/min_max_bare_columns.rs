@@ -18,7 +18,7 @@ use turso_parser::ast::{
 use super::split_aggregate;
 use crate::ast::patterns::extreme;
 use crate::ast::properties;
-use crate::ast::scope::{Origin, ResolvedColumn, Scope, Source};
+use crate::ast::scope::{Origin, ResolvedColumn, Scope, Source, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::functions::{self, Collation, Extreme};
 
@@ -209,36 +209,31 @@ pub(crate) fn show_each(columns: &mut Vec<ResultColumn>, scope: &Scope<'_>) {
 /// Replaces a term of GROUP BY that is the position or alias of a result column with that column's expression.
 pub(crate) fn spell_out(term: &mut Expr, columns: &[ResultColumn], scope: &Scope<'_>) {
     let column = match term {
-        Expr::Literal(Literal::Numeric(number)) => number
-            .parse::<usize>()
-            .ok()
-            .and_then(|number| columns.get(number.checked_sub(1)?)),
+        Expr::Literal(Literal::Numeric(number)) => {
+            number.parse::<usize>().ok().and_then(|number| {
+                match columns.get(number.checked_sub(1)?)? {
+                    ResultColumn::Expr(shown, _) => Some(&**shown),
+                    _ => None,
+                }
+            })
+        }
         Expr::Id(name) | Expr::Name(name) => {
             let found = scope.find(None, name.as_str());
             let is_here = found.is_some_and(|found| found.depth == 0);
-            let mut columns = columns.iter().filter(|_| !is_here);
-            columns.find(|column| is_called(column, name))
+            aliased_in(columns, name.as_str()).filter(|_| !is_here)
         }
         _ => None,
     };
-    if let Some(ResultColumn::Expr(shown, _)) = column {
-        *term = (**shown).clone();
+    if let Some(shown) = column {
+        *term = shown.clone();
     }
-}
-
-/// Whether a result column has this alias.
-fn is_called(column: &ResultColumn, name: &Name) -> bool {
-    let ResultColumn::Expr(_, Some(alias)) = column else {
-        return false;
-    };
-    alias.is_explicit() && alias.name().as_str().eq_ignore_ascii_case(name.as_str())
 }
 
 /// Whether a term of ORDER BY is the position or alias of a result column.
 fn is_of_result(term: &Expr, columns: &[ResultColumn]) -> bool {
     match term {
         Expr::Literal(_) => true,
-        Expr::Id(name) | Expr::Name(name) => columns.iter().any(|column| is_called(column, name)),
+        Expr::Id(name) | Expr::Name(name) => aliased_in(columns, name.as_str()).is_some(),
         _ => false,
     }
 }

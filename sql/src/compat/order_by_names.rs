@@ -9,7 +9,7 @@
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
 
-use crate::ast::scope::Scope;
+use crate::ast::scope::{self, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, properties};
 
@@ -24,7 +24,6 @@ pub(crate) fn may_apply(select: &Select) -> bool {
     let is_name =
         |expr: &Expr| matches!(expr, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_));
     let OneSelect::Select {
-        columns,
         from: Some(_),
         group_by,
         ..
@@ -36,14 +35,7 @@ pub(crate) fn may_apply(select: &Select) -> bool {
     let is_simple = select.body.compounds.is_empty();
     let mut terms = select.order_by.iter().filter(|_| is_simple);
     (has_having || terms.any(|term| !is_name(properties::without_collation(&term.expr))))
-        && columns.iter().any(|column| alias(column).is_some())
-}
-
-fn alias(column: &ResultColumn) -> Option<&Name> {
-    match column {
-        ResultColumn::Expr(_, Some(alias)) if alias.is_explicit() => Some(As::name(alias)),
-        _ => None,
-    }
+        && scope::has_aliases(&select.body.select)
 }
 
 impl Visitor for OrderByNames {
@@ -80,8 +72,7 @@ impl Visitor for OrderByNames {
         });
         let mut scope = Scope::within(&around);
         scope.add_from(from);
-        let names = columns.iter().filter_map(alias).cloned().collect();
-        let mut qualify = Qualify { names, depth: 0 };
+        let mut qualify = Qualify { columns, depth: 0 };
         let having = group_by.as_mut().and_then(|it| it.having.as_mut());
         if let Some(having) = having {
             visit::expr(having, &scope, &mut qualify)?;
@@ -98,17 +89,16 @@ impl Visitor for OrderByNames {
     }
 }
 
-struct Qualify {
-    names: Vec<Name>,
+struct Qualify<'c> {
+    columns: &'c [ResultColumn],
     /// The current depth of subqueries.
     depth: usize,
 }
 
-impl Visitor for Qualify {
+impl Visitor for Qualify<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         if let Expr::Id(name) = expr
-            && let mut names = self.names.iter()
-            && names.any(|alias| alias.as_str().eq_ignore_ascii_case(name.as_str()))
+            && scope::aliased_in(self.columns, name.as_str()).is_some()
             && let Some(found) = scope.find(None, name.as_str())
             && found.depth == self.depth
             && !found.source.name.is_empty()

@@ -17,7 +17,7 @@ use turso_parser::ast::{Expr, JoinConstraint, Name, OneSelect, ResultColumn, Sel
 
 use super::min_max_bare_columns::is_aggregate;
 use crate::ast::properties;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{Scope, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(crate) struct ResultAliasInSubquery;
@@ -59,10 +59,7 @@ impl Visitor for UsesAlias<'_> {
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         if let Expr::Id(name) | Expr::Name(name) = expr {
-            self.found |= self.columns.iter().any(|column| {
-                matches!(column, ResultColumn::Expr(_, Some(alias))
-                    if alias.is_explicit() && alias.name().as_str().eq_ignore_ascii_case(name.as_str()))
-            });
+            self.found |= aliased_in(self.columns, name.as_str()).is_some();
         }
         Ok(Descend::Yes)
     }

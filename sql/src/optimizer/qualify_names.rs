@@ -15,7 +15,6 @@
 
 mod expand_using;
 mod inline_ctes;
-mod scope;
 
 use std::collections::HashSet;
 
@@ -27,10 +26,21 @@ use turso_parser::ast::{
 };
 
 use crate::ast::properties;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{Bindings, Reference, Scope, Source};
+use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use inline_ctes::Mentions;
-use scope::{Alias, Frame};
+use inline_ctes::Definition;
+
+/// A scope of the names as they were written. Each of its tables has a [new name](Source::new_name).
+type RenamingScope<'a> = Scope<'a, Definition, Alias>;
+
+/// A result alias.
+struct Alias {
+    /// The position of the column, starting at 1.
+    position: usize,
+    /// The qualified expression.
+    meaning: Expr,
+}
 
 /// Returns the error that abandons the optimization of an ambiguous statement.
 pub(crate) fn ambiguous<T>() -> Result<T> {
@@ -44,7 +54,7 @@ pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
         taken: HashSet::new(),
         copies: 0,
     };
-    let mut outside = Frame::default();
+    let mut outside = RenamingScope::outermost(schema, false);
     match stmt {
         Stmt::Select(query) => names.select(query, &outside, ColumnNaming::AsWritten)?,
         Stmt::Insert {
@@ -52,7 +62,7 @@ pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
             body: InsertBody::Select(query, _),
             ..
         } => {
-            let around = Mentions::within(query, schema)?;
+            let around = TableReferences::within(query, schema)?;
             names.define(with, &around, &mut outside)?;
             names.select(query, &outside, ColumnNaming::AsWritten)?
         }
@@ -106,13 +116,13 @@ impl Names<'_> {
     fn select(
         &mut self,
         query: &mut Select,
-        outer: &Frame<'_>,
+        outer: &RenamingScope<'_>,
         shown: ColumnNaming<'_>,
     ) -> Result<Vec<String>> {
-        let mut frame = Frame::within(outer);
+        let mut frame = RenamingScope::within(outer);
         if query.with.is_some() {
             let mut with = query.with.take();
-            let around = Mentions::within(query, self.schema)?;
+            let around = TableReferences::within(query, self.schema)?;
             self.define(&mut with, &around, &mut frame)?;
             query.with = with;
         }
@@ -159,7 +169,7 @@ impl Names<'_> {
         &mut self,
         one: &mut OneSelect,
         order_by: &mut Vec<SortedColumn>,
-        outer: &Frame<'_>,
+        outer: &RenamingScope<'_>,
         shown: ColumnNaming<'_>,
     ) -> Result<Vec<String>> {
         let OneSelect::Select {
@@ -185,7 +195,7 @@ impl Names<'_> {
             let count = rows.first().map_or(0, Vec::len);
             return Ok((1..=count).map(|nth| format!("column{nth}")).collect());
         };
-        let mut frame = Frame::within(outer);
+        let mut frame = RenamingScope::within(outer);
         if let Some(from) = from {
             self.from(from, outer, &mut frame)?;
         }
@@ -213,7 +223,7 @@ impl Names<'_> {
     }
 
     /// Qualifies a term of ORDER BY. A result alias refers to its column.
-    fn sorted(&mut self, term: &mut SortedColumn, frame: &Frame<'_>) -> Result {
+    fn sorted(&mut self, term: &mut SortedColumn, frame: &RenamingScope<'_>) -> Result {
         let mut expr = &mut *term.expr;
         let mut is_whole = true;
         while let Expr::Collate(inner, _) = expr {
@@ -221,7 +231,7 @@ impl Names<'_> {
             expr = inner;
         }
         if let Expr::Id(name) = expr
-            && let Some(alias) = frame.alias(name)
+            && let Some(alias) = frame.aliases.get(name.as_str())
         {
             *expr = if is_whole {
                 Expr::Literal(Literal::Numeric(alias.position.to_string()))
@@ -237,10 +247,10 @@ impl Names<'_> {
     fn columns(
         &mut self,
         columns: &mut Vec<ResultColumn>,
-        frame: &Frame<'_>,
+        frame: &RenamingScope<'_>,
         shown: ColumnNaming<'_>,
-    ) -> Result<(Vec<String>, Vec<Alias>)> {
-        let mut aliases = Vec::new();
+    ) -> Result<(Vec<String>, Bindings<'static, Alias>)> {
+        let mut aliases = Bindings::default();
         let mut names = Vec::with_capacity(columns.len());
         let mut named = Vec::with_capacity(columns.len());
         for column in std::mem::take(columns) {
@@ -250,11 +260,13 @@ impl Names<'_> {
                     if let Some(alias) = &alias
                         && alias.is_explicit()
                     {
-                        aliases.push(Alias {
-                            name: alias.name().clone(),
-                            position: named.len() + 1,
-                            meaning: (*expr).clone(),
-                        });
+                        aliases.bind(
+                            alias.name().as_str().to_owned(),
+                            Alias {
+                                position: named.len() + 1,
+                                meaning: (*expr).clone(),
+                            },
+                        );
                     }
                     names.push(match (&*expr, &alias) {
                         (_, Some(alias)) if alias.is_explicit() => alias.name().as_str().to_owned(),
@@ -269,21 +281,11 @@ impl Names<'_> {
                 ResultColumn::TableStar(table) => Some(table),
             };
             let before = named.len();
-            for source in &frame.sources {
-                let is_asked = |table: &Name| {
-                    let was = source.was.as_str();
-                    was.eq_ignore_ascii_case(table.as_str())
-                };
-                if !table.as_ref().is_none_or(is_asked) {
-                    continue;
-                }
-                for column in &source.columns {
-                    if column.is_shown && !(column.is_merged && table.is_none()) {
-                        let name = Name::exact(column.name.clone());
-                        let expr = Expr::Qualified(source.name.clone(), name);
-                        names.push(column.name.clone());
-                        named.push(ResultColumn::Expr(Box::new(expr), None));
-                    }
+            for source in frame.candidates(table.as_ref().map(Name::as_str)) {
+                for output in source.outputs(table.is_none()) {
+                    let expr = qualified(source, Name::exact(output.name.clone()))?;
+                    names.push(output.name);
+                    named.push(ResultColumn::Expr(Box::new(expr), None));
                 }
             }
             if named.len() == before {
@@ -321,7 +323,7 @@ impl Names<'_> {
         Ok((names, aliases))
     }
 
-    fn expr(&mut self, expr: &mut Expr, frame: &Frame<'_>) -> Result {
+    fn expr(&mut self, expr: &mut Expr, frame: &RenamingScope<'_>) -> Result {
         let scope = Scope::of(self.schema);
         let mut meaning = Resolve { names: self, frame };
         visit::expr(expr, &scope, &mut meaning)
@@ -330,17 +332,37 @@ impl Names<'_> {
     fn each<'e>(
         &mut self,
         exprs: impl IntoIterator<Item = &'e mut Expr>,
-        frame: &Frame<'_>,
+        frame: &RenamingScope<'_>,
     ) -> Result {
         let mut exprs = exprs.into_iter();
         exprs.try_for_each(|expr| self.expr(expr, frame))
     }
 }
 
+/// Returns a reference to a column under the new name of its table.
+fn qualified(source: &Source, column: Name) -> Result<Expr> {
+    match &source.new_name {
+        Some(table) => Ok(Expr::Qualified(table.clone(), column)),
+        None => ambiguous(),
+    }
+}
+
+/// Returns the qualified expression that a column name or result alias refers to.
+fn meaning(frame: &RenamingScope<'_>, table: Option<&Name>, column: &Name) -> Result<Expr> {
+    match frame.resolve(table.map(Name::as_str), column.as_str()) {
+        Some(Reference::Column(found)) => match found.column {
+            Some(_) => qualified(found.source, Name::exact(found.name().to_owned())),
+            None => qualified(found.source, column.clone()),
+        },
+        Some(Reference::Alias(alias)) => Ok(alias.meaning.clone()),
+        None => ambiguous(),
+    }
+}
+
 /// Qualifies the names in expressions.
 struct Resolve<'n, 's, 'f> {
     names: &'n mut Names<'s>,
-    frame: &'f Frame<'f>,
+    frame: &'f RenamingScope<'f>,
 }
 
 impl Visitor for Resolve<'_, '_, '_> {
@@ -349,10 +371,10 @@ impl Visitor for Resolve<'_, '_, '_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let is_main = |schema: &Name| schema.as_str().eq_ignore_ascii_case("main");
         *expr = match expr {
-            Expr::Id(column) | Expr::Name(column) => self.frame.meaning(None, column)?,
-            Expr::Qualified(table, column) => self.frame.meaning(Some(table), column)?,
+            Expr::Id(column) | Expr::Name(column) => meaning(self.frame, None, column)?,
+            Expr::Qualified(table, column) => meaning(self.frame, Some(table), column)?,
             Expr::DoublyQualified(schema, table, column) if is_main(schema) => {
-                self.frame.meaning(Some(table), column)?
+                meaning(self.frame, Some(table), column)?
             }
             Expr::DoublyQualified(..) => return ambiguous(),
             Expr::Subquery(query) | Expr::Exists(query) => {
@@ -367,8 +389,7 @@ impl Visitor for Resolve<'_, '_, '_> {
                 return Ok(Descend::No);
             }
             Expr::InTable { rhs, .. } => {
-                let name = rhs.name.as_str();
-                if rhs.namespace.is_none() && self.frame.definition(name).is_some() {
+                if self.frame.cte(rhs).is_some() {
                     return ambiguous();
                 }
                 return Ok(Descend::Yes);

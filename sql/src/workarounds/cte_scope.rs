@@ -10,12 +10,12 @@
 //! [optimizer](crate::optimizer) has inlined most common table expressions.
 
 use turso_parser::ast::{
-    CommonTableExpr, Expr, FromClause, JoinConstraint, QualifiedName, Select, SelectTable, Stmt,
-    Update, With,
+    CommonTableExpr, Expr, FromClause, JoinConstraint, Select, SelectTable, Stmt, Update, With,
 };
 
 use crate::ast::from_clause;
 use crate::ast::scope::Scope;
+use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
@@ -119,19 +119,17 @@ impl Visitor for CopyCtes<'_> {
 
 impl CopyCtes<'_> {
     fn bring(&mut self, query: &mut Select, scope: &Scope<'_>) -> Result {
-        let mut asks = TableNames(Vec::new());
-        visit::select(query, scope, &mut asks)?;
+        let mut references = TableReferences::within(query, scope.schema)?;
         // A later definition may refer to an earlier one.
         let mut brought: Vec<CommonTableExpr> = Vec::new();
         let mut recursive = false;
         for with in self.around.iter().rev() {
             for table in with.ctes.iter().rev() {
                 let is_known = |known: &CommonTableExpr| is_called(known, table.tbl_name.as_str());
-                if asks.0.iter().any(|name| is_called(table, name)) && !brought.iter().any(is_known)
-                {
+                if references.of(&table.tbl_name) > 0 && !brought.iter().any(is_known) {
                     recursive |= with.recursive;
                     let mut table = table.clone();
-                    visit::select(&mut table.select, scope, &mut asks)?;
+                    references.add(&mut table.select, scope.schema)?;
                     brought.push(table);
                 }
             }
@@ -156,39 +154,6 @@ impl CopyCtes<'_> {
 
 fn is_called(table: &CommonTableExpr, name: &str) -> bool {
     table.tbl_name.as_str().eq_ignore_ascii_case(name)
-}
-
-/// Collects the table names that may refer to common table expressions.
-struct TableNames(Vec<String>);
-
-impl TableNames {
-    fn note(&mut self, name: &QualifiedName) {
-        if name.namespace.is_none() {
-            self.0.push(name.name.as_str().to_owned());
-        }
-    }
-}
-
-impl Visitor for TableNames {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if let Expr::InTable { rhs, .. } = expr {
-            self.note(rhs);
-        }
-        Ok(Descend::Yes)
-    }
-
-    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| {
-                if let SelectTable::Table(name, ..) = table {
-                    self.note(name);
-                }
-            });
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@
 use turso_parser::ast::{Expr, GroupBy, OneSelect, ResultColumn, Select, SortedColumn};
 
 use crate::ast::properties;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{Scope, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::compat::min_max_bare_columns::{
     is_aggregate, is_own_column, owns, show_each, spell_out,
@@ -103,24 +103,14 @@ impl Visitor for FindSubquery<'_> {
             Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)
         );
         if let Expr::Id(name) | Expr::Name(name) = &*expr
-            && !self.columns.is_empty()
+            && let Some(named) = aliased_in(self.columns, name.as_str())
         {
-            let named = self.columns.iter().find_map(|column| match column {
-                ResultColumn::Expr(shown, Some(alias)) => {
-                    let is_it = alias.is_explicit()
-                        && alias.name().as_str().eq_ignore_ascii_case(name.as_str());
-                    is_it.then(|| (**shown).clone())
-                }
-                _ => None,
-            });
-            if let Some(mut named) = named {
-                let mut asks = FindSubquery {
-                    columns: &[],
-                    found: false,
-                };
-                visit::expr(&mut named, scope, &mut asks)?;
-                self.found |= asks.found;
-            }
+            let mut asks = FindSubquery {
+                columns: &[],
+                found: false,
+            };
+            visit::expr(&mut named.clone(), scope, &mut asks)?;
+            self.found |= asks.found;
         }
         Ok(if self.found {
             Descend::No

@@ -4,6 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use limbo_core::schema::Table;
+use turso_parser::ast::Name;
 
 use super::is_rowid;
 use crate::ast::tables;
@@ -12,11 +13,13 @@ use crate::ast::tables;
 pub(crate) struct Source {
     /// Its alias, or else its name.
     pub(crate) name: String,
+    /// The name that replaces it in the rewritten statement, if a rule renames the table.
+    pub(crate) new_name: Option<Name>,
     pub(super) columns: Columns,
     /// Its columns must be qualified, as with NEW, OLD and `excluded`.
     pub(super) is_row: bool,
     /// Columns that USING or NATURAL has merged with those of a table further left. `*` omits them.
-    pub(super) merged: Vec<String>,
+    pub(crate) merged: Vec<String>,
 }
 
 pub(super) enum Columns {
@@ -75,6 +78,50 @@ pub(crate) struct ResolvedColumn<'s> {
 }
 
 impl Source {
+    pub(super) fn new(name: &str, columns: Columns) -> Self {
+        Self {
+            name: name.to_owned(),
+            new_name: None,
+            columns,
+            is_row: false,
+            merged: Vec::new(),
+        }
+    }
+
+    /// A table of the schema.
+    pub(crate) fn of_table(name: &str, table: Arc<Table>) -> Self {
+        Self::new(name, Columns::Of(table))
+    }
+
+    /// A table that is not in the schema, with these columns.
+    pub(crate) fn derived(name: &str, columns: impl Iterator<Item = String>) -> Self {
+        Self::new(name, Columns::Made(columns.map(Output::named).collect()))
+    }
+
+    /// Resolves the name of a declared column, for a reference that is `depth` queries further in.
+    pub(crate) fn column(&self, name: &str, depth: usize) -> Option<ResolvedColumn<'_>> {
+        let column = Some(self.position(name)?);
+        Some(ResolvedColumn {
+            depth,
+            source: self,
+            column,
+        })
+    }
+
+    /// Like [`column`](Self::column), for a built-in name of the rowid.
+    pub(super) fn rowid(&self, name: &str, depth: usize) -> Option<ResolvedColumn<'_>> {
+        (is_rowid(name) && self.has_rowid()).then_some(ResolvedColumn {
+            depth,
+            source: self,
+            column: None,
+        })
+    }
+
+    /// Whether USING or NATURAL has merged this column with one of a table further left.
+    pub(super) fn is_merged(&self, name: &str) -> bool {
+        self.merged.iter().any(|it| it.eq_ignore_ascii_case(name))
+    }
+
     /// Returns the underlying table, if the source is a table of the schema.
     pub(crate) fn table(&self) -> Option<&Arc<Table>> {
         match &self.columns {
@@ -83,7 +130,7 @@ impl Source {
         }
     }
 
-    pub(super) fn has_rowid(&self) -> bool {
+    fn has_rowid(&self) -> bool {
         let table = self.table().and_then(|table| table.btree());
         table.is_some_and(|table| tables::has_rowid(&table))
     }
@@ -140,16 +187,9 @@ impl Source {
                 .is_some_and(|column| !column.hidden()),
             Columns::Made(_) => true,
         };
-        let is_merged = |name: &str| {
-            shared
-                && self
-                    .merged
-                    .iter()
-                    .any(|merged| merged.eq_ignore_ascii_case(name))
-        };
         let columns = self.names().enumerate();
         columns
-            .filter(|(column, name)| is_shown(column) && !is_merged(name))
+            .filter(|(column, name)| is_shown(column) && !(shared && self.is_merged(name)))
             .map(|(column, name)| Output {
                 name: name.to_owned(),
                 origin: self.origin(Some(column)),

@@ -12,7 +12,8 @@ use turso_parser::ast::{
     InsertBody, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
 
-use super::{COMMAND, Context, Measure, Size, refuse};
+use super::{COMMAND, Measure, Size, refuse};
+use crate::ast::scope::Scope;
 use crate::ast::tables::replaces_always;
 use crate::ast::visit::Result;
 use crate::ast::work_limit;
@@ -208,15 +209,13 @@ impl<'a> Search<'a> {
     fn trigger(&mut self, owner: &'a Schema, trigger: &Arc<Trigger>) -> Result {
         let address = Arc::as_ptr(trigger).addr();
         let main_only = !self.is_temporary(owner);
-        let place = Context {
-            main_only,
-            ..Context::default()
-        };
+        let scope = Scope::outermost(self.measure.schema, main_only);
         let size = match self.bodies.get(&address) {
             Some(size) => *size,
-            None => self
-                .measure
-                .trigger(trigger.when_clause.as_ref(), &trigger.commands, place)?,
+            None => {
+                self.measure
+                    .trigger(trigger.when_clause.as_ref(), &trigger.commands, &scope)?
+            }
         };
         self.bodies.insert(address, size);
         let schemas = self.schemas;

@@ -7,7 +7,7 @@ use turso_parser::ast::{
 };
 
 use super::queries::Sources;
-use super::{COMMAND, Context, Measure, Size};
+use super::{COMMAND, Measure, Size, SizeScope};
 use crate::ast::patterns;
 use crate::ast::visit::Result;
 
@@ -15,20 +15,20 @@ impl Measure<'_> {
     pub(super) fn each<'e>(
         &mut self,
         exprs: impl IntoIterator<Item = &'e Expr>,
-        place: Context<'_>,
+        scope: &SizeScope<'_>,
     ) -> Result<Size> {
         let mut size = Size::default();
         for expr in exprs {
-            size.add(self.expr(expr, place)?);
+            size.add(self.expr(expr, scope)?);
         }
         Ok(size)
     }
 
-    pub(super) fn expr(&mut self, expr: &Expr, place: Context<'_>) -> Result<Size> {
-        self.deeper(1, |this| this.operands(expr, place))
+    pub(super) fn expr(&mut self, expr: &Expr, scope: &SizeScope<'_>) -> Result<Size> {
+        self.deeper(1, |this| this.operands(expr, scope))
     }
 
-    fn operands(&mut self, expr: &Expr, place: Context<'_>) -> Result<Size> {
+    fn operands(&mut self, expr: &Expr, scope: &SizeScope<'_>) -> Result<Size> {
         let column = Size {
             names: 1,
             ..Size::default()
@@ -36,32 +36,29 @@ impl Measure<'_> {
         let mut size = Size::default();
         match expr {
             Expr::Id(name) | Expr::Name(name) => {
-                let results = std::iter::successors(place.aliases, |aliases| aliases.outer);
-                let mut aliases = results.flat_map(|aliases| &aliases.sizes);
-                let alias = aliases.find(|(alias, _)| alias.eq_ignore_ascii_case(name.as_str()));
-                size.add(alias.map_or(column, |(_, size)| *size));
+                size.add(scope.alias(name.as_str()).map_or(column, |(size, _)| *size));
             }
             Expr::Qualified(..) | Expr::DoublyQualified(..) => size = column,
             Expr::Between {
                 lhs, start, end, ..
             } => {
                 // It becomes two comparisons, which the planner copies again.
-                size = self.expr(lhs, place)?;
+                size = self.expr(lhs, scope)?;
                 size.add_copies(size.terms, 2);
-                size.add(self.each([&**start, end], place)?);
+                size.add(self.each([&**start, end], scope)?);
             }
-            Expr::Binary(left, _, right) => size = self.each([&**left, right], place)?,
+            Expr::Binary(left, _, right) => size = self.each([&**left, right], scope)?,
             Expr::Case {
                 base,
                 when_then_pairs,
                 else_expr,
             } => {
-                size = self.each(base.as_deref(), place)?;
+                size = self.each(base.as_deref(), scope)?;
                 if patterns::case_converts_base(expr) && size.queries == 0 {
                     size.add_copies(size.terms, when_then_pairs.len() as u64 - 1);
                 }
                 let branches = when_then_pairs.iter().flat_map(|(when, then)| [when, then]);
-                size.add(self.each(branches.chain(else_expr).map(|it| &**it), place)?);
+                size.add(self.each(branches.chain(else_expr).map(|it| &**it), scope)?);
             }
             Expr::Cast { expr: one, .. }
             | Expr::Collate(one, _)
@@ -69,9 +66,9 @@ impl Measure<'_> {
             | Expr::NotNull(one)
             | Expr::Unary(_, one)
             | Expr::Raise(_, Some(one))
-            | Expr::FieldAccess { base: one, .. } => size = self.expr(one, place)?,
+            | Expr::FieldAccess { base: one, .. } => size = self.expr(one, scope)?,
             Expr::Exists(query) | Expr::Subquery(query) => {
-                size.add(self.select(query, place)?.inside(1))
+                size.add(self.select(query, scope)?.inside(1))
             }
             Expr::FunctionCall {
                 args,
@@ -81,33 +78,33 @@ impl Measure<'_> {
                 ..
             } => {
                 let sorted = order_by.iter().chain(within_group).map(|term| &term.expr);
-                size = self.each(args.iter().chain(sorted).map(|it| &**it), place)?;
-                size.add(self.tail(filter_over, place)?);
+                size = self.each(args.iter().chain(sorted).map(|it| &**it), scope)?;
+                size.add(self.tail(filter_over, scope)?);
                 if patterns::extreme(expr).is_some() {
                     (size.extreme, size.names) = (size.terms, 0);
                 }
             }
-            Expr::FunctionCallStar { filter_over, .. } => size = self.tail(filter_over, place)?,
+            Expr::FunctionCallStar { filter_over, .. } => size = self.tail(filter_over, scope)?,
             Expr::InList { lhs, rhs, .. } => {
-                size = self.each(std::iter::once(lhs).chain(rhs).map(|it| &**it), place)?;
+                size = self.each(std::iter::once(lhs).chain(rhs).map(|it| &**it), scope)?;
             }
             Expr::InSelect { lhs, rhs, .. } => {
-                size = self.expr(lhs, place)?;
-                size.add(self.select(rhs, place)?.inside(1));
+                size = self.expr(lhs, scope)?;
+                size.add(self.select(rhs, scope)?.inside(1));
             }
             Expr::InTable { lhs, rhs, args, .. } => {
-                size = self.each(std::iter::once(lhs).chain(args).map(|it| &**it), place)?;
-                size.add(self.table(rhs, place)?);
+                size = self.each(std::iter::once(lhs).chain(args).map(|it| &**it), scope)?;
+                size.add(self.table(rhs, scope)?);
             }
             Expr::Like {
                 lhs, rhs, escape, ..
-            } => size = self.each([&**lhs, rhs].into_iter().chain(escape.as_deref()), place)?,
+            } => size = self.each([&**lhs, rhs].into_iter().chain(escape.as_deref()), scope)?,
             Expr::Parenthesized(list)
             | Expr::MergedColumn(list)
             | Expr::Array { elements: list } => {
-                size = self.each(list.iter().map(|it| &**it), place)?;
+                size = self.each(list.iter().map(|it| &**it), scope)?;
             }
-            Expr::Subscript { base, index } => size = self.each([&**base, index], place)?,
+            Expr::Subscript { base, index } => size = self.each([&**base, index], scope)?,
             Expr::Column { .. }
             | Expr::Default
             | Expr::Literal(_)
@@ -120,15 +117,15 @@ impl Measure<'_> {
         Ok(size)
     }
 
-    fn tail(&mut self, tail: &FunctionTail, place: Context<'_>) -> Result<Size> {
-        let mut size = self.each(tail.filter_clause.as_deref(), place)?;
+    fn tail(&mut self, tail: &FunctionTail, scope: &SizeScope<'_>) -> Result<Size> {
+        let mut size = self.each(tail.filter_clause.as_deref(), scope)?;
         if let Some(Over::Window(window)) = tail.over_clause.as_deref() {
-            size.add(self.window(window, place)?);
+            size.add(self.window(window, scope)?);
         }
         Ok(size)
     }
 
-    pub(super) fn window(&mut self, window: &Window, place: Context<'_>) -> Result<Size> {
+    pub(super) fn window(&mut self, window: &Window, scope: &SizeScope<'_>) -> Result<Size> {
         let frames = window.frame_clause.iter();
         let bounds = frames.flat_map(|frame| std::iter::once(&frame.start).chain(&frame.end));
         let bounds = bounds.filter_map(|bound| match bound {
@@ -137,19 +134,19 @@ impl Measure<'_> {
         });
         let sorted = window.order_by.iter().map(|term| &term.expr);
         let all = window.partition_by.iter().chain(sorted).chain(bounds);
-        self.each(all.map(|it| &**it), place)
+        self.each(all.map(|it| &**it), scope)
     }
 
     pub(super) fn returning(
         &mut self,
         columns: &[ResultColumn],
-        place: Context<'_>,
+        scope: &SizeScope<'_>,
     ) -> Result<Size> {
         let shown = columns.iter().filter_map(|column| match column {
             ResultColumn::Expr(expr, _) => Some(&**expr),
             ResultColumn::Star | ResultColumn::TableStar(_) => None,
         });
-        self.each(shown, place)
+        self.each(shown, scope)
     }
 
     /// The SET, FROM and WHERE of an update.
@@ -158,11 +155,11 @@ impl Measure<'_> {
         sets: &[Set],
         from: Option<&FromClause>,
         condition: Option<&Expr>,
-        place: Context<'_>,
+        scope: &SizeScope<'_>,
     ) -> Result<Size> {
-        let mut size = self.each(condition, place)?;
+        let mut size = self.each(condition, scope)?;
         for set in sets {
-            let value = self.expr(&set.expr, place)?;
+            let value = self.expr(&set.expr, scope)?;
             size.add(value);
             // A subquery that sets several columns is compiled for each of them.
             if matches!(*set.expr, Expr::Subquery(_)) {
@@ -171,21 +168,25 @@ impl Measure<'_> {
         }
         if let Some(from) = from {
             let mut sources = Sources::default();
-            size.add(self.from(from, place, &mut sources)?);
-            size.add(self.each(sources.conditions, place)?);
+            size.add(self.from(from, scope, &mut sources)?);
+            size.add(self.each(sources.conditions, scope)?);
         }
         Ok(size)
     }
 
-    pub(super) fn upserts(&mut self, first: Option<&Upsert>, place: Context<'_>) -> Result<Size> {
+    pub(super) fn upserts(
+        &mut self,
+        first: Option<&Upsert>,
+        scope: &SizeScope<'_>,
+    ) -> Result<Size> {
         let mut size = Size::default();
         for upsert in std::iter::successors(first, |upsert| upsert.next.as_deref()) {
             if let Some(index) = &upsert.index {
                 let targets = index.targets.iter().map(|target| &*target.expr);
-                size.add(self.each(targets.chain(index.where_clause.as_deref()), place)?);
+                size.add(self.each(targets.chain(index.where_clause.as_deref()), scope)?);
             }
             if let UpsertDo::Set { sets, where_clause } = &upsert.do_clause {
-                size.add(self.changes(sets, None, where_clause.as_deref(), place)?);
+                size.add(self.changes(sets, None, where_clause.as_deref(), scope)?);
             }
         }
         Ok(size)
@@ -196,17 +197,17 @@ impl Measure<'_> {
         &mut self,
         when: Option<&Expr>,
         commands: &[TriggerCmd],
-        place: Context<'_>,
+        scope: &SizeScope<'_>,
     ) -> Result<Size> {
-        let mut size = self.each(when, place)?;
+        let mut size = self.each(when, scope)?;
         for command in commands {
             self.written += COMMAND;
             size.add(Size::of(COMMAND));
             size.add(match command {
-                TriggerCmd::Select(query) => self.select(query, place)?,
+                TriggerCmd::Select(query) => self.select(query, scope)?,
                 TriggerCmd::Insert { select, upsert, .. } => {
-                    let mut size = self.select(select, place)?;
-                    size.add(self.upserts(upsert.as_deref(), place)?);
+                    let mut size = self.select(select, scope)?;
+                    size.add(self.upserts(upsert.as_deref(), scope)?);
                     size
                 }
                 TriggerCmd::Update {
@@ -214,9 +215,9 @@ impl Measure<'_> {
                     from,
                     where_clause,
                     ..
-                } => self.changes(sets, from.as_ref(), where_clause.as_deref(), place)?,
+                } => self.changes(sets, from.as_ref(), where_clause.as_deref(), scope)?,
                 TriggerCmd::Delete { where_clause, .. } => {
-                    self.each(where_clause.as_deref(), place)?
+                    self.each(where_clause.as_deref(), scope)?
                 }
             });
         }
@@ -242,6 +243,6 @@ impl Measure<'_> {
                 TableConstraint::Check { expr, .. } => Some(&**expr),
                 _ => None,
             });
-        self.each(of_columns.chain(of_table), Context::default())
+        self.each(of_columns.chain(of_table), &self.scope())
     }
 }

@@ -3,15 +3,14 @@
 use std::cell::Cell;
 
 use turso_parser::ast::{
-    CommonTableExpr, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Literal, Name,
-    OneSelect, QualifiedName, ResultColumn, Select, SelectTable, SortedColumn, With,
+    Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Literal, OneSelect, QualifiedName,
+    ResultColumn, Select, SelectTable, SortedColumn, With,
 };
 
-use super::{Aliases, Context, Ctes, IN_FROM, Measure, QUERY, Size, TABLE, refuse};
+use super::{Cte, IN_FROM, Measure, QUERY, Size, SizeScope, TABLE, refuse};
 use crate::ast::properties;
-use crate::ast::scope::MAX_COLUMNS;
+use crate::ast::scope::{Bindings, MAX_COLUMNS, Relation, Scope};
 use crate::ast::visit::Result;
-use crate::context::temporary;
 
 /// The size of the result column at a position of GROUP BY or ORDER BY. `sizes` omits columns of one term.
 fn at_position(position: &str, sizes: &[(usize, Size)]) -> Size {
@@ -24,7 +23,7 @@ fn at_position(position: &str, sizes: &[(usize, Size)]) -> Size {
 #[derive(Default)]
 pub(super) struct Sources<'f> {
     /// The number of columns of each table.
-    widths: Vec<(&'f Name, usize)>,
+    widths: Bindings<'f, usize>,
     /// The ON clauses, which can use the aliases of the result.
     pub(super) conditions: Vec<&'f Expr>,
 }
@@ -34,57 +33,51 @@ impl Measure<'_> {
     pub(super) fn with(
         &mut self,
         with: Option<&With>,
-        outer: Context<'_>,
-        act: impl FnOnce(&mut Self, Context<'_>) -> Result<Size>,
+        outer: &SizeScope<'_>,
+        act: impl FnOnce(&mut Self, &SizeScope<'_>) -> Result<Size>,
     ) -> Result<Size> {
         let Some(with) = with else {
             return act(self, outer);
         };
-        let tables = with.ctes.iter().map(|table| (table, Cell::new(None)));
-        let defined = Ctes {
-            tables: tables.collect(),
-            outer,
-        };
-        let place = Context {
-            defined: Some(&defined),
-            ..outer
-        };
-        let mut size = act(self, place)?;
+        let mut scope = Scope::within(outer);
+        for table in &with.ctes {
+            let size = Cell::new(None);
+            scope
+                .ctes
+                .bind(table.tbl_name.as_str(), Cte { table, size });
+        }
+        let mut size = act(self, &scope)?;
         // The rewrites also visit unused common table expressions.
-        for (table, known) in defined.tables.iter().rev() {
-            if known.get().is_none() {
-                size.add(self.defined(table, known, place)?);
+        for cte in scope.ctes.values().rev() {
+            if cte.size.get().is_none() {
+                size.add(self.cte(cte, &scope)?);
             }
         }
         Ok(size)
     }
 
-    fn defined(
-        &mut self,
-        table: &CommonTableExpr,
-        known: &Cell<Option<Size>>,
-        place: Context<'_>,
-    ) -> Result<Size> {
+    fn cte(&mut self, cte: &Cte<'_>, scope: &SizeScope<'_>) -> Result<Size> {
+        let Cte { table, size: known } = cte;
         if let Some(size) = known.get() {
             return Ok(size);
         }
         known.set(Some(Size::default()));
         let share = if self.original.is_some() { 1 } else { IN_FROM };
-        let size = self.select(&table.select, place)?.inside(share);
+        let size = self.select(&table.select, scope)?.inside(share);
         self.admit(size, Some(&table.tbl_name))?;
         known.set(Some(size));
         Ok(size)
     }
 
-    pub(super) fn select(&mut self, query: &Select, outer: Context<'_>) -> Result<Size> {
-        let parts = |this: &mut Self, place: Context<'_>| {
-            let mut size = this.member(&query.body.select, &query.order_by, place)?;
+    pub(super) fn select(&mut self, query: &Select, outer: &SizeScope<'_>) -> Result<Size> {
+        let parts = |this: &mut Self, scope: &SizeScope<'_>| {
+            let mut size = this.member(&query.body.select, &query.order_by, scope)?;
             for part in &query.body.compounds {
-                size.add(this.member(&part.select, &[], place)?);
+                size.add(this.member(&part.select, &[], scope)?);
             }
             if let Some(limit) = &query.limit {
                 let values = std::iter::once(&*limit.expr).chain(limit.offset.as_deref());
-                size.add(this.each(values, place)?);
+                size.add(this.each(values, scope)?);
             }
             Ok(size)
         };
@@ -107,13 +100,13 @@ impl Measure<'_> {
         &mut self,
         one: &OneSelect,
         order_by: &[SortedColumn],
-        place: Context<'_>,
+        scope: &SizeScope<'_>,
     ) -> Result<Size> {
         self.written += QUERY;
         let mut size = Size::of(QUERY);
         let (columns, from, where_clause, group_by, window_clause) = match one {
             OneSelect::Values(rows) => {
-                size.add(self.each(rows.iter().flatten().map(|value| &**value), place)?);
+                size.add(self.each(rows.iter().flatten().map(|value| &**value), scope)?);
                 size.columns = rows.first().map_or(0, Vec::len);
                 return Ok(size);
             }
@@ -129,20 +122,17 @@ impl Measure<'_> {
         let mut sources = Sources::default();
         let mut all_columns = 0;
         if let Some(from) = from {
-            let tables = self.from(from, place, &mut sources)?;
+            let tables = self.from(from, scope, &mut sources)?;
             all_columns = tables.columns;
             size.add(Size { names: 0, ..tables });
         }
-        let mut aliases = Aliases {
-            sizes: Vec::new(),
-            outer: place.aliases,
-        };
+        let mut with_aliases = Scope::within(scope);
         let has_positions = group_by.is_some() || !order_by.is_empty();
         let mut shown_sizes = Vec::new();
         for column in columns {
             let starred = match column {
                 ResultColumn::Expr(expr, alias) => {
-                    let shown = self.expr(expr, place)?;
+                    let shown = self.expr(expr, scope)?;
                     size.add(shown);
                     size.columns += 1;
                     if has_positions && shown.terms > 1 {
@@ -152,15 +142,13 @@ impl Measure<'_> {
                         .as_ref()
                         .filter(|it| it.is_explicit() && shown.terms > 1)
                     {
-                        aliases.sizes.push((alias.name().as_str(), shown));
+                        with_aliases.aliases.bind(alias.name().as_str(), shown);
                     }
                     continue;
                 }
                 ResultColumn::Star => all_columns,
                 ResultColumn::TableStar(table) => {
-                    let is_it = |name: &Name| name.as_str().eq_ignore_ascii_case(table.as_str());
-                    let found = sources.widths.iter().find(|(name, _)| is_it(name));
-                    found.map_or(0, |(_, width)| *width)
+                    sources.widths.get(table.as_str()).copied().unwrap_or(0)
                 }
             };
             size.columns = size.columns.saturating_add(starred);
@@ -169,29 +157,26 @@ impl Measure<'_> {
                 ..Size::of(starred as u64)
             });
         }
-        let place = Context {
-            aliases: Some(&aliases),
-            ..place
-        };
+        let scope = &with_aliases;
         let filter = self.each(
             sources
                 .conditions
                 .into_iter()
                 .chain(where_clause.as_deref()),
-            place,
+            scope,
         )?;
         size.add(Size { names: 0, ..filter });
         let grouped = group_by.iter().flat_map(|group| &group.exprs);
         for term in grouped.chain(order_by.iter().map(|term| &term.expr)) {
-            size.add(self.expr(term, place)?);
+            size.add(self.expr(term, scope)?);
             if let Expr::Literal(Literal::Numeric(position)) = properties::without_collation(term) {
                 size.add(at_position(position, &shown_sizes));
             }
         }
         let having = group_by.as_ref().and_then(|group| group.having.as_deref());
-        size.add(self.each(having, place)?);
+        size.add(self.each(having, scope)?);
         for definition in window_clause {
-            size.add(self.window(&definition.window, place)?);
+            size.add(self.window(&definition.window, scope)?);
         }
         // Each bare column gets a copy of the argument of max() or min().
         size.add_copies(size.extreme, size.names);
@@ -202,12 +187,12 @@ impl Measure<'_> {
     pub(super) fn from<'f>(
         &mut self,
         from: &'f FromClause,
-        place: Context<'_>,
+        scope: &SizeScope<'_>,
         sources: &mut Sources<'f>,
     ) -> Result<Size> {
-        let mut size = self.source(&from.select, place, sources)?;
+        let mut size = self.source(&from.select, scope, sources)?;
         for join in &from.joins {
-            let right = self.source(&join.table, place, sources)?;
+            let right = self.source(&join.table, scope, sources)?;
             size.add(right);
             let is_natural = matches!(join.operator, JoinOperator::TypedJoin(Some(kind)) if kind.contains(JoinType::NATURAL));
             let shared = match &join.constraint {
@@ -228,73 +213,58 @@ impl Measure<'_> {
     fn source<'f>(
         &mut self,
         table: &'f SelectTable,
-        place: Context<'_>,
+        scope: &SizeScope<'_>,
         sources: &mut Sources<'f>,
     ) -> Result<Size> {
         let size = match table {
-            SelectTable::Table(name, ..) => self.table(name, place)?,
+            SelectTable::Table(name, ..) => self.table(name, scope)?,
             SelectTable::TableCall(name, arguments, _) => {
-                let mut size = self.table(name, place)?;
-                size.add(self.each(arguments.iter().map(|it| &**it), place)?);
+                let mut size = self.table(name, scope)?;
+                size.add(self.each(arguments.iter().map(|it| &**it), scope)?);
                 size
             }
-            SelectTable::Select { select, .. } => self.select(select, place)?.inside(IN_FROM),
-            SelectTable::Sub(from, _) => self.deeper(0, |this| this.from(from, place, sources))?,
+            SelectTable::Select { select, .. } => self.select(select, scope)?.inside(IN_FROM),
+            SelectTable::Sub(from, _) => self.deeper(0, |this| this.from(from, scope, sources))?,
         };
-        sources
-            .widths
-            .extend(properties::called(table).map(|name| (name, size.columns)));
+        if let Some(name) = properties::called(table) {
+            sources.widths.bind(name.as_str(), size.columns);
+        }
         Ok(size)
     }
 
     /// A table, view or common table expression, by its name.
-    pub(super) fn table(&mut self, name: &QualifiedName, place: Context<'_>) -> Result<Size> {
+    pub(super) fn table(&mut self, name: &QualifiedName, scope: &SizeScope<'_>) -> Result<Size> {
         self.written += TABLE;
-        let mut size = self.named(name, place)?;
+        let mut size = self.named(name, scope)?;
         size.add(Size::of(TABLE + size.columns as u64));
         Ok(size)
     }
 
-    fn named(&mut self, name: &QualifiedName, place: Context<'_>) -> Result<Size> {
-        let called = name.name.as_str();
-        let mut next = place.defined.filter(|_| name.namespace.is_none());
-        while let Some(defined) = next {
-            let is_it =
-                |table: &CommonTableExpr| table.tbl_name.as_str().eq_ignore_ascii_case(called);
-            if let Some((table, known)) = defined.tables.iter().find(|(table, _)| is_it(table)) {
-                let place = Context {
-                    defined: Some(defined),
-                    ..defined.outer
-                };
-                return self.defined(table, known, place);
-            }
-            next = defined.outer.defined;
-        }
+    fn named(&mut self, name: &QualifiedName, scope: &SizeScope<'_>) -> Result<Size> {
         let with_columns = |columns| Size {
             columns,
             ..Size::default()
         };
-        if let Some(table) = temporary::table(self.schema, name, place.main_only) {
-            let shown = table.columns().iter().filter(|column| !column.hidden());
-            return Ok(with_columns(shown.count()));
-        }
-        let Some((view, main_only)) = temporary::view(self.schema, name, place.main_only) else {
-            return Ok(Size::default());
+        let (view, main_only) = match scope.relation(name) {
+            Relation::Cte(cte, defining) => return self.cte(cte, defining),
+            Relation::Table(table) => {
+                let shown = table.columns().iter().filter(|column| !column.hidden());
+                return Ok(with_columns(shown.count()));
+            }
+            Relation::View(view, is_permanent) => (view, is_permanent),
+            Relation::Unknown => return Ok(Size::default()),
         };
         if !self.expands_views {
             return Ok(with_columns(view.columns.len()));
         }
-        let key = (called.to_ascii_lowercase(), main_only);
+        let key = (name.name.as_str().to_ascii_lowercase(), main_only);
         if let Some(size) = self.views.get(&key) {
             return Ok(*size);
         }
         // A circular view is refused when it is expanded.
         self.views.insert(key.clone(), Size::default());
-        let place = Context {
-            main_only,
-            ..Context::default()
-        };
-        let size = self.select(&view.select_stmt, place)?.inside(IN_FROM);
+        let scope = &Scope::for_view(scope, main_only);
+        let size = self.select(&view.select_stmt, scope)?.inside(IN_FROM);
         self.admit(size, Some(&name.name))?;
         self.views.insert(key, size);
         Ok(size)

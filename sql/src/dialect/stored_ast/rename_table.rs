@@ -11,10 +11,8 @@ pub(crate) fn rename_table(select: &mut Select, old: &str, new: &Name, is_hidden
     let mut renamed = Renamed {
         old,
         new,
-        levels: vec![Level {
-            is_hidden,
-            qualifies: false,
-        }],
+        is_hidden,
+        qualifies: Vec::new(),
     };
     visit::select(select, &Scope::of(&EMPTY_SCHEMA), &mut renamed)
 }
@@ -22,22 +20,14 @@ pub(crate) fn rename_table(select: &mut Select, old: &str, new: &Name, is_hidden
 struct Renamed<'a> {
     old: &'a str,
     new: &'a Name,
-    /// One for each enclosing query.
-    levels: Vec<Level>,
-}
-
-/// What the old name refers to in a query.
-#[derive(Clone, Copy, Default)]
-struct Level {
-    /// In FROM, it refers to a common table expression or a temporary object.
     is_hidden: bool,
-    /// As the qualifier of a column, it refers to the renamed table.
-    qualifies: bool,
+    /// For each enclosing query, whether the old name refers to the renamed table when it qualifies a column.
+    qualifies: Vec<bool>,
 }
 
 impl Renamed<'_> {
-    fn level(&self) -> Level {
-        self.levels.last().copied().unwrap_or_default()
+    fn qualifies(&self) -> bool {
+        self.qualifies.last() == Some(&true)
     }
 
     fn is_old(&self, name: &Name) -> bool {
@@ -45,10 +35,12 @@ impl Renamed<'_> {
     }
 
     /// Renames a reference to the table, and returns whether it was one.
-    fn table(&self, name: &mut QualifiedName, level: Level) -> bool {
+    fn table(&self, name: &mut QualifiedName, scope: &Scope<'_>) -> bool {
         let is_main = |database: &Name| database.as_str().eq_ignore_ascii_case("main");
         let database = name.namespace.as_ref();
-        let is_it = self.is_old(&name.name) && database.map_or(!level.is_hidden, is_main);
+        let is_it = self.is_old(&name.name)
+            && database.map_or(!self.is_hidden, is_main)
+            && scope.cte(name).is_none();
         if is_it {
             name.name = self.new.clone();
         }
@@ -56,7 +48,7 @@ impl Renamed<'_> {
     }
 
     fn qualifier(&self, name: &mut Name) {
-        if self.level().qualifies && self.is_old(name) {
+        if self.qualifies() && self.is_old(name) {
             *name = self.new.clone();
         }
     }
@@ -64,37 +56,40 @@ impl Renamed<'_> {
 
 impl Visitor for Renamed<'_> {
     const NEEDS_NAMES: bool = false;
+    const NEEDS_CTE_NAMES: bool = true;
 
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         match expr {
             Expr::Qualified(table, _) => self.qualifier(table),
             Expr::InTable { rhs, .. } => {
-                self.table(rhs, self.level());
+                self.table(rhs, scope);
             }
             _ => {}
         }
         Ok(Descend::Yes)
     }
 
-    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        let mut level = self.level();
-        let mut defined = select.with.iter().flat_map(|with| &with.ctes);
-        level.is_hidden |= defined.any(|table| self.is_old(&table.tbl_name));
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &select.with {
+            scope.declare(with);
+        }
+        let mut qualifies = self.qualifies();
         for from in from_clause::froms(select) {
             from_clause::tables(from, &mut |table| {
                 let is_called_so = properties::called(table).is_some_and(|name| self.is_old(name));
                 let is_renamed = match table {
                     SelectTable::Table(name, alias, _) => {
-                        self.table(name, level) && alias.is_none()
+                        self.table(name, &scope) && alias.is_none()
                     }
                     _ => false,
                 };
                 if is_called_so {
-                    level.qualifies = is_renamed;
+                    qualifies = is_renamed;
                 }
             });
         }
-        self.levels.push(level);
+        self.qualifies.push(qualifies);
         for member in properties::members(select) {
             if let OneSelect::Select { columns, .. } = member {
                 for column in columns {
@@ -108,7 +103,7 @@ impl Visitor for Renamed<'_> {
     }
 
     fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
-        self.levels.pop();
+        self.qualifies.pop();
         Ok(())
     }
 }

@@ -1,23 +1,21 @@
 //! Qualification of FROM clauses. USING and NATURAL become conditions on qualified columns.
 
-use limbo_core::schema::Table;
 use turso_parser::ast::{
     As, Expr, FromClause, JoinConstraint, JoinOperator, JoinType, Name, Operator, QualifiedName,
     SelectTable,
 };
 
-use super::scope::{Column, Frame, Source};
-use super::{ColumnNaming, Names, ambiguous};
+use super::{ColumnNaming, Names, RenamingScope, ambiguous, qualified};
+use crate::ast::scope::Source;
 use crate::ast::visit::Result;
-use crate::ast::{from_clause, properties, tables};
-use crate::context::temporary;
+use crate::ast::{from_clause, properties};
 
 impl Names<'_> {
     pub(super) fn from(
         &mut self,
         from: &mut FromClause,
-        outer: &Frame<'_>,
-        frame: &mut Frame<'_>,
+        outer: &RenamingScope<'_>,
+        frame: &mut RenamingScope<'_>,
     ) -> Result {
         // (a JOIN b) JOIN c is a JOIN b JOIN c.
         while let SelectTable::Sub(group, None) = &mut *from.select
@@ -57,8 +55,8 @@ impl Names<'_> {
     fn tables(
         &mut self,
         from: &mut FromClause,
-        outer: &Frame<'_>,
-        frame: &mut Frame<'_>,
+        outer: &RenamingScope<'_>,
+        frame: &mut RenamingScope<'_>,
         called: &mut dyn Iterator<Item = (Name, Name)>,
     ) -> Result {
         let first = frame.sources.len();
@@ -74,30 +72,11 @@ impl Names<'_> {
             if !is_natural && !matches!(join.constraint, Some(JoinConstraint::Using(_))) {
                 continue;
             }
-            let sources = frame.sources.get_mut(first..).unwrap_or_default();
-            let Some((left, [right])) = sources.split_at_mut_checked(right - first) else {
+            frame.merge(first, right, join);
+            let (Some([right]), false) = (frame.sources.get(right..), is_one_sided) else {
                 return ambiguous();
             };
-            if is_one_sided {
-                return ambiguous();
-            }
-            let shared: Vec<Name> = match join.constraint.take() {
-                Some(JoinConstraint::Using(columns)) => columns,
-                _ => right
-                    .columns
-                    .iter()
-                    .filter(|column| column.is_shown)
-                    .filter(|column| left.iter().any(|left| left.column(&column.name).is_some()))
-                    .map(|column| Name::exact(column.name.clone()))
-                    .collect(),
-            };
-            for name in &shared {
-                let is_it = |column: &&mut Column| column.name.eq_ignore_ascii_case(name.as_str());
-                let Some(column) = right.columns.iter_mut().find(is_it) else {
-                    return ambiguous();
-                };
-                column.is_merged = true;
-            }
+            let shared: Vec<Name> = right.merged.iter().cloned().map(Name::exact).collect();
             if let JoinOperator::TypedJoin(Some(kind)) = &mut join.operator {
                 kind.remove(JoinType::NATURAL);
                 if kind.is_empty() {
@@ -112,8 +91,8 @@ impl Names<'_> {
     fn table(
         &mut self,
         table: &mut SelectTable,
-        outer: &Frame<'_>,
-        frame: &mut Frame<'_>,
+        outer: &RenamingScope<'_>,
+        frame: &mut RenamingScope<'_>,
         called: &mut dyn Iterator<Item = (Name, Name)>,
     ) -> Result {
         if let SelectTable::Sub(group, alias) = table {
@@ -125,26 +104,15 @@ impl Names<'_> {
         let Some((was, name)) = called.next() else {
             return ambiguous();
         };
-        let made = |columns: Vec<String>| {
-            let columns = columns.into_iter().map(|name| Column {
-                name,
-                is_shown: true,
-                is_merged: false,
-            });
-            (columns.collect(), false)
-        };
-        let (columns, has_rowid) = match table {
+        let made = |columns: Vec<String>| Source::derived(was.as_str(), columns.into_iter());
+        let mut source = match table {
             SelectTable::Select {
                 select,
                 lateral: false,
                 ..
             } => made(self.select(select, outer, ColumnNaming::Unique(&[]))?),
             SelectTable::Table(table_name, alias, indexed) => {
-                let defined = match table_name.namespace {
-                    None => outer.definition(table_name.name.as_str()),
-                    Some(_) => None,
-                };
-                if let Some((definition, place)) = defined {
+                if let Some((definition, place)) = outer.cte(table_name) {
                     if indexed.is_some() {
                         return ambiguous();
                     }
@@ -163,45 +131,25 @@ impl Names<'_> {
                         made(columns)
                     }
                 } else {
-                    self.of_the_schema(table_name)?
+                    of_the_schema(outer, table_name, &was)?
                 }
             }
-            SelectTable::TableCall(table_name, ..) => self.of_the_schema(table_name)?,
+            SelectTable::TableCall(table_name, ..) => of_the_schema(outer, table_name, &was)?,
             SelectTable::Select { .. } | SelectTable::Sub(..) => return ambiguous(),
         };
-        frame.sources.push(Source {
-            was,
-            name,
-            columns,
-            has_rowid,
-        });
+        source.new_name = Some(name);
+        frame.sources.push(source);
         Ok(())
-    }
-
-    fn of_the_schema(&self, name: &QualifiedName) -> Result<(Vec<Column>, bool)> {
-        let Some(table) = temporary::table(self.schema, name, false) else {
-            return ambiguous();
-        };
-        let has_rowid = match &*table {
-            Table::BTree(table) => tables::has_rowid(table),
-            _ => false,
-        };
-        let columns = table.columns().iter().map(|column| {
-            Some(Column {
-                name: column.name.clone()?,
-                is_shown: !column.hidden(),
-                is_merged: false,
-            })
-        });
-        match columns.collect() {
-            Some(columns) => Ok((columns, has_rowid)),
-            None => ambiguous(),
-        }
     }
 
     /// Qualifies ON, USING and the arguments of table-valued functions. All tables of the FROM clause are in their
     /// scope; `at` counts the tables.
-    fn conditions(&mut self, from: &mut FromClause, frame: &Frame<'_>, at: &mut usize) -> Result {
+    fn conditions(
+        &mut self,
+        from: &mut FromClause,
+        frame: &RenamingScope<'_>,
+        at: &mut usize,
+    ) -> Result {
         let first = *at;
         self.arguments(&mut from.select, frame, at)?;
         for join in &mut from.joins {
@@ -216,10 +164,10 @@ impl Names<'_> {
                     };
                     let mut condition = None;
                     for name in shared {
-                        let left = left.iter().find_map(|source| source.qualified(name));
-                        let (Some(left), Some(right)) = (left, right.qualified(name)) else {
-                            return ambiguous();
-                        };
+                        let (left, right) = (
+                            first_column(left, name)?,
+                            first_column(std::slice::from_ref(right), name)?,
+                        );
                         let is_same = Expr::Binary(left, Operator::Equals, right);
                         condition = properties::both(condition, Some(Box::new(is_same)));
                     }
@@ -231,7 +179,12 @@ impl Names<'_> {
         Ok(())
     }
 
-    fn arguments(&mut self, table: &mut SelectTable, frame: &Frame<'_>, at: &mut usize) -> Result {
+    fn arguments(
+        &mut self,
+        table: &mut SelectTable,
+        frame: &RenamingScope<'_>,
+        at: &mut usize,
+    ) -> Result {
         match table {
             SelectTable::Sub(group, _) => return self.conditions(group, frame, at),
             SelectTable::TableCall(_, arguments, _) => {
@@ -244,4 +197,22 @@ impl Names<'_> {
         *at += 1;
         Ok(())
     }
+}
+
+/// Returns the source for a table of the schema, which the query calls `called`.
+fn of_the_schema(scope: &RenamingScope<'_>, name: &QualifiedName, called: &Name) -> Result<Source> {
+    match scope.table(name) {
+        Some(table) if table.columns().iter().all(|it| it.name.is_some()) => {
+            Ok(Source::of_table(called.as_str(), table))
+        }
+        _ => ambiguous(),
+    }
+}
+
+/// Returns a qualified reference to the first column of these tables that has this name.
+fn first_column(sources: &[Source], name: &Name) -> Result<Box<Expr>> {
+    let Some(found) = sources.iter().find_map(|it| it.column(name.as_str(), 0)) else {
+        return ambiguous();
+    };
+    qualified(found.source, Name::exact(found.name().to_owned())).map(Box::new)
 }

@@ -1,79 +1,25 @@
 //! Inlining of common table expressions: each becomes a subquery at every reference, or is left in its WITH.
 
 use std::cell::{Cell, OnceCell};
-use std::collections::HashMap;
 
-use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, Materialized, Name, QualifiedName, Select, SelectTable, With};
+use turso_parser::ast::{CommonTableExpr, Materialized, Name, Select, With};
 
-use super::scope::{Definition, Frame};
-use super::{ColumnNaming, Names, ambiguous};
-use crate::ast::from_clause;
+use super::{ColumnNaming, Names, RenamingScope, ambiguous};
 use crate::ast::properties::{self, MAIN};
-use crate::ast::scope::Scope;
-use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::table_references::TableReferences;
+use crate::ast::visit::Result;
 
 /// The maximum number of inlined copies in one statement.
 const MAX_COPIES: usize = 512;
 
-/// Counts the references to tables in a query, by lowercase name.
-#[derive(Debug, Default, Clone)]
-pub(super) struct Mentions {
-    counts: HashMap<String, usize>,
-    /// Names that are shadowed by an inner WITH, once for each such enclosing WITH.
-    hidden: Vec<String>,
-}
-
-impl Mentions {
-    pub(super) fn within(query: &mut Select, schema: &Schema) -> Result<Self> {
-        let mut mentions = Self::default();
-        visit::select(query, &Scope::of(schema), &mut mentions)?;
-        Ok(mentions)
-    }
-
-    fn of(&self, name: &Name) -> usize {
-        let name = name.as_str().to_ascii_lowercase();
-        self.counts.get(&name).copied().unwrap_or_default()
-    }
-
-    fn note(&mut self, name: &QualifiedName) {
-        let small = name.name.as_str().to_ascii_lowercase();
-        if name.namespace.is_none() && !self.hidden.contains(&small) {
-            *self.counts.entry(small).or_default() += 1;
-        }
-    }
-}
-
-impl Visitor for Mentions {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        if let Expr::InTable { rhs, .. } = expr {
-            self.note(rhs);
-        }
-        Ok(Descend::Yes)
-    }
-
-    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        for table in select.with.iter().flat_map(|with| &with.ctes) {
-            self.hidden
-                .push(table.tbl_name.as_str().to_ascii_lowercase());
-        }
-        for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| {
-                if let SelectTable::Table(name, ..) = table {
-                    self.note(name);
-                }
-            });
-        }
-        Ok(())
-    }
-
-    fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        let own = select.with.as_ref().map_or(0, |with| with.ctes.len());
-        self.hidden.truncate(self.hidden.len().saturating_sub(own));
-        Ok(())
-    }
+/// A common table expression.
+pub(super) struct Definition {
+    pub(super) text: CommonTableExpr,
+    /// Its new name, if it is not inlined.
+    pub(super) kept: Option<Name>,
+    columns: OnceCell<Vec<String>>,
+    /// It is being processed; reaching it again indicates a cycle.
+    is_open: Cell<bool>,
 }
 
 impl Names<'_> {
@@ -82,8 +28,8 @@ impl Names<'_> {
     pub(super) fn define(
         &mut self,
         with: &mut Option<With>,
-        around: &Mentions,
-        frame: &mut Frame<'_>,
+        around: &TableReferences,
+        frame: &mut RenamingScope<'_>,
     ) -> Result {
         let Some(With {
             recursive,
@@ -94,10 +40,11 @@ impl Names<'_> {
         };
         let mut inside = Vec::with_capacity(ctes.len());
         for text in &mut ctes {
-            inside.push(Mentions::within(&mut text.select, self.schema)?);
+            inside.push(TableReferences::within(&mut text.select, self.schema)?);
         }
         // A table that another one refers to is used as often as that one is built.
         let mut built = vec![1; ctes.len()];
+        let mut used = Vec::new();
         for (at, text) in ctes.iter_mut().enumerate().rev() {
             let name = &text.tbl_name;
             let of_others = inside.iter().zip(&built).enumerate();
@@ -125,16 +72,19 @@ impl Names<'_> {
                 }
                 name
             });
-            frame.defined.push(Definition {
+            used.push(Definition {
                 text: text.clone(),
                 kept,
                 columns: OnceCell::new(),
                 is_open: Cell::new(false),
             });
         }
-        frame.defined.reverse();
+        for definition in used.into_iter().rev() {
+            let name = definition.text.tbl_name.as_str().to_owned();
+            frame.ctes.bind(name, definition);
+        }
         let mut kept = Vec::new();
-        for definition in &frame.defined {
+        for definition in frame.ctes.values() {
             let Some(name) = &definition.kept else {
                 continue;
             };
@@ -156,7 +106,7 @@ impl Names<'_> {
     pub(super) fn definition(
         &mut self,
         definition: &Definition,
-        frame: &Frame<'_>,
+        frame: &RenamingScope<'_>,
         mut select: Select,
     ) -> Result<(Select, Vec<String>)> {
         self.copies += 1;
@@ -173,7 +123,7 @@ impl Names<'_> {
     pub(super) fn columns_of(
         &mut self,
         definition: &Definition,
-        frame: &Frame<'_>,
+        frame: &RenamingScope<'_>,
     ) -> Result<Vec<String>> {
         if let Some(columns) = definition.columns.get() {
             return Ok(columns.clone());

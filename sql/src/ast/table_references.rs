@@ -1,0 +1,69 @@
+//! Free table references: the table names in a query that an enclosing WITH could define.
+
+use std::collections::HashMap;
+
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, Name, QualifiedName, Select, SelectTable};
+
+use super::from_clause;
+use super::scope::Scope;
+use super::visit::{self, Descend, Result, Visitor};
+
+/// Counts the references in a query to tables that it does not define itself, by lowercase name.
+#[derive(Debug, Default, Clone)]
+pub(crate) struct TableReferences {
+    counts: HashMap<String, usize>,
+}
+
+impl TableReferences {
+    pub(crate) fn within(query: &mut Select, schema: &Schema) -> Result<Self> {
+        let mut references = Self::default();
+        references.add(query, schema)?;
+        Ok(references)
+    }
+
+    /// Adds the references of another query.
+    pub(crate) fn add(&mut self, query: &mut Select, schema: &Schema) -> Result {
+        visit::select(query, &Scope::of(schema), self)
+    }
+
+    /// Returns the number of references to a name.
+    pub(crate) fn of(&self, name: &Name) -> usize {
+        let name = name.as_str().to_ascii_lowercase();
+        self.counts.get(&name).copied().unwrap_or_default()
+    }
+
+    fn note(&mut self, name: &QualifiedName, scope: &Scope<'_>) {
+        if name.namespace.is_none() && scope.cte(name).is_none() {
+            let small = name.name.as_str().to_ascii_lowercase();
+            *self.counts.entry(small).or_default() += 1;
+        }
+    }
+}
+
+impl Visitor for TableReferences {
+    const NEEDS_NAMES: bool = false;
+    const NEEDS_CTE_NAMES: bool = true;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::InTable { rhs, .. } = expr {
+            self.note(rhs, scope);
+        }
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &select.with {
+            scope.declare(with);
+        }
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
+                if let SelectTable::Table(name, ..) = table {
+                    self.note(name, &scope);
+                }
+            });
+        }
+        Ok(())
+    }
+}
