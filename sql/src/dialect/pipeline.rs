@@ -561,7 +561,7 @@ pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
     },
 ];
 
-/// Stage 8: runs last, so that no other rule sees the conditions that it adds. It also runs with the optimizer off.
+/// Stage 9: runs last, so that no other rule sees the conditions that it adds. It also runs with the optimizer off.
 pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
     name: "interrupt_points",
     kind: Optimization,
