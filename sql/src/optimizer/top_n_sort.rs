@@ -21,7 +21,7 @@ use turso_parser::ast::{
 };
 
 use crate::ast::properties::{self, ExprProperties, MAIN};
-use crate::ast::scope::{ResolvedColumn, Scope};
+use crate::ast::scope::{ResolvedColumn, Scope, aliased_in};
 use crate::ast::visit::Result;
 use crate::functions;
 use crate::functions::top_n::{FILTER, RECORD};
@@ -103,8 +103,14 @@ fn find(select: &mut Select, schema: &Schema) -> Result<Option<(Expr, Expr)>> {
         let other = scope.column(&term);
         other.is_some_and(|other| is_one(found, &other))
     };
+    // In ORDER BY, the engine prefers an alias even within an expression, such as the call that records the key.
+    let is_hidden = |found: &ResolvedColumn<'_>| {
+        let aliased = aliased_in(columns, found.name());
+        !matches!(key, Expr::Qualified(..)) && aliased.is_some_and(|aliased| *aliased != key)
+    };
     let is_certain = scope.column(&key).is_some_and(|found| {
         compares_by_bytes(&found)
+            && !is_hidden(&found)
             && (!is_sorted || is_same(&found))
             && is_never_missing(&found, &scope, from)
             && (is_sorted
@@ -151,17 +157,7 @@ pub(crate) fn shown<'e>(term: &'e Expr, columns: &'e [ResultColumn]) -> Option<&
                 .then_some(())?;
             of(before.last()?)
         }
-        Expr::Id(name) => {
-            let mut columns = columns.iter();
-            let named = columns.find(|column| match column {
-                ResultColumn::Expr(_, Some(alias)) => {
-                    let alias = alias.name().as_str();
-                    alias.eq_ignore_ascii_case(name.as_str())
-                }
-                _ => false,
-            });
-            named.map_or(Some(term), of)
-        }
+        Expr::Id(name) => aliased_in(columns, name.as_str()).or(Some(term)),
         term => Some(term),
     }
 }
