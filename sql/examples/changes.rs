@@ -9,6 +9,7 @@ use std::fmt::Write as _;
 use std::io::{self, BufRead as _, Write as _};
 use std::sync::Arc;
 
+use ferrolite_pager::format::RawHeader;
 use ferrolite_sql::ValueRef;
 use ferrolite_sql::rows::{Change, Event, Reader, State, Transaction};
 
@@ -17,9 +18,7 @@ struct Pages(Vec<Arc<[u8]>>);
 impl Pages {
     fn read(path: &str) -> io::Result<Self> {
         let bytes = std::fs::read(path)?;
-        let size = bytes.get(16..).and_then(<[u8]>::first_chunk);
-        let size = size.map_or(0, |size| u16::from_be_bytes(*size).into());
-        let size = usize::max(size, 512);
+        let size = RawHeader::new(&bytes).page_size().max(512) as usize;
         Ok(Self(bytes.chunks_exact(size).map(Arc::from).collect()))
     }
 }

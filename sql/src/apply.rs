@@ -9,6 +9,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use ferrolite_pager::format::RawHeader;
 use ferrolite_wal::view::{FRAME_HEADER_BYTES, TakenTransaction};
 use limbo_core::{Connection, LimboError};
 
@@ -44,16 +45,14 @@ impl fmt::Debug for Applier {
 /// page is too short.
 #[must_use]
 pub fn schema_cookie(first_page: &[u8]) -> Option<u32> {
-    let bytes = first_page.get(SCHEMA_COOKIE)?.first_chunk()?;
-    Some(u32::from_be_bytes(*bytes))
+    (first_page.len() >= SCHEMA_COOKIE.end).then(|| RawHeader::new(first_page).schema_cookie())
 }
 
 /// Returns the schema format number in page 1 of a database. It is 0 for an empty database, and if the page is too
 /// short.
 #[must_use]
 pub fn schema_format(first_page: &[u8]) -> u32 {
-    let bytes = first_page.get(SCHEMA_FORMAT).and_then(<[u8]>::first_chunk);
-    bytes.map_or(0, |bytes| u32::from_be_bytes(*bytes))
+    RawHeader::new(first_page).schema_format()
 }
 
 impl Database {

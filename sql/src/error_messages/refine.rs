@@ -123,7 +123,7 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
             let (_, table, change) = (words.next()?, words.next()?, words.next()?);
             let name = name.trim_matches('"');
             change.is("rename").then(|| {
-                let table = table.text.trim_matches(['"', '`', '[', ']']);
+                let table = table.value();
                 format!("error in table {table} after rename: {what}: {name}")
             })
         }
