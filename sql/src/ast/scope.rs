@@ -20,8 +20,8 @@ use std::sync::{Arc, LazyLock};
 
 use limbo_core::schema::{Schema, Table, View};
 use turso_parser::ast::{
-    As, Expr, FromClause, IndexedColumn, JoinConstraint, JoinOperator, JoinType, JoinedSelectTable,
-    Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable, With,
+    As, CommonTableExpr, Expr, FromClause, IndexedColumn, JoinConstraint, JoinOperator, JoinType,
+    JoinedSelectTable, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable, With,
 };
 
 use super::patterns;
@@ -61,7 +61,7 @@ pub(crate) fn has_aliases(select: &OneSelect) -> bool {
 
 /// The names that are in scope at one point of a statement. `C` is the value of a common table expression, and `A` that
 /// of a result alias.
-pub(crate) struct Scope<'a, C = Rc<[Output]>, A = &'a Expr> {
+pub(crate) struct Scope<'a, C = Cte, A = &'a Expr> {
     pub(crate) schema: &'a Schema,
     outer: Option<&'a Scope<'a, C, A>>,
     /// The common table expressions of the query.
@@ -77,6 +77,15 @@ pub(crate) struct Scope<'a, C = Rc<[Output]>, A = &'a Expr> {
     views: RefCell<Vec<ViewColumns>>,
     /// The number of views that enclose this scope.
     view_depth: usize,
+}
+
+/// A common table expression in a scope of the visitor.
+pub(crate) struct Cte {
+    columns: Rc<[Output]>,
+    /// A copy of its definition, if that was [requested](Scope::declare_copies).
+    pub(crate) definition: Option<Box<CommonTableExpr>>,
+    /// Its WITH is RECURSIVE.
+    pub(crate) is_recursive: bool,
 }
 
 type ViewColumns = (Arc<View>, Rc<[Output]>);
@@ -152,10 +161,23 @@ impl<'a> Scope<'a> {
 
     /// Adds the common table expressions of a WITH, with unknown columns.
     pub(crate) fn declare(&mut self, with: &With) {
+        self.bind_ctes(with, false);
+    }
+
+    /// Like [`declare`](Self::declare), and keeps a copy of each definition.
+    pub(crate) fn declare_copies(&mut self, with: &With) {
+        self.bind_ctes(with, true);
+    }
+
+    fn bind_ctes(&mut self, with: &With, copies: bool) {
         let unknown = Output::unknown();
         for table in &with.ctes {
-            self.ctes
-                .bind(table.tbl_name.as_str().to_owned(), Rc::clone(&unknown));
+            let cte = Cte {
+                columns: Rc::clone(&unknown),
+                definition: copies.then(|| Box::new(table.clone())),
+                is_recursive: with.recursive,
+            };
+            self.ctes.bind(table.tbl_name.as_str().to_owned(), cte);
         }
     }
 
@@ -166,7 +188,9 @@ impl<'a> Scope<'a> {
         self.declare(with);
         for (at, table) in (first..).zip(&with.ctes) {
             let outputs = renamed(self.outputs(&table.select), &table.columns);
-            self.ctes.set(at, outputs);
+            if let Some(cte) = self.ctes.at_mut(at) {
+                cte.columns = outputs;
+            }
         }
     }
 
@@ -246,7 +270,7 @@ impl<'a> Scope<'a> {
 
     fn columns_of(&self, name: &QualifiedName) -> Columns {
         match self.relation(name) {
-            Relation::Cte(outputs, _) => Columns::Made(Rc::clone(outputs)),
+            Relation::Cte(cte, _) => Columns::Made(Rc::clone(&cte.columns)),
             Relation::Table(table) => Columns::Of(table),
             Relation::View(view, is_permanent) => {
                 Columns::Made(self.view_outputs(view, is_permanent))

@@ -31,6 +31,8 @@ pub(crate) trait Visitor {
     const NEEDS_DEFINED: bool = Self::NEEDS_NAMES;
     /// Whether it needs at least their names, which is cheaper.
     const NEEDS_CTE_NAMES: bool = false;
+    /// Whether it needs their names and a copy of each definition, without the columns.
+    const NEEDS_CTE_COPIES: bool = false;
 
     /// Whether the aliases of the result are in scope in ON, as in SQLite. Then ON is a [`filter`](Self::filter) too.
     const ALIASES_IN_ON: bool = false;
@@ -248,6 +250,8 @@ fn definitions<'a, R: Visitor>(
     if let Some(with) = with {
         if R::NEEDS_DEFINED {
             scope.define(with);
+        } else if R::NEEDS_CTE_COPIES {
+            scope.declare_copies(with);
         } else if R::NEEDS_CTE_NAMES {
             scope.declare(with);
         }

@@ -10,62 +10,51 @@
 //! [optimizer](crate::optimizer) has inlined most common table expressions.
 
 use turso_parser::ast::{
-    CommonTableExpr, Expr, FromClause, JoinConstraint, Select, SelectTable, Stmt, Update, With,
+    CommonTableExpr, Expr, FromClause, JoinConstraint, Select, SelectTable, Stmt, With,
 };
 
 use crate::ast::from_clause;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{Bindings, Scope};
 use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    let mut carried = CteScope::default();
-    if let Stmt::Insert { with, .. }
-    | Stmt::Delete { with, .. }
-    | Stmt::Update(Update { with, .. }) = stmt
-    {
-        carried.around.extend(with.clone());
-    }
-    visit::statement(stmt, scope, &mut carried)
+    visit::statement(stmt, scope, &mut CteScope::default())
 }
 
 /// The maximum number of subqueries that get copies in one statement. A recursive table that refers to itself in such a
 /// position would be copied forever.
 const MAX_COPIES: usize = 64;
 
-/// Tracks the enclosing WITH clauses, outermost first.
+/// Finds the positions in which the engine does not see an enclosing WITH.
 #[derive(Default)]
 struct CteScope {
-    around: Vec<With>,
     /// The number of subqueries that have received copies.
     times: usize,
 }
 
 impl Visitor for CteScope {
     const NEEDS_NAMES: bool = false;
+    const NEEDS_CTE_COPIES: bool = true;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         match expr {
-            Expr::InSelect { lhs, .. } if !self.around.is_empty() => self.give(lhs, scope)?,
+            Expr::InSelect { lhs, .. } if scope.defines() => self.give(lhs, scope)?,
             _ => {}
         }
         Ok(Descend::Yes)
     }
 
-    fn select(&mut self, select: &mut Select, scope: &Scope<'_>) -> Result {
-        self.around.extend(select.with.clone());
-        if self.around.is_empty() {
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &select.with {
+            scope.declare_copies(with);
+        }
+        if !scope.defines() {
             return Ok(());
         }
         let mut froms = from_clause::froms(select);
-        froms.try_for_each(|from| self.joins(from, scope))
-    }
-
-    fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        if select.with.is_some() {
-            self.around.pop();
-        }
-        Ok(())
+        froms.try_for_each(|from| self.joins(from, &scope))
     }
 }
 
@@ -88,7 +77,6 @@ impl CteScope {
     /// Copies the needed common table expressions into the subqueries of an expression.
     fn give(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result {
         let mut giving = CopyCtes {
-            around: &self.around,
             times: &mut self.times,
         };
         visit::expr(expr, scope, &mut giving)
@@ -96,7 +84,6 @@ impl CteScope {
 }
 
 struct CopyCtes<'w> {
-    around: &'w [With],
     times: &'w mut usize,
 }
 
@@ -123,20 +110,25 @@ impl CopyCtes<'_> {
         // A later definition may refer to an earlier one.
         let mut brought: Vec<CommonTableExpr> = Vec::new();
         let mut recursive = false;
-        for with in self.around.iter().rev() {
-            for table in with.ctes.iter().rev() {
-                let is_known = |known: &CommonTableExpr| is_called(known, table.tbl_name.as_str());
-                if references.of(&table.tbl_name) > 0 && !brought.iter().any(is_known) {
-                    recursive |= with.recursive;
-                    let mut table = table.clone();
-                    references.add(&mut table.select, scope.schema)?;
-                    brought.push(table);
-                }
+        // A hidden definition is needed if only an outer one refers to it.
+        let mut copied = Bindings::default();
+        for cte in scope.all_ctes() {
+            if let Some(table) = &cte.definition
+                && references.of(&table.tbl_name) > 0
+                && copied.get(table.tbl_name.as_str()).is_none()
+            {
+                copied.bind(table.tbl_name.as_str(), ());
+                recursive |= cte.is_recursive;
+                let mut table = CommonTableExpr::clone(table);
+                references.add(&mut table.select, scope.schema)?;
+                brought.push(table);
             }
         }
-        let own = query.with.iter().flat_map(|with| &with.ctes);
-        let own: Vec<String> = own.map(|own| own.tbl_name.as_str().to_owned()).collect();
-        brought.retain(|table| !own.iter().any(|own| is_called(table, own)));
+        let mut inner = Scope::of(scope.schema);
+        if let Some(own) = &query.with {
+            inner.declare(own);
+        }
+        brought.retain(|table| !inner.is_defined(table.tbl_name.as_str()));
         if brought.is_empty() || *self.times == MAX_COPIES {
             return Ok(());
         }
@@ -150,10 +142,6 @@ impl CopyCtes<'_> {
         with.ctes.splice(0..0, brought);
         Ok(())
     }
-}
-
-fn is_called(table: &CommonTableExpr, name: &str) -> bool {
-    table.tbl_name.as_str().eq_ignore_ascii_case(name)
 }
 
 #[cfg(test)]

@@ -26,11 +26,8 @@ impl<'a, T> Bindings<'a, T> {
         self.0.iter().map(|(_, value)| value)
     }
 
-    /// Replaces the value at a position.
-    pub(super) fn set(&mut self, position: usize, value: T) {
-        if let Some((_, bound)) = self.0.get_mut(position) {
-            *bound = value;
-        }
+    pub(super) fn at_mut(&mut self, position: usize) -> Option<&mut T> {
+        self.0.get_mut(position).map(|(_, value)| value)
     }
 
     pub(super) fn len(&self) -> usize {

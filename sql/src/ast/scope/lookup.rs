@@ -67,8 +67,19 @@ impl<C, A> Scope<'_, C, A> {
 
     /// Returns the common table expression that a table name refers to, and the scope that defines it.
     pub(crate) fn cte(&self, name: &QualifiedName) -> Option<(&C, &Self)> {
-        let mut levels = self.levels().take_while(|_| name.namespace.is_none());
-        levels.find_map(|scope| Some((scope.ctes.get(name.name.as_str())?, scope)))
+        name.namespace
+            .is_none()
+            .then(|| self.cte_named(name.name.as_str()))?
+    }
+
+    fn cte_named(&self, name: &str) -> Option<(&C, &Self)> {
+        self.levels()
+            .find_map(|scope| Some((scope.ctes.get(name)?, scope)))
+    }
+
+    /// Returns the common table expressions, including hidden ones, from the last of the innermost WITH outward.
+    pub(crate) fn all_ctes(&self) -> impl Iterator<Item = &C> {
+        self.levels().flat_map(|scope| scope.ctes.values().rev())
     }
 
     /// Whether any common table expression is in scope.
@@ -78,7 +89,7 @@ impl<C, A> Scope<'_, C, A> {
 
     /// Whether a common table expression of this name is in scope.
     pub(crate) fn is_defined(&self, name: &str) -> bool {
-        self.levels().any(|scope| scope.ctes.get(name).is_some())
+        self.cte_named(name).is_some()
     }
 
     /// Returns the innermost result alias of this name, and the scope of the query that defines it.
