@@ -138,6 +138,7 @@ impl Watchdog {
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
     use crate::dialect::tests::database;
 
