@@ -33,7 +33,7 @@
 //! | [`inspect`] | read-only verification of the files |
 //! | [`backend`] | the file system abstraction: real, in-memory or with fault injection |
 //!
-//! `docs/formats.md` specifies the on-disk formats.
+//! `docs/internals/formats.md` specifies the on-disk formats.
 //!
 //! # Example
 //!

@@ -1,7 +1,7 @@
 //! Client requests and their encoding.
 //!
 //! Types up to 19 are dqlite's. Types from 192 up are Ferrolite extensions. dqlite does not use that range: it responds
-//! with a FAILURE and keeps the connection open. `docs/client-protocol.md` lists all types.
+//! with a FAILURE and keeps the connection open. `docs/internals/client-protocol.md` lists all types.
 
 use bytes::{Bytes, BytesMut};
 
