@@ -270,7 +270,7 @@ fn with_advice(warning: warnings::Warning) -> Warning {
     }
 }
 
-/// Advice for warnings, by message prefix. `docs/operations.md` has the details.
+/// Advice for warnings, by message prefix. `docs/troubleshooting.md` has the details.
 const ADVICE: &[(&str, &str)] = &[
     (
         "the log cannot be written any more",
@@ -335,15 +335,24 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// Every prefix matches an existing message, so a reworded message has to be updated here too.
+    /// Every prefix starts a string literal in the source, so a reworded message has to be updated here too.
     #[test]
     fn advice_is_for_messages_that_exist() {
-        let known = concat!(
-            include_str!("../../../docs/operations.md"),
-            include_str!("../gateway/idle_timeouts.rs")
+        let sources = concat!(
+            include_str!("../databases/checkpoint.rs"),
+            include_str!("../gateway/idle_timeouts.rs"),
+            include_str!("../node/listener.rs"),
+            include_str!("../peers/outbound.rs"),
+            include_str!("../replica/actions.rs"),
+            include_str!("../replica/disk.rs"),
+            include_str!("../replica/reopening.rs"),
+            include_str!("../storage/disk_space.rs"),
+            include_str!("../storage/log_writer.rs"),
+            include_str!("../storage/scrub.rs"),
+            include_str!("../storage/store.rs"),
         );
         for (prefix, _) in ADVICE {
-            assert!(known.contains(prefix), "{prefix}");
+            assert!(sources.contains(&format!("\"{prefix}")), "{prefix}");
         }
     }
 
