@@ -91,7 +91,7 @@ impl Output {
     async fn send(&mut self, chunk: Bytes) -> Result<(), Failure> {
         self.sent_bytes += chunk.len();
         let sent = self.chunks.send(chunk).await;
-        sent.map_err(|_| Failure::new(ErrorCode::INTERRUPT, "the client is gone"))
+        sent.map_err(|_| Failure::new(ErrorCode::INTERRUPT, "the client disconnected"))
     }
 }
 
@@ -168,7 +168,7 @@ impl Streamed {
         // A response that has started can only be aborted. The client detects the truncation.
         let end = self.end.take().map(|end| {
             end.map_err(|refusal| {
-                log::debug!(reason = refusal.message.as_str(); "an answer was broken off");
+                log::debug!(reason = refusal.message.as_str(); "response aborted");
                 io::Error::other(refusal.message)
             })
         });

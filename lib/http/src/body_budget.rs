@@ -38,7 +38,7 @@ impl BodyBudget {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
         let taken = Arc::clone(&self.semaphore).try_acquire_many_owned(units);
         taken.map_err(|_| {
-            let message = "too many large requests at once";
+            let message = "too many large requests in progress; retry later";
             Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message)
         })
     }
@@ -57,7 +57,10 @@ impl BodyBudget {
     fn too_large(&self) -> Refusal {
         Refusal::new(
             StatusCode::PAYLOAD_TOO_LARGE,
-            format!("more than {} bytes at once", self.max_body_bytes),
+            format!(
+                "request body exceeds the limit of {} bytes",
+                self.max_body_bytes
+            ),
         )
     }
 }

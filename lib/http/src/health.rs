@@ -33,7 +33,10 @@ pub(crate) fn readiness<N: Node>(node: &N, parameters: &QueryString) -> (StatusC
     if parameters.has("sync") {
         let status = node.status();
         let is_behind = status.applied < status.committed;
-        report("sync", is_behind.then_some("this node is behind"));
+        report(
+            "sync",
+            is_behind.then_some("this node has not applied all committed entries"),
+        );
     }
     let status = if is_ready {
         StatusCode::OK

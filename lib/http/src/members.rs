@@ -80,7 +80,7 @@ pub(crate) async fn probe<N: Node>(
                     member.answered = Ok(took);
                 }
                 Ok(Ok(Err(error))) => member.answered = Err(error.to_string()),
-                Ok(Err(_)) => member.answered = Err("it did not answer in time".to_owned()),
+                Ok(Err(_)) => member.answered = Err("request timed out".to_owned()),
                 Err(error) => member.answered = Err(error.to_string()),
             }
         }
@@ -99,7 +99,7 @@ async fn fetch_version<N: Node>(node: &N, member: u64) -> io::Result<(String, St
         .map_err(io::Error::other)?;
     if !response.status().is_success() {
         let status = response.status();
-        return Err(io::Error::other(format!("it answered {status}")));
+        return Err(io::Error::other(format!("the node returned {status}")));
     }
     let url = response.headers().get(SERVED_BY);
     let url = url.and_then(|url| url.to_str().ok()).unwrap_or_default();
@@ -132,7 +132,7 @@ pub(crate) async fn handshake(
     let (sender, connection) = connected.map_err(io::Error::other)?;
     tokio::spawn(async move {
         if let Err(error) = connection.await {
-            log::debug!(error:%; "a connection with another node's HTTP side has ended");
+            log::debug!(error:%; "HTTP connection to another node failed");
         }
     });
     Ok(sender)

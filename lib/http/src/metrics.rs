@@ -169,7 +169,7 @@ impl Requests {
         });
         Family {
             name: "ferrolite_http_requests_total",
-            help: "Requests that were answered over HTTP.",
+            help: "HTTP requests by route and status code.",
             kind: Kind::Counter,
             samples: samples.collect(),
         }

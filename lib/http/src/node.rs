@@ -197,7 +197,12 @@ pub trait Node: Send + Sync + 'static {
         sink: &mut impl ChangeSink,
     ) -> impl Future<Output = Result<(), Failure>> + Send {
         let _ = (database, subscription, sink);
-        async { Err(Failure::new(ErrorCode::ERROR, "this node tells no changes")) }
+        async {
+            Err(Failure::new(
+                ErrorCode::ERROR,
+                "this node does not support change data capture",
+            ))
+        }
     }
 
     /// Returns the readiness checks. The first is whether a leader is known.

@@ -98,8 +98,8 @@ impl<N: Node> Server<N> {
         };
         match ended {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => log::debug!(error:%; "an HTTP connection ends"),
-            Err(_) => log::debug!("an HTTP connection is broken off: the node ends"),
+            Ok(Err(error)) => log::debug!(error:%; "HTTP connection failed"),
+            Err(_) => log::debug!("HTTP connection aborted: the node is shutting down"),
         }
     }
 

@@ -74,13 +74,17 @@ impl Upload {
             };
             let frame = tokio::time::timeout_at(self.deadline, body.frame()).await;
             let frame = frame.map_err(|_| {
-                Refusal::new(StatusCode::REQUEST_TIMEOUT, "the body comes too slowly")
+                Refusal::new(
+                    StatusCode::REQUEST_TIMEOUT,
+                    "timed out reading the request body",
+                )
             })?;
             let Some(frame) = frame else {
                 return Ok(None);
             };
-            let frame =
-                frame.map_err(|error| Refusal::bad_request(format!("broken body: {error}")))?;
+            let frame = frame.map_err(|error| {
+                Refusal::bad_request(format!("cannot read the request body: {error}"))
+            })?;
             // Trailers are ignored.
             let Ok(chunk) = frame.into_data() else {
                 continue;
@@ -113,7 +117,7 @@ impl Upload {
         let announced = match &mut self.body {
             Source::Streaming(body) => body.size_hint().lower(),
             Source::Whole(body) => {
-                let taken = || Refusal::bad_request("the body was read before");
+                let taken = || Refusal::bad_request("request body was already read");
                 return body.take().ok_or_else(taken);
             }
         };

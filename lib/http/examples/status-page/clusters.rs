@@ -229,8 +229,8 @@ fn hostile(cluster: &Cluster, id: u64, now: u64) -> Report {
         warnings: vec![
             warning(
                 now + 3,
-                "the disk is nearly full: writes are refused until there is room",
-                "Make room, and it goes on by itself.",
+                "the disk is nearly full: writes are refused",
+                "Free disk space. Writes resume automatically.",
             ),
             warning(now + 90, NAMES[1], ""),
         ],

@@ -45,7 +45,7 @@ impl PooledConnection {
         let body = body.map_err(io::Error::other)?.to_bytes();
         if !head.status.is_success() {
             let reason = String::from_utf8_lossy(&body);
-            let message = format!("it answered {}: {}", head.status, reason.trim());
+            let message = format!("the node returned {}: {}", head.status, reason.trim());
             return Err(io::Error::other(message));
         }
         sender.ready().await.map_err(io::Error::other)?;

@@ -23,7 +23,7 @@ impl Batch {
             return Ok(());
         }
         Err(Refusal::bad_request(
-            "a condition names a step that does not come before",
+            "a batch condition must refer to an earlier step",
         ))
     }
 }

@@ -39,7 +39,7 @@ const SECRET_BYTES: usize = 16;
 pub(super) fn new(loss: Loss) -> Result<String, Refusal> {
     let mut bytes = [0; SECRET_BYTES];
     getrandom::fill(&mut bytes).map_err(|error| {
-        let message = format!("no random numbers: {error}");
+        let message = format!("cannot generate a baton: {error}");
         Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message)
     })?;
     let secret = bytes.iter().map(|byte| format!("{byte:02x}"));

@@ -57,7 +57,10 @@ pub(crate) async fn answer<N: Node>(
         ("/v1/batch", &Method::POST) => run_batch(service, call).await,
         ("/v2/pipeline" | "/v3/pipeline", &Method::POST) => pipeline(service, call).await,
         ("/v3/cursor", &Method::POST) => cursor(service, call).await,
-        _ => Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "wrong method")),
+        _ => Err(Refusal::new(
+            StatusCode::METHOD_NOT_ALLOWED,
+            "method not allowed",
+        )),
     }
 }
 
@@ -102,7 +105,7 @@ async fn resume<N: Node>(
         Loss::Transaction => first.is_some_and(baton::rolls_back),
     };
     if !is_known {
-        let message = "The stream has expired due to inactivity, or its leader or its user's rights have changed: what it had begun or set is gone";
+        let message = "The stream has expired due to inactivity, a leader change or a permission change; its transaction and settings are lost";
         return Err(Refusal::bad_request(message).with_code("STREAM_EXPIRED"));
     }
     service.streams.check_capacity()?;
@@ -142,7 +145,7 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
             }
             if !is_open {
                 return Err(Refusal::bad_request(
-                    "the stream was closed by a request before",
+                    "close must be the last request of a pipeline",
                 ));
             }
             is_open = !matches!(request, Request::Close);

@@ -46,7 +46,7 @@ fn value(out: &mut String, value: &Value) {
 fn row(out: &mut String, values: &[Value]) -> Result<(), Failure> {
     let is_infinite = |value: &Value| matches!(value, Value::Float(float) if float.is_infinite());
     if values.iter().any(is_infinite) {
-        let message = "JSON has no infinite number; select it as a text";
+        let message = "cannot encode an infinite number as JSON; cast it to TEXT";
         return Err(Failure::new(ErrorCode::MISMATCH, message));
     }
     out.push('[');

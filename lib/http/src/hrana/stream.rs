@@ -86,10 +86,12 @@ impl<S: Session> Stream<S> {
             (Some(sql), None) => Ok(Arc::from(sql)),
             (None, Some(id)) => {
                 let stored = self.stored.get(&id).cloned();
-                stored.ok_or_else(|| Refusal::bad_request(format!("no SQL is stored under {id}")))
+                stored.ok_or_else(|| {
+                    Refusal::bad_request(format!("no SQL is stored with sql_id {id}"))
+                })
             }
             _ => Err(Refusal::bad_request(
-                "exactly one of sql and sql_id has to be given",
+                "exactly one of sql and sql_id is required",
             )),
         }
     }
@@ -110,7 +112,7 @@ impl<S: Session> Stream<S> {
                 .collect(),
         };
         if !arguments.positional.is_empty() && !arguments.named.is_empty() {
-            let message = "arguments are given by place and by name";
+            let message = "cannot combine positional and named arguments";
             return Err(StreamError::new("ARGS_BOTH_POSITIONAL_AND_NAMED", message).into());
         }
         let statement = Statement {
@@ -131,7 +133,7 @@ impl<S: Session> Stream<S> {
         let (sql, at) = (Arc::clone(&statement.sql), statement.at);
         let text = sql.get(at..).unwrap_or_default();
         if self.has_lost_counts && baton::reads_change_counters(text) {
-            let message = "the stream that has written has expired: what its writes did is not known any more";
+            let message = "last_insert_rowid(), changes() and total_changes() are unavailable: the stream that made the writes has expired";
             return Err(StreamError::new("STREAM_EXPIRED", message).into());
         }
         let was_in_transaction = self.session.in_transaction();
@@ -227,17 +229,14 @@ impl<S: Session> Stream<S> {
 
     fn store(&mut self, id: i64, sql: &str) -> Result<(), RequestError> {
         if self.stored.contains_key(&id) {
-            return Err(
-                Refusal::bad_request(format!("there is SQL stored under {id} already")).into(),
-            );
+            return Err(Refusal::bad_request(format!("sql_id {id} is already in use")).into());
         }
         if self.stored.len() >= MAX_STORED_SQL {
-            let message = format!("no more than {MAX_STORED_SQL} texts can be stored");
+            let message = format!("a stream can store at most {MAX_STORED_SQL} SQL strings");
             return Err(StreamError::new("SQL_STORE_TOO_MANY", message).into());
         }
         if sql.len() > MAX_STORED_SQL_BYTES {
-            let message =
-                format!("no text of more than {MAX_STORED_SQL_BYTES} bytes can be stored");
+            let message = format!("stored SQL exceeds the limit of {MAX_STORED_SQL_BYTES} bytes");
             return Err(StreamError::new("SQL_STORE_TOO_LARGE", message).into());
         }
         self.stored.insert(id, Arc::from(sql));

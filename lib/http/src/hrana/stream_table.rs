@@ -78,8 +78,7 @@ impl<S: Session> StreamTable<S> {
         database: &str,
         permit: &Permit,
     ) -> Result<Found<S>, Refusal> {
-        let loss =
-            baton::loss(baton).ok_or_else(|| Refusal::bad_request("the baton is not known"))?;
+        let loss = baton::loss(baton).ok_or_else(|| Refusal::bad_request("invalid baton"))?;
         let mut waiting = self.waiting.lock();
         let is_foreign = |kept: &Waiting<S>| !kept.owner.has_sender_of(permit);
         if waiting.get(baton).is_some_and(is_foreign) {
@@ -97,7 +96,7 @@ impl<S: Session> StreamTable<S> {
         kept.timer.abort();
         if kept.stream.database != database {
             return Err(Refusal::bad_request(
-                "the baton is of a stream of another database",
+                "the baton was issued for another database",
             ));
         }
         if !permit.rights().covers(kept.needed) {

@@ -79,7 +79,7 @@ fn named(body: &[u8]) -> Result<u64, Refusal> {
     let id = fields.get("id").filter(|_| fields.len() == 1);
     let id = id.and_then(|id| id.as_str()?.parse().ok());
     id.ok_or_else(|| {
-        Refusal::bad_request("the body has to be {\"id\":\"NODE\"}, with the number of a node")
+        Refusal::bad_request("request body must be {\"id\":\"NODE\"}, where NODE is a node ID")
     })
 }
 
@@ -121,7 +121,7 @@ pub(super) async fn step_down<N: Node>(
     moved.await.map_err(|_| {
         Refusal::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            "no other node has taken over in time",
+            "leadership transfer timed out",
         )
     })??;
     Ok(reply::empty(StatusCode::OK))

@@ -114,7 +114,7 @@ async fn read_statements<N: Node>(service: &Service<N>, call: Call) -> Result<Su
     let statements = if is_text {
         alone(
             std::str::from_utf8(&body.bytes)
-                .map_err(|_| Refusal::bad_request("the body is no text"))?,
+                .map_err(|_| Refusal::bad_request("request body is not valid UTF-8"))?,
         )
     } else {
         request::parse(&body.bytes)?

@@ -110,7 +110,7 @@ impl Queue {
             .await
             .is_err()
         {
-            log::warn!("queued writes are lost: what writes them has ended");
+            log::warn!("queued writes lost: the queue's writer task has stopped");
         }
     }
 
@@ -239,10 +239,10 @@ async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwa
         while let Err(refusal) = write_permitted(&*node, &forwarder, &origin, &statements).await {
             let reason = refusal.message.as_str();
             if refusal.status != StatusCode::SERVICE_UNAVAILABLE || start.items.is_closed() {
-                log::error!(reason; "queued writes are lost: they cannot be written");
+                log::error!(reason; "queued writes lost: cannot commit them");
                 break;
             }
-            log::warn!(reason; "queued writes wait: they could not be written");
+            log::warn!(reason; "cannot commit queued writes; retrying");
             tokio::time::sleep(RETRY_DELAY).await;
         }
         drop(held);

@@ -162,7 +162,9 @@ impl<'de> Deserialize<'de> for Item {
             fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Item, A::Error> {
                 let mut bytes = Vec::new();
                 let wrong = || {
-                    A::Error::custom(format_args!("{UNSUPPORTED}: an array that is not of bytes"))
+                    A::Error::custom(format_args!(
+                        "{UNSUPPORTED}: an array must contain only integers from 0 to 255"
+                    ))
                 };
                 while let Some(byte) = items.next_element::<u8>().map_err(|_| wrong())? {
                     bytes.push(byte);
@@ -175,7 +177,7 @@ impl<'de> Deserialize<'de> for Item {
                 while let Some((name, item)) = items.next_entry()? {
                     let Item::Value(value) = item else {
                         return Err(A::Error::custom(format_args!(
-                            "{UNSUPPORTED}: an object in an object"
+                            "{UNSUPPORTED}: nested object"
                         )));
                     };
                     named.push((name, value));

@@ -219,7 +219,7 @@ async fn run_in_transaction(
     control(session, begin).await?;
     let is_complete = run_each(session, statements, options, out).await?;
     if !session.in_transaction() {
-        let message = "a statement has ended the transaction of the whole request";
+        let message = "a statement ended the request's transaction";
         return Err(Failure::new(ErrorCode::ABORT, message));
     }
     let end = if is_complete { "COMMIT" } else { "ROLLBACK" };

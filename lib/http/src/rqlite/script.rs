@@ -75,9 +75,9 @@ impl<S: Session> Script<S> {
                 line.split_off(end)
             };
             let lines = std::str::from_utf8(&line);
-            splitter.push(
-                lines.map_err(|_| Refusal::bad_request("neither an SQLite file nor a text"))?,
-            );
+            splitter.push(lines.map_err(|_| {
+                Refusal::bad_request("request body is neither an SQLite file nor UTF-8 text")
+            })?);
             line = rest;
             let ran = self.run_whole(&mut splitter, is_last).await;
             if let Err(failure) = ran {

@@ -97,7 +97,12 @@ impl Collector {
             let request = request(Method::GET, "/overview?own", sender, Bytes::new());
             asked.spawn(async move {
                 let answer = timeout(REQUEST_TIMEOUT, exchange(&*node, id, kept, request)).await;
-                let too_late = || Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()));
+                let too_late = || {
+                    Err(format!(
+                        "no response within {} s",
+                        REQUEST_TIMEOUT.as_secs()
+                    ))
+                };
                 (id, answer.unwrap_or_else(|_| too_late()))
             });
         }
@@ -125,7 +130,7 @@ pub(super) async fn post<N: Node>(
 ) -> Result<(StatusCode, Bytes), String> {
     let request = request(Method::POST, path, sender, json);
     let answer = timeout(REQUEST_TIMEOUT, exchange(node, member, None, request)).await;
-    let (_, status, body) = answer.map_err(|_| "no answer in time".to_owned())??;
+    let (_, status, body) = answer.map_err(|_| "request timed out".to_owned())??;
     Ok((status, body))
 }
 
@@ -169,12 +174,15 @@ fn to_message(error: impl std::fmt::Display) -> String {
 
 fn read(status: StatusCode, body: &[u8]) -> Result<Report, String> {
     match status {
-        StatusCode::OK => serde_json::from_slice(body)
-            .map_err(|error| format!("its answer makes no sense: {error}")),
-        StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => {
-            Err("it runs, and its version has no status page".to_owned())
+        StatusCode::OK => {
+            serde_json::from_slice(body).map_err(|error| format!("invalid response: {error}"))
         }
-        StatusCode::UNAUTHORIZED => Err("it runs, and does not let you see its status".to_owned()),
-        status => Err(format!("it answers with status {}", status.as_u16())),
+        StatusCode::NOT_FOUND | StatusCode::BAD_REQUEST => {
+            Err("the node is running a version without a status page".to_owned())
+        }
+        StatusCode::UNAUTHORIZED => {
+            Err("the node is running, but denied access to its status".to_owned())
+        }
+        status => Err(format!("the node returned HTTP status {}", status.as_u16())),
     }
 }

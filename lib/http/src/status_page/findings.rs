@@ -50,11 +50,11 @@ pub(super) fn of(leader: Option<u64>, nodes: &[NodeView]) -> Vec<Finding> {
         match &node.report {
             Some(report) => of_node(leader, node, report, &mut findings),
             None => {
-                let why = node.problem.as_deref().unwrap_or("no answer");
+                let why = node.problem.as_deref().unwrap_or("no response");
                 findings.push(warning(
-                    format!("Node {} does not answer: {why}", node.id),
+                    format!("No status from node {}: {why}", node.id),
                     format!(
-                        "See whether it runs, and whether {} can be reached from here. It catches up by itself.",
+                        "Check that the node is running and that {} is reachable. It catches up automatically.",
                         node.address
                     ),
                 ));
@@ -92,28 +92,29 @@ fn quorum(leader: Option<u64>, nodes: &[NodeView]) -> Finding {
     let all = nodes.len();
     if voting_here < needed {
         return bad(
-            format!("No quorum: {voting_here} of {voting} voters answer, {needed} are needed"),
-            "Writes wait, and reads that may be stale go on. Start the nodes that do not answer.",
+            format!("No quorum: {voting_here} of {voting} voters reachable, {needed} required"),
+            "Writes are blocked; stale reads still work. Start the unreachable nodes.",
         );
     }
     let Some(leader) = leader else {
         return bad(
-            format!("No leader, with {here} of {all} nodes here"),
-            "An election takes a second or two. If it goes on, see in the nodes' logs why they do not hear each other.",
+            format!("No leader: {here} of {all} nodes reachable"),
+            "An election normally takes a second or two. If this persists, check the nodes' logs for connection errors.",
         );
     };
     if all == 1 {
         return Finding {
             level: Level::Good,
-            text: "The one node is up".to_owned(),
-            advice: "Add two more, and the cluster survives the loss of any.".to_owned(),
+            text: "The only node is up".to_owned(),
+            advice: "Add two more nodes to tolerate one failure.".to_owned(),
         };
     }
     let spare = voting_here - needed;
-    let can_lose = match spare {
-        0 => "cannot lose another".to_owned(),
-        _ if voting < all => format!("can lose {spare} of its voters"),
-        _ => format!("can lose {spare}"),
+    let plural = if spare == 1 { "" } else { "s" };
+    let tolerance = match spare {
+        0 => "no fault tolerance".to_owned(),
+        _ if voting < all => format!("tolerates {spare} voter failure{plural}"),
+        _ => format!("tolerates {spare} failure{plural}"),
     };
     Finding {
         level: if spare == 0 {
@@ -121,12 +122,10 @@ fn quorum(leader: Option<u64>, nodes: &[NodeView]) -> Finding {
         } else {
             Level::Good
         },
-        text: format!("{here} of {all} nodes, leader is {leader}, {can_lose}"),
+        text: format!("{here} of {all} nodes up, leader is node {leader}, {tolerance}"),
         advice: match spare {
-            0 if here == all => {
-                "Three voters survive the loss of one, five that of two.".to_owned()
-            }
-            0 => "The next node that fails stops all writes.".to_owned(),
+            0 if here == all => "Three voters tolerate one failure; five tolerate two.".to_owned(),
+            0 => "One more voter failure will stop all writes.".to_owned(),
             _ => String::new(),
         },
     }
@@ -137,27 +136,27 @@ fn of_node(leader: Option<u64>, node: &NodeView, report: &Report, findings: &mut
     let leads = leader == Some(id);
     if leader.is_some() && report.leader.is_none() {
         findings.push(warning(
-            format!("Node {id} hears of no leader"),
-            "See whether the leader's address can be reached from it.",
+            format!("Node {id} has no contact with the leader"),
+            "Check that the leader's address is reachable from this node.",
         ));
     }
     if node.is_late {
         findings.push(warning(
-            format!("Node {id} is behind the others"),
-            "It catches up by itself. If the distance grows, its disk or network is too slow.",
+            format!("Node {id} has high replication lag"),
+            "The node catches up automatically. If the lag grows, its disk or network is too slow.",
         ));
     }
     if let Some(disk) = &report.disk {
         let free = bytes(disk.free_bytes);
-        let advice = "Make room, or delete rows: DELETE, DROP and VACUUM go on.";
+        let advice = "Free disk space or delete data: DELETE, DROP and VACUUM still work.";
         if disk.free_bytes < disk.reserve_bytes && leads {
             let text = format!("Writes are refused: the leader's disk has {free} left");
             findings.push(bad(text, advice));
         } else if disk.free_bytes < disk.reserve_bytes.max(disk.total_bytes / 20) {
             let refused = bytes(disk.reserve_bytes);
             findings.push(warning(
-                format!("The disk of node {id} has {free} left"),
-                format!("Make room. Below {refused} it takes no more writes."),
+                format!("Node {id} is low on disk space: {free} left"),
+                format!("Free disk space. Below {refused}, the node refuses writes."),
             ));
         }
     }
@@ -166,8 +165,8 @@ fn of_node(leader: Option<u64>, node: &NodeView, report: &Report, findings: &mut
         .is_some_and(|times| Duration::from_micros(times.p99_micros) > SLOW_SYNC)
     {
         findings.push(warning(
-            format!("The disk of node {id} is slow"),
-            "Writes wait for the faster half of the nodes. See what else uses that disk.",
+            format!("Node {id} has high disk sync latency"),
+            "Each write waits for a majority of voters to sync. Check for other load on this disk.",
         ));
     }
     let writers = report.transactions.iter().filter(|open| open.writes);
@@ -179,36 +178,39 @@ fn of_node(leader: Option<u64>, node: &NodeView, report: &Report, findings: &mut
                 "A transaction has held the write lock for {} s",
                 worst.seconds
             ),
-            1 => "A transaction keeps 1 other from writing".to_owned(),
-            waiting => format!("A transaction keeps {waiting} others from writing"),
+            1 => "A transaction is blocking 1 writer".to_owned(),
+            waiting => format!("A transaction is blocking {waiting} writers"),
         };
         findings.push(warning(
             text,
-            "It is among the long transactions. Its client should commit; else end it there.",
+            "If its client does not commit, roll it back under Long-running transactions.",
         ));
     }
     if leads && report.leader_changes >= FREQUENT_ELECTIONS {
         findings.push(warning(
-            format!("The leader changed {} times within an hour", report.leader_changes),
-            "Look at the sync times and the round trips: a leader that is not heard in time is replaced.",
+            format!(
+                "The leader changed {} times within an hour",
+                report.leader_changes
+            ),
+            "Check the sync latency and round-trip times: late heartbeats cause elections.",
         ));
     }
     match report.certificate_seconds {
         Some(left) if left <= 0 => findings.push(bad(
             format!("The certificate of node {id} has expired"),
-            "Others refuse to connect to it. Renew it with ferrolite certificate --renew.",
+            "Clients and other nodes reject it. Renew it with ferrolite certificate DIR --renew.",
         )),
         Some(left) if left < RENEWAL => findings.push(warning(
             format!("The certificate of node {id} expires in {} days", left / DAY),
-            "Renew it with ferrolite certificate --renew. The node takes the new one without a restart.",
+            "Renew it with ferrolite certificate DIR --renew. The node reloads it without a restart.",
         )),
         _ => {}
     }
     if report.damaged_pages > report.repaired_pages {
         let pages = report.damaged_pages - report.repaired_pages;
         findings.push(bad(
-            format!("Pages are damaged on node {id}, and not mended: {pages}"),
-            "Look after its disk. If no other node has them, restore the database from a backup.",
+            format!("Unrepaired corrupt pages on node {id}: {pages}"),
+            "Check the node's disk. If no other node has intact copies, restore the database from a backup.",
         ));
     }
 }
@@ -236,7 +238,7 @@ fn versions(nodes: &[NodeView]) -> Option<Finding> {
         .collect();
     Some(warning(
         format!("Nodes have different versions: {}", each.join(", ")),
-        "That is right while you upgrade them one by one. Finish it soon.",
+        "This is expected during a rolling upgrade. Complete the upgrade soon.",
     ))
 }
 
@@ -293,45 +295,45 @@ mod tests {
                 Some(2),
                 &[true; 3][..],
                 Level::Good,
-                "3 of 3 nodes, leader is 2, can lose 1",
+                "3 of 3 nodes up, leader is node 2, tolerates 1 failure",
             ),
             (
                 Some(2),
                 &[true; 5],
                 Level::Good,
-                "5 of 5 nodes, leader is 2, can lose 2",
+                "5 of 5 nodes up, leader is node 2, tolerates 2 failures",
             ),
             (
                 Some(2),
                 &[true, true, false],
                 Level::Warning,
-                "2 of 3 nodes, leader is 2, cannot lose another",
+                "2 of 3 nodes up, leader is node 2, no fault tolerance",
             ),
             (
                 Some(2),
                 &[true, true],
                 Level::Warning,
-                "2 of 2 nodes, leader is 2, cannot lose another",
+                "2 of 2 nodes up, leader is node 2, no fault tolerance",
             ),
-            (Some(1), &[true], Level::Good, "The one node is up"),
+            (Some(1), &[true], Level::Good, "The only node is up"),
             (
                 None,
                 &[true; 3],
                 Level::Bad,
-                "No leader, with 3 of 3 nodes here",
+                "No leader: 3 of 3 nodes reachable",
             ),
             (
                 None,
                 &[true, false, false],
                 Level::Bad,
-                "No quorum: 1 of 3 voters answer, 2 are needed",
+                "No quorum: 1 of 3 voters reachable, 2 required",
             ),
             // The node was the leader when it was queried, and has since lost contact with the others.
             (
                 Some(1),
                 &[true, false, false],
                 Level::Bad,
-                "No quorum: 1 of 3 voters answer, 2 are needed",
+                "No quorum: 1 of 3 voters reachable, 2 required",
             ),
         ] {
             assert_eq!(first(leader, here), (level, text.to_owned()));
@@ -352,7 +354,10 @@ mod tests {
         }
         let mut nodes: Vec<_> = (1..=3).map(|id| voter(id, true)).collect();
         nodes[0].is_late = true;
-        assert_eq!(of(Some(2), &nodes)[0].text, "Node 1 is behind the others");
+        assert_eq!(
+            of(Some(2), &nodes)[0].text,
+            "Node 1 has high replication lag"
+        );
     }
 
     /// Each problem on a node is reported, and those that affect clients come first.
@@ -374,7 +379,7 @@ mod tests {
             (
                 |r| r.leader = None,
                 Level::Warning,
-                "Node 2 hears of no leader",
+                "Node 2 has no contact with the leader",
             ),
             (
                 |r| {
@@ -398,7 +403,7 @@ mod tests {
                     })
                 },
                 Level::Warning,
-                "The disk of node 2 has 2.3 GiB left",
+                "Node 2 is low on disk space: 2.3 GiB left",
             ),
             (
                 |r| r.leader_changes = 4,
@@ -418,7 +423,7 @@ mod tests {
             (
                 |r| r.damaged_pages = 2,
                 Level::Bad,
-                "Pages are damaged on node 2, and not mended: 2",
+                "Unrepaired corrupt pages on node 2: 2",
             ),
             (
                 |r| {
@@ -430,7 +435,7 @@ mod tests {
                     }]
                 },
                 Level::Warning,
-                "A transaction keeps 3 others from writing",
+                "A transaction is blocking 3 writers",
             ),
             (
                 |r| r.version = "2".into(),

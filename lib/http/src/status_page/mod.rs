@@ -176,9 +176,9 @@ struct EndRequest {
 async fn end<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let body = service.read_body(call.upload).await?;
     let ending: EndRequest = serde_json::from_slice(&body.bytes).map_err(|_| {
-        Refusal::bad_request("the body has to be {\"node\":NUMBER,\"transaction\":NUMBER}")
+        Refusal::bad_request("request body must be {\"node\":NUMBER,\"transaction\":NUMBER}")
     })?;
-    let gone = || Refusal::new(StatusCode::NOT_FOUND, "it has ended already");
+    let gone = || Refusal::new(StatusCode::NOT_FOUND, "the transaction has already ended");
     if ending.node == service.node.status().id {
         let has_ended = service.node.end_transaction(ending.transaction).await;
         return has_ended
@@ -186,7 +186,9 @@ async fn end<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>
             .ok_or_else(gone);
     }
     if call.parameters.has("own") {
-        return Err(Refusal::bad_request("this is another node"));
+        return Err(Refusal::bad_request(
+            "the request is addressed to another node",
+        ));
     }
     let asked = collector::post(
         &*service.node,
@@ -196,7 +198,7 @@ async fn end<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>
         body.bytes,
     );
     let (status, answer) = asked.await.map_err(|problem| {
-        let why = format!("node {} does not answer: {problem}", ending.node);
+        let why = format!("cannot reach node {}: {problem}", ending.node);
         Refusal::new(StatusCode::BAD_GATEWAY, why)
     })?;
     if status.is_success() {

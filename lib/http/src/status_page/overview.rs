@@ -71,7 +71,7 @@ impl Overview {
                 let (mut report, problem) = match answers.remove(&member.id) {
                     Some(Ok(report)) => (Some(report), None),
                     Some(Err(problem)) => (None, Some(problem)),
-                    None => (None, Some("it was not asked".to_owned())),
+                    None => (None, Some("the node was not queried".to_owned())),
                 };
                 let lacks = report.as_mut().and_then(|report| {
                     // These are reported once for the whole cluster.

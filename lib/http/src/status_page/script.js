@@ -109,12 +109,12 @@ function progress(node) {
   const { report, lacks } = node;
   if (!report) return make("small", { class: "bad" }, node.problem);
   if (told.leader === node.id)
-    return make("small", {}, `leads for ${span(report.leader_seconds)}, log at `, rounded(`entry ${count(report.committed)}`, exact(report.committed)));
-  if (told.leader == null) return make("small", {}, "has the log up to ", rounded(`entry ${count(report.applied)}`, exact(report.applied)));
+    return make("small", {}, `leader for ${span(report.leader_seconds)}, committed up to `, rounded(`entry ${count(report.committed)}`, exact(report.committed)));
+  if (told.leader == null) return make("small", {}, "applied up to ", rounded(`entry ${count(report.applied)}`, exact(report.applied)));
   if (lacks === 0) return make("small", {}, "up to date");
   const before = earlier.get(node.id);
   const behind = node.behind_seconds ? `, ${span(node.behind_seconds)}` : "";
-  const trend = before == null || before === lacks || lacks < 1000 ? "" : lacks < before ? ", catching up" : ", falling back";
+  const trend = before == null || before === lacks || lacks < 1000 ? "" : lacks < before ? ", catching up" : ", lag growing";
   return make("small", {}, rounded(`${many(lacks, "entry", "entries")}${behind} behind${trend}`, `${exact(lacks)} entries`));
 }
 
@@ -125,18 +125,18 @@ function nodes() {
       { class: `node${node.id === told.leader ? " leads" : ""}${node.report ? "" : " away"}${node.is_late ? " late" : ""}`, "data-key": node.id },
       make("div", {}, make("b", {}, `Node ${node.id}`), " ",
         node.id === told.leader ? make("span", { class: "tag" }, "leader") : node.role !== "voter" && make("span", { class: "soft" }, node.role),
-        node.id === told.id && told.nodes.length > 1 && make("span", { class: "soft" }, " shows this page"),
+        node.id === told.id && told.nodes.length > 1 && make("span", { class: "soft" }, " serving this page"),
         make("small", {}, plain(node.address))),
       make("div", {}, way(node), progress(node)),
       make("div", { class: "end" }, node.report && [
         make("span", {}, node.report.version), make("small", {}, `up for ${span(node.report.up_seconds)}`)])))),
-    leader?.leader_changes > 0 && make("p", { class: "soft" }, `Another node began to lead ${leader.leader_changes === 1 ? "once" : `${leader.leader_changes} times`} in the last hour.`));
+    leader?.leader_changes > 0 && make("p", { class: "soft" }, `The leader changed ${leader.leader_changes === 1 ? "once" : `${leader.leader_changes} times`} in the last hour.`));
 }
 
 function disks() {
   const all = told.nodes.filter(node => node.report?.disk);
   const key = (name, text) => make("span", { class: "soft" }, make("span", { class: `key ${name}` }), text);
-  fill("disks", make("h2", {}, "Disks"), all.map(({ id, report: { disk } }) => {
+  fill("disks", make("h2", {}, "Disk space"), all.map(({ id, report: { disk } }) => {
     const part = value => `${100 * Math.min(1, value / Math.max(1, disk.total_bytes))}%`;
     const used = disk.total_bytes - disk.free_bytes, own = disk.database_bytes + disk.log_bytes;
     const isShort = disk.free_bytes < disk.reserve_bytes;
@@ -151,22 +151,22 @@ function disks() {
         make("rect", { class: "data", width: part(disk.database_bytes), height: "10" }),
         make("line", { x1: limit, x2: limit, y1: "-2", y2: "12" })),
       make("small", {}, "databases ", size(disk.database_bytes), ", log ", size(disk.log_bytes),
-        isShort ? ", takes no writes" : [", no writes below ", size(disk.reserve_bytes)]));
+        isShort ? ", writes refused" : [", writes refused below ", size(disk.reserve_bytes)]));
   }),
-  all.length === 0 ? make("p", { class: "soft" }, "No node tells of its disk.")
+  all.length === 0 ? make("p", { class: "soft" }, "No disk usage reported.")
     : make("p", { class: "keys" }, key("data", "databases"), key("log", "log"), key("other", "other files")));
 }
 
 /** Curves over the last minutes. `series` are their names and values, the newest last; a value may be missing. */
 function chart(name, title, series, show) {
   const spans = told.load.length, high = scale(Math.max(0, ...series.flatMap(([, values]) => values.map(value => value ?? 0))));
-  if (spans < 2) return fill(name, make("h2", {}, title), make("p", { class: "soft" }, "There will be a curve in some seconds."));
+  if (spans < 2) return fill(name, make("h2", {}, title), make("p", { class: "soft" }, "Collecting data …"));
   const at = Math.min(pointed ?? spans - 1, spans - 1), y = value => 100 - 100 * value / high;
   // A value alone is a dot: a line of no length, with round ends.
   const curve = values => values.map((value, x) => value == null ? "" : x && values[x - 1] != null ? `L${x} ${y(value).toFixed(1)}` : `M${x} ${y(value).toFixed(1)}h0`).join("");
   const ago = (spans - 1 - at) * told.load_seconds;
   fill(name, make("h2", {}, title),
-    make("figure", { tabindex: "0", "data-spans": spans, "aria-label": `${title}. Arrow keys go back and forth.` },
+    make("figure", { tabindex: "0", "data-spans": spans, "aria-label": `${title}. Use the arrow keys to move through time.` },
       make("figcaption", { class: "keys" }, series.map(([label, values], nth) =>
         make("span", {}, make("span", { class: `line ${["", "second", "third"][nth]}` }), `${label} `, make("b", {}, values[at] == null ? "–" : show(values[at]))))),
       make("span", { class: "top" }, show(high)),
@@ -188,33 +188,33 @@ function charts() {
   const rate = name => told.load.map(span => span[name] / told.load_seconds);
   const times = name => told.load.map(span => span.write_times?.[name]);
   const errors = rate("errors");
-  chart("load", "Statements a second", [["reads", rate("reads")], ["writes", rate("writes")], ["errors", errors]], value => count(+digits(value).replace(/,/g, "")));
-  chart("times", "How long a write takes", [["half of them", times("median_micros")], ["99 of 100", times("p99_micros")]], time);
+  chart("load", "Statements per second", [["reads", rate("reads")], ["writes", rate("writes")], ["errors", errors]], value => count(+digits(value).replace(/,/g, "")));
+  chart("times", "Write latency", [["p50", times("median_micros")], ["p99", times("p99_micros")]], time);
 }
 
 function waits() {
   const leader = told.nodes.find(node => node.id === told.leader)?.report;
   const cell = (value, slow) => make("td", { class: `number${value > slow ? " warning" : ""}` },
     value == null ? "–" : rounded(time(value), `${exact(value)} µs`));
-  fill("waits", make("h2", {}, "What writes wait for"), make("table", {},
-    make("thead", {}, make("tr", {}, make("th", {}, ""), make("th", { class: "number" }, "log sync"),
-      make("th", { class: "number" }, "99 of 100"), make("th", { class: "number" }, "round trip to the leader"))),
+  fill("waits", make("h2", {}, "Disk and network latency"), make("table", {},
+    make("thead", {}, make("tr", {}, make("th", {}, ""), make("th", { class: "number" }, "log sync p50"),
+      make("th", { class: "number" }, "log sync p99"), make("th", { class: "number" }, "round trip to the leader"))),
     make("tbody", {}, told.nodes.map(({ id, report }) => make("tr", {}, make("td", {}, `Node ${id}`),
       cell(report?.syncs?.median_micros, 20000), cell(report?.syncs?.p99_micros, 100000),
-      id === told.leader ? make("td", { class: "number soft" }, "leads") : cell(leader?.round_trips.find(trip => trip.to === id)?.micros, 50000))))));
+      id === told.leader ? make("td", { class: "number soft" }, "leader") : cell(leader?.round_trips.find(trip => trip.to === id)?.micros, 50000))))));
 }
 
 function transactions() {
   const all = told.nodes.flatMap(node => (node.report?.transactions ?? []).map(open => ({ ...open, node: node.id })));
   all.sort((a, b) => b.waiting - a.waiting || b.seconds - a.seconds);
-  fill("transactions", make("h2", {}, "Long transactions"),
-    all.length === 0 && make("p", { class: "soft" }, "No transaction has been open for long."),
+  fill("transactions", make("h2", {}, "Long-running transactions"),
+    all.length === 0 && make("p", { class: "soft" }, "No long-running transactions."),
     make("ul", {}, all.map(open => make("li", { class: "open", "data-key": `${open.node}/${open.id}` },
-      make("div", {}, make("span", { class: "sql" }, open.sql || "(nothing was run yet)"),
+      make("div", {}, make("span", { class: "sql" }, open.sql || "(no statement yet)"),
         make("small", {}, make("br"), plain(open.client), " on ", plain(open.database), `, node ${open.node}`)),
       make("div", {}, `open for ${span(open.seconds)}`, make("small", { class: open.waiting > 0 && "warning" }, make("br"),
-        open.waiting > 0 ? `${many(open.waiting, "other")} wait${open.waiting === 1 ? "s" : ""} to write` : open.writes ? "holds the write lock" : "only reads")),
-      told.may_end ? make("button", { "data-end": JSON.stringify(open) }, "End it …") : make("span")))));
+        open.waiting > 0 ? `blocking ${many(open.waiting, "writer")}` : open.writes ? "holds the write lock" : "read-only")),
+      told.may_end ? make("button", { "data-end": JSON.stringify(open) }, "Roll back …") : make("span")))));
 }
 
 function care() {
@@ -224,11 +224,11 @@ function care() {
   const sum = name => reports.reduce((all, node) => all + node.report[name], 0), damaged = sum("damaged_pages");
   const first = certificates[0]?.report.certificate_seconds;
   const line = (name, text, level) => make("tr", {}, make("th", { scope: "row" }, name), make("td", { class: level }, text));
-  fill("care", make("h2", {}, "Backups, certificates, damage"), make("table", {}, make("tbody", {},
-    line("Last backup", backups.length === 0 ? "None since the nodes were started" : `${span(Math.min(...backups))} ago`),
-    line("Certificates", first == null ? "There are none: connections are not encrypted" : first <= 0 ? `That of node ${certificates[0].id} has expired`
+  fill("care", make("h2", {}, "Backups, certificates and integrity"), make("table", {}, make("tbody", {},
+    line("Last backup", backups.length === 0 ? "None since the nodes started" : `${span(Math.min(...backups))} ago`),
+    line("Certificates", first == null ? "None: connections are not encrypted" : first <= 0 ? `Expired on node ${certificates[0].id}`
       : `${span(first)} left, on node ${certificates[0].id}`, first == null ? null : first <= 0 ? "bad" : first < 14 * 86400 && "warning"),
-    line("Damaged pages", damaged === 0 ? "None found" : `${count(damaged)} found, ${count(sum("repaired_pages"))} mended`, damaged > sum("repaired_pages") && "bad"))));
+    line("Corrupt pages", damaged === 0 ? "None found" : `${count(damaged)} found, ${count(sum("repaired_pages"))} repaired`, damaged > sum("repaired_pages") && "bad"))));
 }
 
 function warnings() {
@@ -241,7 +241,7 @@ function warnings() {
       all.set(text, same).get(text).nodes.add(id);
     }
   const newest = [...all.values()].sort((a, b) => a.seconds_ago - b.seconds_ago).slice(0, 8);
-  fill("warnings", make("h2", {}, "Last warnings"),
+  fill("warnings", make("h2", {}, "Recent warnings"),
     newest.length === 0 && make("p", { class: "soft" }, told.may_end ? "No warnings." : "Only administrators can see warnings."),
     make("ul", {}, newest.map(({ nodes, seconds_ago, text, advice }) => make("li", {},
       make("p", {}, plain(text)), advice && make("p", { class: "soft" }, advice),
@@ -255,16 +255,16 @@ let opened = null, chosen = null, tables = [], wanted = "";
 
 function databases() {
   const found = told.databases.filter(({ name }) => name.toLowerCase().includes(wanted.toLowerCase()));
-  const filter = told.databases.length > 12 && make("input", { id: "wanted", type: "search", placeholder: `Find one of ${count(told.database_count)}`, "aria-label": "Find a database" });
+  const filter = told.databases.length > 12 && make("input", { id: "wanted", type: "search", placeholder: `Search ${count(told.databases.length)} databases`, "aria-label": "Find a database" });
   fill("databases", make("h2", {}, "Databases"), filter,
-    told.databases.length === 0 && make("p", { class: "soft" }, told.may_end ? "There is none yet. The first write makes it." : "There is no database that you may read."),
+    told.databases.length === 0 && make("p", { class: "soft" }, told.may_end ? "No databases yet. The first write creates one." : "You have no read permission on any database."),
     make("ul", { class: "names" }, found.map(({ name, bytes }) => make("li", { "data-key": name },
       make("button", { "data-open": name, "aria-expanded": String(opened === name) }, plain(name), make("span", { class: "soft" }, size(bytes))),
       opened === name && make("ul", {}, tables.map(({ table, kind, sql, note }) => make("li", {}, note
         ? make("small", { class: "soft" }, note)
         : make("button", { "data-table": table, title: sql }, plain(table), kind !== "table" && make("span", { class: "soft" }, kind)))))))),
-    found.length === 0 && told.databases.length > 0 && make("p", { class: "soft" }, "None has that in its name."),
-    told.database_count > told.databases.length && make("p", { class: "soft" }, `These are the largest ${count(told.databases.length)} of ${count(told.database_count)}.`));
+    found.length === 0 && told.databases.length > 0 && make("p", { class: "soft" }, "No matching databases."),
+    told.database_count > told.databases.length && make("p", { class: "soft" }, `Showing the largest ${count(told.databases.length)} of ${count(told.database_count)}.`));
   match(id("names"), make("datalist", { id: "names" }, told.databases.map(({ name }) => make("option", { value: name }))));
 }
 
@@ -287,7 +287,7 @@ async function open(name) {
     found = [{ note: failure.message }];
   }
   if (opened !== name) return;
-  tables = found.length ? found : [{ note: "It has no tables." }];
+  tables = found.length ? found : [{ note: "No tables." }];
   databases();
 }
 
@@ -304,8 +304,8 @@ async function run(database, sql, way, level, signal) {
     method: "POST", signal, body: JSON.stringify([sql]),
     headers: { "Content-Type": "application/json", ...isDots && { "X-Namespace": database } },
   });
-  if (response.status === 401) throw Error("You may not do that with this database.");
-  if (!response.ok) throw Error(await response.text() || `The node answers with status ${response.status}.`);
+  if (response.status === 401) throw Error("Permission denied for this database.");
+  if (!response.ok) throw Error(await response.text() || `The node returned HTTP status ${response.status}.`);
   const { answer, isCut } = await read(response, way === "query");
   const result = answer.results[0] ?? {};
   return { ...result, error: answer.error ?? result.error, isCut };
@@ -330,7 +330,7 @@ async function read(response, mayStop) {
         }
       }
     }
-    if (text.length > MOST) { reader.cancel(); throw Error("The answer is too large for this page."); }
+    if (text.length > MOST) { reader.cancel(); throw Error("The response is too large to display."); }
   }
   return { answer: parse(text), isCut: rows > ROWS };
 }
@@ -357,20 +357,20 @@ async function ask(way = "query") {
   running?.abort();
   const mine = running = new AbortController();
   id("run").textContent = "Stop";
-  fill("result", make("p", { class: "soft" }, "It runs …"));
+  fill("result", make("p", { class: "soft" }, "Running …"));
   const begun = performance.now(), isOld = told?.leader == null && way === "query";
   try {
     const result = await run(database, sql, way, isOld ? "none" : "weak", mine.signal);
     const took = time(Math.round(1000 * (performance.now() - begun)));
     if (result.error === "attempt to change database via query operation")
-      fill("result", make("p", {}, "This changes ", plain(database), ". Nothing was done yet."),
-        make("p", { class: "row" }, make("button", { class: "main", "data-run": "request" }, "Run it all the same")));
+      fill("result", make("p", {}, "This statement modifies ", plain(database), ". It has not run yet."),
+        make("p", { class: "row" }, make("button", { class: "main", "data-run": "request" }, "Confirm and run")));
     else if (result.error) fill("result", make("p", { class: "problem" }, result.error));
     else if (!result.columns) fill("result", make("p", { class: "good" }, `Done in ${took}. ${many(result.rows_affected ?? 0, "row")} changed.`));
     else {
       const rows = (result.values ?? []).slice(0, ROWS);
       fill("result", make("p", { class: "soft" }, result.isCut ? `The first ${ROWS} rows` : many(rows.length, "row"), ` in ${took}`,
-        isOld && `, as node ${told?.id} has them: there is no leader`),
+        isOld && `, read from node ${told?.id} and possibly stale: there is no leader`),
       make("div", { class: "scroll", tabindex: "0" }, make("table", {},
         make("thead", {}, make("tr", {}, result.columns.map((name, at) => make("th", { class: /^(number|bigint)$/.test(typeof rows[0]?.[at]) && "number" }, plain(name))))),
         make("tbody", {}, rows.map(row => make("tr", {}, row.map(value)))))));
@@ -395,14 +395,14 @@ function age() {
   const old = performance.now() - toldAt;
   document.body.classList.toggle("old", told != null && old > OLD);
   const from = told ? `Node ${told.id}` : "The node";
-  id("age").textContent = told && old <= OLD ? `${from}, now` : told ? `${span(old / 1000)} old: ${problem || `${from} does not answer`}` : problem || "Asking the node …";
+  id("age").textContent = told && old <= OLD ? `${from}, live` : told ? `${span(old / 1000)} old: ${problem || `${from} is not responding`}` : problem || "Loading …";
   if (told && old > OLD) icon("bad");
 }
 
 async function refresh() {
   try {
     const response = await fetch("/overview", { signal: AbortSignal.timeout(PATIENCE) });
-    if (!response.ok) throw Error(response.status === 401 ? "you are not logged in" : `the node answers with status ${response.status}`);
+    if (!response.ok) throw Error(response.status === 401 ? "you are not logged in" : `the node returned HTTP status ${response.status}`);
     const fresh = await response.json();
     earlier = new Map(told?.nodes.map(node => [node.id, node.lacks]));
     if (!told && fresh.databases.length > 0 && !fresh.databases.some(({ name }) => name === id("database").value)) choose(fresh.databases[0].name);
@@ -410,7 +410,7 @@ async function refresh() {
     show();
   } catch (failure) {
     problem = ["TypeError", "TimeoutError"].includes(failure.name) ? "" : failure.message;
-    if (!told) problem ||= "The node does not answer";
+    if (!told) problem ||= "The node is not responding";
   }
   age();
 }
@@ -437,7 +437,7 @@ document.addEventListener("click", ({ target }) => {
     ask();
   } else if (button.dataset.end) {
     ending = JSON.parse(button.dataset.end);
-    fill("ending-what", make("p", { class: "sql" }, ending.sql), make("p", {}, plain(ending.client), " has had it open for ", span(ending.seconds), "."));
+    fill("ending-what", make("p", { class: "sql" }, ending.sql), make("p", {}, plain(ending.client), " has kept this transaction open for ", span(ending.seconds), "."));
     id("ending").showModal();
   }
 });
@@ -450,7 +450,7 @@ id("ending-yes").addEventListener("click", async () => {
     return refresh();
   }
   fill("ending-what", make("p", { class: "sql" }, sql), make("p", { class: "problem" },
-    response.status === 401 ? "You may not end it." : response.text ? await response.text() : "The node does not answer."));
+    response.status === 401 ? "You do not have permission to roll back this transaction." : response.text ? await response.text() : "The node is not responding."));
 });
 id("ask").addEventListener("submit", event => { event.preventDefault(); running ? running.abort() : ask(); });
 id("database").addEventListener("input", () => { chosen = null; });

@@ -25,7 +25,7 @@ async fn readiness_and_liveness() {
         (
             "/readyz?exclude=disk&sync",
             503,
-            "[+]node ok\n[+]leader ok\n[-]sync this node is behind\n",
+            "[+]node ok\n[+]leader ok\n[-]sync this node has not applied all committed entries\n",
         ),
         ("/health", 503, r#"{"health":"false"}"#),
     ] {

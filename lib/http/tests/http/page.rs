@@ -85,7 +85,7 @@ async fn nodes_gather() {
     );
     assert_eq!(
         told["findings"][0]["text"],
-        "2 of 3 nodes, leader is 1, cannot lose another"
+        "2 of 3 nodes up, leader is node 1, no fault tolerance"
     );
     let nodes = told["nodes"].as_array().unwrap();
     let lacks: Vec<_> = nodes.iter().map(|node| node["lacks"].as_u64()).collect();

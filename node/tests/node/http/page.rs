@@ -29,7 +29,7 @@ async fn all_nodes_are_reported() {
     .await;
     assert_eq!(
         told["findings"],
-        json!([{ "level": "good", "text": "3 of 3 nodes, leader is 1, can lose 1", "advice": "" }])
+        json!([{ "level": "good", "text": "3 of 3 nodes up, leader is node 1, tolerates 1 failure", "advice": "" }])
     );
     assert_eq!(told["databases"][0]["name"], "default");
     for node in told["nodes"].as_array().unwrap() {
@@ -142,7 +142,7 @@ async fn statements_that_block_writers_are_shown() {
         let overview = eventually("three writers wait", async || shown(3).await).await;
         let (finding, report) = (&overview["findings"][0], &overview["nodes"][0]["report"]);
         assert_eq!(finding["level"], "warning");
-        assert_eq!(finding["text"], "A transaction keeps 3 others from writing");
+        assert_eq!(finding["text"], "A transaction is blocking 3 writers");
         assert_eq!(report["transactions"][0]["sql"], COUNT);
         let end = json!({ "node": 1, "transaction": report["transactions"][0]["id"] });
         assert_eq!(
