@@ -110,9 +110,9 @@ impl Certificates {
             connections: AtomicU64::new(0),
         };
         let days = certificates.days_left();
-        log::info!(days; "the node's certificate is valid for so many days");
+        log::info!(days; "the node's certificate expires in {days} days");
         if let Err(error) = certificates.credentials.check_address(address) {
-            log::warn!(address, error:%; "others will not believe this node's certificate when they call it by its address");
+            log::warn!(address, error:%; "the node's certificate is not valid for its address; verification by clients and peers will fail");
         }
         Ok(Some(Arc::new(certificates)))
     }
@@ -229,7 +229,7 @@ impl Certificates {
             self.look();
             let days = self.days_left();
             if days < EXPIRY_WARNING_DAYS && said != Some(days) {
-                log::warn!(days; "the node's certificate expires in so many days");
+                log::warn!(days; "the node's certificate expires in {days} days");
                 said = Some(days);
             }
         }
@@ -242,13 +242,13 @@ impl Certificates {
         let changed = self.credentials.refresh();
         let error = changed.as_ref().err().map(ToString::to_string);
         if let Some(error) = error.as_ref().filter(|_| *logged != error) {
-            log::warn!(error:%; "the node's new certificates cannot be used; it keeps the old ones");
+            log::warn!(error:%; "cannot load the node's new certificates; keeping the old ones");
         }
         *logged = error;
         let have_changed = matches!(changed, Ok(true));
         if have_changed {
             self.generation.fetch_add(1, Ordering::SeqCst);
-            log::info!("the node's certificates were read again");
+            log::info!("reloaded the node's certificates");
         }
         self.review(have_changed);
     }

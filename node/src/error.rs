@@ -30,20 +30,21 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The node's certificates cannot be used.
-    #[error("the node's certificates cannot be used: {0}")]
+    #[error("cannot load the node's certificates: {0}")]
     Certificates(#[from] ferrolite_tls::Error),
     /// The options are invalid or inconsistent.
     #[error("{0}")]
     Options(String),
     /// This path is not the data directory of a node.
-    #[error("{} is not the data directory of a node", .0.display())]
+    #[error("{} is not a node's data directory", .0.display())]
     NoDataDirectory(PathBuf),
     /// The data directory at this path never belonged to a cluster.
-    #[error("{} never held data of a cluster: nothing can be recovered from it", .0.display())]
+    #[error("cannot recover {}: it has never held cluster data", .0.display())]
     NothingToRecover(PathBuf),
     /// The data directory was [recovered](crate::recovery::reconfigure) for other nodes.
     #[error(
-        "{} was recovered for the nodes {members:?}, and node {id} is none of them: have it join with an empty directory",
+        "{} was recovered for nodes {members:?}, which do not include node {id}; start this node with an empty \
+         directory and --join",
         .directory.display()
     )]
     NoSuccessor {
@@ -55,10 +56,10 @@ pub enum Error {
         members: Vec<u64>,
     },
     /// The files of a dqlite server cannot be read, or the server is running.
-    #[error("the files of a dqlite server cannot be taken over, and nothing was changed: {0}")]
+    #[error("cannot migrate the dqlite server's files (nothing was changed): {0}")]
     Dqlite(#[from] ferrolite_dqlite_files::Error),
     /// The data of a dqlite server cannot be migrated in its current state.
-    #[error("the dqlite server in {} is not taken over, and nothing was changed: {reason}", .from.display())]
+    #[error("cannot migrate the dqlite server in {} (nothing was changed): {reason}", .from.display())]
     NotTakenOver {
         /// The server's directory.
         from: PathBuf,
@@ -66,7 +67,7 @@ pub enum Error {
         reason: String,
     },
     /// The operating system provides no random numbers.
-    #[error("the system gives no random numbers: {0}")]
+    #[error("cannot get random numbers from the operating system: {0}")]
     NoRandomNumbers(String),
     /// The node was stopped because its data conflicts with its cluster's, and refuses to start on that data again.
     #[error("{0}")]
@@ -97,7 +98,7 @@ pub enum Error {
     #[error(transparent)]
     BackupConflict(#[from] Box<ferrolite_backup::Conflict>),
     /// The backup does not yield a valid database.
-    #[error("the backup cannot be restored: {0}")]
+    #[error("cannot restore the backup: {0}")]
     Unsound(&'static str),
     /// No snapshot can be sent now, because the log is corrupt.
     #[error("no anchor found at or before entry {done}; the log is damaged")]
@@ -106,11 +107,12 @@ pub enum Error {
         done: u64,
     },
     /// Leadership was lost; whether the request took effect is unknown.
-    #[error("leadership was lost before a quorum confirmed it; whether it took effect is unknown")]
+    #[error("leadership was lost before a quorum confirmed the request; its outcome is unknown")]
     LeadershipLost,
     /// A node that was to become a voter does not respond.
     #[error(
-        "node {id} does not answer at {address}, so it gets no vote: start it there, or remove it (ferrolite cluster remove {id})"
+        "cannot promote node {id} to voter: it does not respond at {address}; start it, or remove it (ferrolite \
+         cluster remove {id})"
     )]
     Silent {
         /// The node's id.
@@ -119,26 +121,26 @@ pub enum Error {
         address: String,
     },
     /// Leadership was not transferred to the target in time.
-    #[error("leadership was not taken over in time")]
+    #[error("leadership transfer timed out")]
     TransferFailed,
     /// The node has stopped, possibly while the request was in progress.
     #[error("the node has stopped")]
     Stopped,
     /// An internal invariant is violated. The node stops, because continuing could lose data.
-    #[error("this is a bug of Ferrolite, please report it: {0}")]
+    #[error("internal error, please report this bug: {0}")]
     Bug(&'static str),
 }
 
 fn hint(source: &std::io::Error) -> &'static str {
     match source.kind() {
         std::io::ErrorKind::AddrInUse => {
-            "; another program, perhaps another node, listens there: stop it or choose another address"
+            "; another process, possibly another node, is using this address: stop it or choose another address"
         }
         std::io::ErrorKind::AddrNotAvailable => {
-            "; this machine does not have that address: if others reach the node there all the same, say where to listen, for example \
-             --listen 0.0.0.0:9001"
+            "; this machine does not have that address: if the node is behind NAT or a proxy, set the listen address \
+             separately, for example --listen 0.0.0.0:9001"
         }
-        std::io::ErrorKind::PermissionDenied => "; ports below 1024 need privileges",
+        std::io::ErrorKind::PermissionDenied => "; ports below 1024 require privileges",
         _ => "",
     }
 }

@@ -91,7 +91,7 @@ impl PeerMessage {
         match frame.first() {
             Some(&PAGE) => PageMessage::decode(frame)
                 .map(Self::Page)
-                .ok_or_else(|| "malformed message about a page".to_owned()),
+                .ok_or_else(|| "malformed page message".to_owned()),
             Some(&FRESHNESS) => FreshnessMessage::decode(&frame)
                 .map(Self::Freshness)
                 .ok_or_else(|| "malformed freshness message".to_owned()),
@@ -100,7 +100,7 @@ impl PeerMessage {
                 .ok_or_else(|| "malformed history message".to_owned()),
             _ => match codec::decode_shared(frame) {
                 Ok(message) if message.from == from => Ok(Self::Consensus(message)),
-                Ok(message) => Err(format!("it spoke for node {}", message.from)),
+                Ok(message) => Err(format!("it claimed to be node {}", message.from)),
                 Err(error) => Err(format!("malformed message: {error}")),
             },
         }

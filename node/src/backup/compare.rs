@@ -60,9 +60,9 @@ impl fmt::Display for Fork {
                 f,
                 "a copy of this node's data directory uploaded log entry {index}"
             ),
-            Self::Ambiguous => {
-                f.write_str("the log no longer shows which history of the backup is this cluster's")
-            }
+            Self::Ambiguous => f.write_str(
+                "cannot determine from the log which backup history belongs to this cluster",
+            ),
         }
     }
 }

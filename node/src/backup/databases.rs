@@ -178,7 +178,7 @@ impl Shipper {
             Ok(piece) => self.put(leading, piece).await,
             Err(error) => return self.abandon(&error),
         }
-        log::info!(index = snapshot.index, base = snapshot.base, bytes = offset; "the backup has a snapshot");
+        log::info!(index = snapshot.index, base = snapshot.base, bytes = offset; "uploaded a snapshot to the backup");
         Some((snapshot, offset))
     }
 

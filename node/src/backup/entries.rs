@@ -72,7 +72,7 @@ impl Shipper {
                 log::warn!(
                     from = chain.through.saturating_add(1),
                     to = before;
-                    "entries left the log before they were backed up; the backup continues with a snapshot"
+                    "log entries were removed before they were backed up; the backup continues with a snapshot"
                 );
             }
             chain.through = before;

@@ -102,7 +102,7 @@ impl Progress {
             doing.last_success = Some(now);
             if doing.trouble.take().is_some() {
                 doing.logged.clear();
-                log::info!(to:% = self.place; "the backup goes on");
+                log::info!(to:% = self.place; "the backup has resumed");
             }
         });
     }
@@ -113,7 +113,7 @@ impl Progress {
         self.change(|doing| {
             doing.failures += 1;
             if doing.logged.len() < MAX_REASONS && doing.logged.insert(reason.clone()) {
-                log::warn!(to:% = self.place, reason:%; "the backup waits, and tries again");
+                log::warn!(to:% = self.place, reason:%; "the backup failed; retrying");
             }
             doing.trouble = Some(reason);
         });

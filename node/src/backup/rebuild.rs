@@ -93,7 +93,9 @@ impl Rebuild {
 
     fn write(&mut self, data: Bytes, done: bool) -> Result<ChunkWritten, Error> {
         let meta = self.meta.clone();
-        let meta = meta.ok_or(Error::Bug("a part of a snapshot that was not begun"))?;
+        let meta = meta.ok_or(Error::Bug(
+            "snapshot part without a preceding snapshot start",
+        ))?;
         let offset = self.offset;
         self.offset += data.len() as u64;
         self.snapshots.write(&Write {
@@ -109,16 +111,14 @@ impl Rebuild {
     pub(crate) fn snapshot_part(&mut self, part: Bytes) -> Result<(), Error> {
         match self.write(part, false)? {
             ChunkWritten::Kept { .. } => Ok(()),
-            _ => Err(Error::Unsound(
-                "the parts of a snapshot do not fit together",
-            )),
+            _ => Err(Error::Unsound("snapshot parts are inconsistent")),
         }
     }
 
     /// Completes and installs the snapshot.
     pub(crate) fn end_snapshot(&mut self, end: &End) -> Result<(), Error> {
         let ChunkWritten::Ready { install, .. } = self.write(last_chunk(end.newest), true)? else {
-            return Err(Error::Unsound("a snapshot is not complete"));
+            return Err(Error::Unsound("incomplete snapshot"));
         };
         self.last = Some((end.newest, end.time));
         install.finish(&self.store)
@@ -250,7 +250,7 @@ impl Rebuilt {
     pub fn take(&self, database: &str, to: &Path) -> Result<(), Error> {
         let from = self.file(database)?;
         let failed = |source| Error::Io {
-            what: format!("putting {database} into {}", to.display()),
+            what: format!("moving {database} to {}", to.display()),
             source,
         };
         let directory = match to.parent() {

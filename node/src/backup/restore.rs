@@ -133,7 +133,7 @@ impl Backup {
                 Err(error) => return Err(error),
             };
             let archive = archive.to_mut();
-            archive.lose(&unfit.ok_or(Error::Bug("a plan without a snapshot"))?);
+            archive.lose(&unfit.ok_or(Error::Bug("restore plan has no snapshot"))?);
         }
     }
 }
@@ -168,7 +168,7 @@ impl Backup {
     pub(super) fn archive(&self, cluster: Cluster) -> Result<&Archive, Error> {
         let archive = self.catalogue.cluster(cluster);
         archive
-            .ok_or_else(|| Error::Options(format!("the backup has nothing of cluster {cluster}")))
+            .ok_or_else(|| Error::Options(format!("the backup has no data for cluster {cluster}")))
     }
 
     /// Converts a time to a log index if the backup's clock was stepped.
@@ -219,9 +219,7 @@ impl Backup {
                     only,
                 )?);
             }
-            let rebuild = rebuild
-                .as_mut()
-                .ok_or(Error::Bug("nothing to restore into"))?;
+            let rebuild = rebuild.as_mut().ok_or(Error::Bug("no restore target"))?;
             rebuild.begin_snapshot(end, &summary)?;
             let parts = end.all_parts().map(Name::Part);
             self.fetch(archive, parts, |name, object| {
@@ -234,7 +232,7 @@ impl Backup {
             .await?;
             rebuild.end_snapshot(end)?;
         }
-        let mut rebuild = rebuild.ok_or(Error::Bug("a plan without a snapshot"))?;
+        let mut rebuild = rebuild.ok_or(Error::Bug("restore plan has no snapshot"))?;
         let mut earliest: Option<Conflict> = None;
         let log = archive
             .log_to_check(plan, linked)

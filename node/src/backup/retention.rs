@@ -71,7 +71,7 @@ impl Shipper {
                 Ok(Err(error)) => error.to_string(),
                 Err(elapsed) => elapsed.to_string(),
             };
-            log::warn!(error = reason; "what is too old stays in the backup for now");
+            log::warn!(error = reason; "cannot delete expired backup objects");
             return;
         }
     }

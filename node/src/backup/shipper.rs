@@ -168,7 +168,7 @@ impl Shipper {
                     .map(|times| times.write(store.directory()))
             };
             if let Ok(Some(Err(error))) = self.handle.workers.run(write).await {
-                log::debug!(error:%; "the times of the newest entries are not written down");
+                log::debug!(error:%; "cannot save the commit times of the newest entries");
             }
         }
     }
@@ -303,7 +303,7 @@ impl Shipper {
                     return done;
                 }
                 Ok(Err(error)) => self.progress.failed(&error),
-                Err(_) => self.progress.failed(&"the bucket does not answer"),
+                Err(_) => self.progress.failed(&"the object store did not respond"),
             }
             tokio::time::sleep(pause).await;
             pause = longest.min(pause * 2);

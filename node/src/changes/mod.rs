@@ -141,7 +141,7 @@ impl Feed {
     pub(crate) async fn next(&mut self) -> Result<FeedItem, Failure> {
         loop {
             if self.handle.journal.is_ending() {
-                let message = "this node stops: go on with another";
+                let message = "this node is shutting down; use another node";
                 return Err(Failure::new(ErrorCode::BUSY, message));
             }
             let applied = *self.progress.borrow_and_update();
@@ -227,14 +227,14 @@ fn leaderless() -> Failure {
 fn unread(name: &str, reason: &ReadError) -> Failure {
     let message = match reason {
         ReadError::Off => format!(
-            "the changes of {name:?} are not kept here: they are from now on if you begin without a position"
+            "change capture is not enabled for {name:?} on this node; subscribe without a position to enable it"
         ),
         ReadError::Gone(first) => format!(
             "this node no longer keeps all changes of {name:?} since that position; export the database again, or resume from the oldest available position, {first}"
         ),
         ReadError::Failed(error) => {
-            log::error!(database = name, error:%; "the journal of changes cannot be read");
-            format!("the changes of {name:?} cannot be read here: {error}")
+            log::error!(database = name, error:%; "cannot read the change journal");
+            format!("cannot read the changes of {name:?} on this node: {error}")
         }
     };
     Failure::new(ErrorCode::RANGE_CHANGES, message)
@@ -262,7 +262,7 @@ async fn keep(handle: &Handle, name: &str, may: bool) -> Result<(), Failure> {
         return Err(Failure::new(
             ErrorCode::AUTH,
             format!(
-                "not authorized: the changes of {name:?} are not kept so far, and only who may write to it can have that begun"
+                "not authorized: change capture is not enabled for {name:?}, and enabling it requires write access"
             ),
         ));
     }
@@ -277,7 +277,7 @@ async fn keep(handle: &Handle, name: &str, may: bool) -> Result<(), Failure> {
 /// Enables capture for a database that need not exist yet.
 async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
     if name.starts_with("ferrolite.") {
-        let message = format!("{name:?} belongs to the cluster, and its changes are not told");
+        let message = format!("{name:?} is a system database and has no change feed");
         return Err(Failure::new(ErrorCode::MISUSE, message));
     }
     let mut switch = switch(handle);
@@ -298,7 +298,7 @@ async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
     tokio::time::timeout(WAIT_TIMEOUT, begun)
         .await
         .unwrap_or_else(|_| {
-            let message = "this node cannot keep changes now; its log says why";
+            let message = "this node cannot capture changes at the moment; see its log";
             Err(Failure::new(ErrorCode::RANGE_CHANGES, message))
         })
 }

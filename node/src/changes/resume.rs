@@ -41,7 +41,7 @@ pub(super) async fn check(handle: &Handle, from: FullPosition) -> Result<(), Fai
         (UNKNOWN, false) => return Err(not_reached(handle, from)),
         (_, true) => format!("another cluster (this one is {cluster:08x})"),
         (_, false) => {
-            "another history of this cluster (a machine was cloned, or a disk was put back)"
+            "another history of this cluster (a machine was cloned, or a disk image was restored)"
                 .to_owned()
         }
     };

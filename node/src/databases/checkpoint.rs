@@ -197,7 +197,7 @@ impl Checkpointer {
             Ok(outcome) => {
                 self.store.note_owed();
                 if self.store.is_stalled.swap(false, Ordering::Relaxed) {
-                    log::info!("there is room on the disk for the database files again");
+                    log::info!("disk space is available again for the database files");
                 }
                 if let Some(outcome) = outcome {
                     replica.send(outcome);
@@ -206,7 +206,7 @@ impl Checkpointer {
             }
             Err(error) if error.is_full() => {
                 if !self.store.is_stalled.swap(true, Ordering::Relaxed) {
-                    log::error!(error:%; "waiting for room on the disk for the database files");
+                    log::error!(error:%; "waiting for disk space for the database files");
                 }
                 if self.store.capacity.is_tight() {
                     self.following.evict(&self.store, &self.registry);
@@ -219,7 +219,7 @@ impl Checkpointer {
                 self.job = Some(job);
                 if replica.has_stopped() {
                     log::warn!(
-                        "there is no room to write all into the database files; the next start goes on with that"
+                        "not enough disk space to finish the checkpoint; it resumes at the next start"
                     );
                     return Next::End;
                 }
@@ -228,7 +228,7 @@ impl Checkpointer {
             Err(error) => {
                 log::error!(
                     error:%;
-                    "the database files cannot be written; this node takes no further part"
+                    "cannot write the database files; this node has halted"
                 );
                 replica.send(Outcome::Failed(error.to_string()));
                 Next::End
@@ -276,7 +276,7 @@ fn work(
             match store.examine(done) {
                 // The page will be repaired, and the databases checked again.
                 Err(error) if error.is_rot() => {
-                    log::error!(error:%; "the databases of the snapshot are not sound yet");
+                    log::error!(error:%; "the snapshot's databases are not consistent yet");
                 }
                 examined => examined?,
             }
@@ -350,7 +350,7 @@ fn work(
 fn begin(store: &Store, to: Index) -> Result<(), Error> {
     let may = store.begin(to)?;
     may.then_some(())
-        .ok_or(Error::Bug("the log lacks entries that are applied"))
+        .ok_or(Error::Bug("applied entries are missing from the log"))
 }
 
 /// Reports how much of the log the files need in their current state, or `None` if that cannot be determined.
@@ -359,7 +359,7 @@ fn retain(store: &Store) -> Option<Outcome> {
     match kept_from(store, done) {
         Ok(keep) => Some(Outcome::Retained { done, keep }),
         Err(error) => {
-            log::warn!(error:%; "it cannot be told how much of the log is needed");
+            log::warn!(error:%; "cannot determine which log entries to retain");
             None
         }
     }

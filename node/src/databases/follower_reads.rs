@@ -327,7 +327,7 @@ impl FollowerReads {
             state.databases.extract_if(.., idle).collect()
         };
         for (name, database) in idle {
-            log::debug!(database = name; "nobody reads here any more; the database is closed");
+            log::debug!(database = name; "closing a database that has no stale readers");
             database.live.close();
         }
     }

@@ -134,7 +134,7 @@ impl Freshness {
         let mut state = self.state.lock();
         let asked = state.asked.iter().position(|(asked, _)| *asked == number);
         let Some((_, at)) = asked.and_then(|place| state.asked.remove(place)) else {
-            log::debug!(number; "an answer to what nobody has asked, or not lately");
+            log::debug!(number; "ignoring a response to an unknown or expired freshness request");
             return;
         };
         state.note(at, commit);

@@ -102,7 +102,7 @@ impl Idle {
                 .registry
                 .if_unused(&name, || store.remove_if_blank(&name));
             if let Err(error) = removed {
-                log::warn!(database = name, error:%; "the file of a database without content stays");
+                log::warn!(database = name, error:%; "cannot remove the file of an empty database");
             }
         }
     }

@@ -134,7 +134,7 @@ impl LiveDatabase {
             let mut unwritten = self.unwritten.lock();
             debug_assert!(
                 number <= self.observable() && last.frame > unwritten.committed.frame,
-                "transaction {number} was committed before its time"
+                "transaction {number} was committed prematurely"
             );
             unwritten.committed = last;
             unwritten.pending.push_back(Pending {
@@ -218,7 +218,7 @@ impl LiveDatabase {
     ) -> Result<bool, ferrolite_sql::Error> {
         debug_assert!(
             self.is_settled(),
-            "transactions of {} are on their way to a quorum",
+            "transactions of {} are still waiting for a quorum",
             self.name
         );
         let over = self.sql.restart_wal(lock)?;

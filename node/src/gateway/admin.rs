@@ -114,7 +114,7 @@ impl Connection {
             changed = self.context.handle.change(change) => Ok(changed?),
             () = client_cancelled(&self.interrupts) => Err(Failure::new(
                 ErrorCode::INTERRUPT,
-                "interrupted; what was begun of the change stays",
+                "interrupted; completed steps of the membership change remain in effect",
             )),
         }
     }
@@ -126,7 +126,7 @@ impl Connection {
         if handle.status().leads {
             let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, handle.confirm()).await;
             if !matches!(confirmed, Ok(Ok(()))) {
-                log::debug!(confirmed:?; "the members are told by a node that may not lead any more");
+                log::debug!(confirmed:?; "listing members without confirmed leadership");
             }
         }
         let status = handle.status();
@@ -229,7 +229,7 @@ impl Connection {
                     return Ok(());
                 }
                 let database = self.database(db)?;
-                let what = format!("read the database {:?} any more", database.name);
+                let what = format!("read the database {:?} any longer", database.name);
                 Err(self.access.refusal(&what).closing())
             }
             Need::Named(name, level) => self.allow_named(request, name, level).await,
@@ -239,7 +239,7 @@ impl Connection {
                 self.allow_named(request, name, Level::Admin).await
             }
             Need::Status if self.access.rights("").await.status => Ok(()),
-            Need::Status => Err(self.access.refusal("see how the cluster is")),
+            Need::Status => Err(self.access.refusal("view the cluster status")),
             Need::Cluster if self.access.rights("").await.cluster => Ok(()),
             Need::Cluster => Err(self.access.refusal("change the cluster")),
         }
@@ -380,10 +380,13 @@ pub(super) async fn client_cancelled(interrupts: &Interrupts) {
 
 fn check_member(id: u64, address: &str) -> Result<(), Failure> {
     if id == 0 {
-        return Err(Failure::new(ErrorCode::MISUSE, "a node's id cannot be 0"));
+        return Err(Failure::new(ErrorCode::MISUSE, "node id must not be 0"));
     }
     if address.is_empty() {
-        return Err(Failure::new(ErrorCode::MISUSE, "a node needs an address"));
+        return Err(Failure::new(
+            ErrorCode::MISUSE,
+            "node address must not be empty",
+        ));
     }
     Ok(())
 }

@@ -68,7 +68,8 @@ impl Connection {
                     log::warn!(
                         limit_ms = for_writers.as_millis(),
                         database = name;
-                        "a client was silent for too long in a transaction while others waited to write; it is rolled back and the connection closed"
+                        "a client was idle for too long in a transaction that blocked other writers; rolling back and \
+                         closing the connection"
                     );
                     return;
                 }
@@ -79,7 +80,7 @@ impl Connection {
         }
         log::warn!(
             limit_ms = limit.as_millis();
-            "a client left a transaction open for too long; it is rolled back and the connection closed"
+            "a client left a transaction open for too long; rolling back and closing the connection"
         );
     }
 

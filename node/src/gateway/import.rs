@@ -10,7 +10,7 @@ use crate::sessions::import::FileInfo;
 pub(super) use crate::sessions::import::{Import, ImportPreparation};
 
 fn no_import() -> Failure {
-    Failure::new(ErrorCode::MISUSE, "no import is under way")
+    Failure::new(ErrorCode::MISUSE, "no import is in progress")
 }
 
 impl Connection {

@@ -63,7 +63,7 @@ pub(crate) async fn serve(
     socket: Socket,
     caller: Caller,
 ) {
-    log::debug!(caller:%; "a client has connected");
+    log::debug!(caller:%; "client connected");
     let _present = context.handle.store.counters.dqlite.enter();
     let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
     let mut watch = connection.watch(None);
@@ -80,7 +80,7 @@ pub(crate) async fn serve(
             never = inbox.watch() => match never {},
         };
         if let Err(reason) = answered {
-            log::debug!(reason:%; "a client connection ends");
+            log::debug!(reason:%; "client connection closed");
             break;
         }
     }
@@ -105,7 +105,7 @@ pub(crate) async fn turn_away(
             break;
         };
         if let Err(reason) = connection.answer(message, &mut watch).await {
-            log::debug!(reason:%; "a client was turned away");
+            log::debug!(reason:%; "rejected a client");
             break;
         }
     }
@@ -190,7 +190,7 @@ impl Connection {
         tokio::select! {
             biased;
             flushed = self.out.flush() => flushed.map_err(|error| error.to_string())?,
-            () = watch.fires() => return Err("the client has no access, and does not read".to_owned()),
+            () = watch.fires() => return Err("the client is not authorized and is not reading responses".to_owned()),
         }
         let Some(failure) = end else {
             if !is_statement {

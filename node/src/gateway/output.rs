@@ -90,5 +90,9 @@ impl BatchSink for Output {
 }
 
 pub(super) fn gone(error: &std::io::Error) -> Failure {
-    Failure::new(ErrorCode::IOERR, format!("the client is gone: {error}")).closing()
+    Failure::new(
+        ErrorCode::IOERR,
+        format!("the client disconnected: {error}"),
+    )
+    .closing()
 }

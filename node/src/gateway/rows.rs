@@ -123,5 +123,5 @@ fn push_row<'a>(
 }
 
 fn too_big(error: &ferrolite_wire::WireError) -> Error {
-    Error::Refused(format!("the row cannot be sent: {error}"))
+    Error::Refused(format!("cannot send the row: {error}"))
 }

@@ -293,14 +293,14 @@ impl Decoder {
     ) -> Vec<String> {
         self.put_fingerprints(since);
         for name in self.followed.difference(&names) {
-            log::info!(database = name; "stopped keeping the changes of a database");
+            log::info!(database = name; "stopped capturing changes for a database");
             self.tracked.remove(name);
             put(&mut self.records, Kind::Off, since, name, b"");
             segment_set.switch(name, None);
         }
         let added: Vec<String> = names.difference(&self.followed).cloned().collect();
         for name in &added {
-            log::info!(database = name, index = since; "keeping the changes of a database");
+            log::info!(database = name, index = since; "capturing changes for a database");
             put(&mut self.records, Kind::On, since, name, b"");
             segment_set.switch(name, Some(since));
         }

@@ -89,7 +89,7 @@ impl Journal {
     pub(crate) fn open(store: &Store, limits: Limits) -> Result<Arc<Self>, Error> {
         let segment_set = SegmentSet::new(store.space.part(DIRECTORY)?, limits, now);
         if let Err(error) = segment_set.open() {
-            log::warn!(error:%; "the journal of changes cannot be used, and begins anew");
+            log::warn!(error:%; "the change journal is unusable; starting a new one");
             segment_set.forget();
         }
         let is_known = store.files.known(SWITCH)?.is_some() || segment_set.kept().is_some();
@@ -191,7 +191,8 @@ impl Journal {
                 writer.idle_through = 0;
                 self.segment_set.forget();
                 if !std::mem::replace(&mut writer.has_failed, true) {
-                    log::error!(error:%; "the journal of changes is given up, and begun anew later; those who follow a database here are told");
+                    log::error!(error:%; "discarded the change journal after an error; subscribers are notified, and a new journal is \
+                     started later");
                 }
             }
         }
@@ -247,7 +248,7 @@ impl Writer {
 }
 
 fn unwritten(error: std::io::Error) -> Error {
-    Error::io("writing the journal of changes", error)
+    Error::io("writing the change journal", error)
 }
 
 /// The Unix time in microseconds.

@@ -290,7 +290,7 @@ impl Tracked {
             }
         }
         let file = store.files.known(&self.name)?;
-        let file = file.ok_or(Error::Bug("the file of a database that has pages is gone"))?;
+        let file = file.ok_or(Error::Bug("the file of a non-empty database is missing"))?;
         Ok(file.read_page(number)?.bytes.into())
     }
 }

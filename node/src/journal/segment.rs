@@ -114,14 +114,14 @@ fn take(bytes: &mut Bytes) -> io::Result<Option<Record>> {
     }
     let mut record = prefix.split_to(len);
     if len < MIN_RECORD_BYTES || crc32fast::hash(&record) != crc {
-        return Err(damaged("a record of the journal is damaged"));
+        return Err(damaged("a journal record is damaged"));
     }
     let kind = Kind::of(record.get_u8());
-    let kind = kind.ok_or_else(|| damaged("a record of the journal is of an unknown kind"))?;
+    let kind = kind.ok_or_else(|| damaged("a journal record has an unknown type"))?;
     let name_len = usize::from(record.get_u8());
     let index = record.get_u64_le();
     if record.len() < name_len {
-        return Err(damaged("a record of the journal is too short"));
+        return Err(damaged("a journal record is too short"));
     }
     let name = record.split_to(name_len);
     *bytes = prefix;
@@ -184,7 +184,7 @@ impl Segment {
         header.advance(MAGIC.len());
         let version = header.get_u32_le();
         if !is_known || !matches!(version, OLDEST_VERSION..=VERSION) {
-            return Err(damaged("it is of another version"));
+            return Err(damaged("unsupported format version"));
         }
         let crc = header.get_u32_le();
         if crc32fast::hash(header) != crc {

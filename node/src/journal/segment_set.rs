@@ -221,7 +221,7 @@ impl SegmentSet {
             files.try_for_each(|name| self.directory.remove(&name))
         });
         if let Err(error) = cleared {
-            log::warn!(error:%; "files of the journal of changes stay behind");
+            log::warn!(error:%; "cannot remove change journal files");
         }
     }
 
@@ -364,7 +364,7 @@ impl SegmentSet {
             let records = segment.read(at)?;
             let Some((_, next)) = records.last() else {
                 if at < len {
-                    return Err(damaged("a record of the journal is incomplete").into());
+                    return Err(damaged("a journal record is incomplete").into());
                 }
                 let Some((following, base)) = following else {
                     cursor.place = Some((number, at));
@@ -377,7 +377,7 @@ impl SegmentSet {
                 let is_short =
                     segment.is_current_version() && (1..base).contains(&cursor.fingerprint.0);
                 if following != number + 1 || is_short {
-                    return Err(damaged("a file of the journal is missing or truncated").into());
+                    return Err(damaged("a journal file is missing or truncated").into());
                 }
                 cursor.place = Some((following, Segment::begin()));
                 continue;

@@ -95,7 +95,7 @@ impl Transactions {
         log::warn!(
             client = client.name(),
             database = client.database.as_str();
-            "a transaction is ended, as somebody has asked who may"
+            "terminating a transaction at an operator's request"
         );
         (client.end)();
         true
@@ -152,7 +152,7 @@ impl Client {
     }
 
     pub(crate) fn name(&self) -> &str {
-        self.name.get().map_or("a client over HTTP", String::as_str)
+        self.name.get().map_or("an HTTP client", String::as_str)
     }
 }
 

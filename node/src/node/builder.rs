@@ -234,24 +234,24 @@ impl NodeBuilder {
     /// Rejects invalid configurations.
     pub(super) fn check(&self) -> Result<(), Error> {
         if self.id == 0 {
-            return Err(Error::Options("a node's id cannot be 0".to_owned()));
+            return Err(Error::Options("node id must not be 0".to_owned()));
         }
         if self.tls_optional && self.certificates.is_none() {
             return Err(Error::Options(
-                "TLS is optional only where there are certificates to speak it with".to_owned(),
+                "optional TLS requires a certificate".to_owned(),
             ));
         }
         let address = &self.address;
         let is_name = !self.listeners.is_empty();
         if is_written_as_zeros(address) || !is_name && is_unspecified(address) {
             return Err(Error::Options(format!(
-                "{address} means every address of whoever uses it, so that clients and other nodes would look for this node on their \
-                 own machines: give the address by which they reach this one, and listen on {address} beside it (--listen {address})"
+                "{address} is a wildcard address, which clients and other nodes cannot connect to: advertise an \
+                 address at which they can reach this node, and add --listen {address}"
             )));
         }
         if is_name && self.dial.is_none() && address.ends_with(":0") {
             return Err(Error::Options(format!(
-                "nobody reaches this node at {address}: the system chooses a port where a node listens, not where others look for it"
+                "cannot advertise {address}: port 0 is valid only as a listen address"
             )));
         }
         Ok(())

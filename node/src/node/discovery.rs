@@ -82,7 +82,7 @@ impl Discovery {
             let clients = self.clients.clone();
             asking.spawn(async move {
                 let answer = timeout(ANSWER_TIMEOUT, ask(clients, &server)).await;
-                let answer = answer.unwrap_or_else(|_| Err("no answer in time".to_owned()));
+                let answer = answer.unwrap_or_else(|_| Err("timed out".to_owned()));
                 answer.unwrap_or_else(|error| Answer::Unknown(format!("{server}: {error}")))
             });
         }

@@ -72,8 +72,9 @@ pub(super) async fn admit(
         return Ok(Some(Accepted {
             socket: Socket::new(stream),
             caller,
-            refusal: (!is_welcome)
-                .then_some("this port speaks TLS, and clear text came: connect with certificates"),
+            refusal: (!is_welcome).then_some(
+                "this port requires TLS, but received plaintext: connect with certificates",
+            ),
             standing: None,
         }));
     }
@@ -102,7 +103,7 @@ pub(super) async fn admit(
         .is_some_and(|certificate| certificate.until < SystemTime::now());
     let end = move || {
         if let Some(task) = task.get() {
-            log::info!("a connection ends: its certificate is trusted no more");
+            log::info!("closing a connection: its certificate is no longer trusted");
             task.abort();
         }
     };
@@ -134,7 +135,7 @@ impl Accepted {
         let demanded = certificates.is_some_and(|certificates| certificates.are_required());
         self.refusal.or_else(|| {
             (demanded && !self.caller.may_be_node && !self.caller.is_local)
-                .then_some("nodes have to show a node's certificate here")
+                .then_some("peers must present a node certificate")
         })
     }
 }

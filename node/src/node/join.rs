@@ -119,8 +119,8 @@ impl Joining {
         if known.is_some_and(|known| known.role == Role::Voter) {
             // This id may have voted, and this directory has no record of the vote, so it must not vote again.
             return Err(self.refused(format!(
-                "node {id} is a voter of that cluster already, and this data directory is not the one it had; \
-                 remove it first (ferrolite cluster remove {id}), or join under another id",
+                "node {id} is already a voter in that cluster with a different data directory; remove it first \
+                 (ferrolite cluster remove {id}), or join with another id",
                 id = self.id
             )));
         }
@@ -129,7 +129,7 @@ impl Joining {
             .find(|m| m.address == self.address && m.id != self.id)
         {
             return Err(self.refused(format!(
-                "address {} belongs to node {} already",
+                "address {} already belongs to node {}",
                 self.address, other.id
             )));
         }
@@ -180,7 +180,7 @@ impl Joining {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                log::info!("this node is a member, and will get its role later");
+                log::info!("joined the cluster; this node's role will be assigned later");
                 return Ok(());
             }
             tokio::time::sleep(ROLE_POLL_INTERVAL).await;

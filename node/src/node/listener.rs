@@ -107,7 +107,7 @@ pub(super) async fn listen(acceptor: Acceptor, protocols: Protocols, services: S
             Ok(stream) => stream,
             Err(error) => {
                 if failures.is_due() {
-                    log::warn!(error:%; "accepting a connection failed");
+                    log::warn!(error:%; "cannot accept a connection");
                 }
                 if !(is_out_of_descriptors(&error) && spare.take().is_some()) {
                     tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
@@ -126,7 +126,7 @@ pub(super) async fn listen(acceptor: Acceptor, protocols: Protocols, services: S
             (limit, _) => {
                 let reason = limit.map_or_else(too_many_clients, too_few_descriptors);
                 if rejections.is_due() {
-                    log::warn!(reason:%; "clients are turned away");
+                    log::warn!(reason:%; "rejecting client connections");
                 }
                 let Ok(standing) = Arc::clone(&services.limits.rejecting).acquire_owned().await
                 else {
@@ -176,14 +176,14 @@ impl Slot {
 
 fn too_few_descriptors(limit: u64) -> String {
     format!(
-        "this node has no file descriptor left for another client: it may have {limit}, some of which it keeps for itself; \
-         close connections that are not used, or let it have more (ulimit -n, or LimitNOFILE= of systemd)"
+        "this node has no file descriptor left for another client (the limit is {limit}, part of it reserved); close \
+         unused connections, or raise the limit (ulimit -n, or LimitNOFILE= in systemd)"
     )
 }
 
 fn too_many_clients() -> String {
     format!(
-        "this node serves {MAX_CONNECTIONS} connections, and no more; close connections that are not used"
+        "this node has reached its limit of {MAX_CONNECTIONS} connections; close unused connections"
     )
 }
 

@@ -108,7 +108,7 @@ impl Network {
             .thread_name("ferrolite-backup")
             .enable_all()
             .build()
-            .map_err(|error| Error::io("starting the backup's threads", error))?;
+            .map_err(|error| Error::io("starting the backup threads", error))?;
         Ok(Self(Some(runtime)))
     }
 
@@ -298,9 +298,7 @@ impl Node {
                 })
                 .is_err()
         {
-            log::warn!(
-                "the last writes are not in the backup yet: the next leader puts them there"
-            );
+            log::warn!("the latest writes are not backed up yet; the next leader will upload them");
         }
         if hand_over
             && status.leads
@@ -310,15 +308,15 @@ impl Node {
             let handed_over =
                 async { tokio::time::timeout(HANDOVER_TIMEOUT, self.hand_over()).await };
             match network.block_on(handed_over) {
-                Ok(Ok(())) => log::info!("leadership was handed over"),
-                Ok(Err(error)) => log::warn!(error:%; "leadership could not be handed over"),
+                Ok(Ok(())) => log::info!("transferred leadership"),
+                Ok(Err(error)) => log::warn!(error:%; "cannot transfer leadership"),
                 Err(_) => log::warn!("no other node took over leadership in time"),
             }
         }
         if let (Some(web), Ok(network)) = (&self.web, self.network.handle())
             && !network.block_on(web.end(HTTP_DRAIN_TIMEOUT))
         {
-            log::warn!("HTTP clients are cut off");
+            log::warn!("closing the remaining HTTP connections");
         }
         self.calls.forbid();
         self.handle.send(Event::Stop);

@@ -20,7 +20,7 @@ pub(super) async fn keep(handle: Handle, promised: Vec<NodeId>, directory: PathB
         let Ok(true) = given.await else { return };
     }
     if let Err(error) = recovered_members::clear_promotions(&directory) {
-        log::warn!(error:%; "it cannot be noted that all members have their votes");
+        log::warn!(error:%; "cannot record that all pending promotions are complete");
     }
 }
 
@@ -43,7 +43,7 @@ async fn promote(handle: Handle, id: NodeId) -> bool {
         }
         let role = Role::Voter;
         if let Err(error) = handle.change(Change::SetRole { id, role }).await {
-            log::debug!(node = id, error:%; "a member cannot have its vote yet");
+            log::debug!(node = id, error:%; "cannot promote a member to voter yet");
             tokio::time::sleep(RETRY_DELAY).await;
         }
     }

@@ -73,7 +73,7 @@ impl Rediscovery {
                 if is_removed {
                     log::warn!(
                         directory:% = self.handle.store.space.directory().display();
-                        "this node was removed from its cluster, which goes on without it: it can be stopped, and its data directory deleted"
+                        "this node was removed from its cluster; you can stop it and delete its data directory"
                     );
                 } else if searches == SEARCHES_BEFORE_ADVICE {
                     self.advise();
@@ -94,7 +94,7 @@ impl Rediscovery {
             };
             let known = self.known_address(id);
             if id != self.handle.id && known.as_ref().is_some_and(|known| known != server) {
-                log::info!(node = id, address:% = server; "a node was found at another address");
+                log::info!(node = id, address:% = server; "found a node at a new address");
                 self.addresses.note(id, server.clone(), known);
             }
         }
@@ -146,8 +146,8 @@ impl Rediscovery {
             .map(|member| format!("{} at {}", member.id, member.address))
             .collect();
         log::warn!(
-            "no leader is found; the other nodes are expected here: {}. If they have new addresses, start this node again with \
-             --join and those: {} --join HOST:PORT,HOST:PORT",
+            "cannot find a leader; known peers: {}. If their addresses have changed, restart this node with the new \
+             ones: {} --join HOST:PORT,HOST:PORT",
             known.join(", "),
             self.command
         );

@@ -32,7 +32,7 @@ pub(super) async fn wait_for_self_election(handle: &Handle, time_limit: Duration
     let mut status = handle.status.clone();
     let decided = status.wait_for(|status| !is_about_to_lead(handle.id, status));
     if tokio::time::timeout(time_limit, decided).await.is_err() {
-        log::debug!("this node could lead, and does not yet");
+        log::debug!("the only voter has not become leader yet");
     }
 }
 

@@ -95,7 +95,7 @@ impl Connector {
             Ok(Ok(())) => match socket.certificates().first() {
                 Some(shown) if certificates.may_be_node(shown) => Ok(socket),
                 _ => Err(io::Error::other(
-                    "its certificate is not a node's, or none of its names is in --tls-node-names",
+                    "its certificate is not a node certificate, or none of its names is in --tls-node-names",
                 )),
             },
             Ok(Err(error)) if !certificates.are_required() && !speaks_tls(&error) => {
@@ -135,7 +135,7 @@ impl Connector {
     async fn connect(&self, address: &str) -> io::Result<TcpStream> {
         if let Some(dial) = &self.dial {
             let stream = self.call(dial.clone(), address.to_owned())?;
-            let gone = |_| io::Error::other("the function that connects has panicked");
+            let gone = |_| io::Error::other("the connect function panicked");
             return adopt(stream.await.map_err(gone)??);
         }
         let stream = timeout(HANDSHAKE_TIMEOUT, TcpStream::connect(address)).await;
@@ -151,7 +151,7 @@ impl Connector {
     ) -> io::Result<oneshot::Receiver<io::Result<OwnedFd>>> {
         let mut active = self.active.lock();
         let Some(alive) = active.alive.clone() else {
-            return Err(io::Error::other("this node stops"));
+            return Err(io::Error::other("this node is shutting down"));
         };
         let (answer, answered) = oneshot::channel();
         let called = address.clone();
@@ -189,17 +189,17 @@ impl Connector {
         for (_, thread) in std::mem::take(&mut active.threads) {
             if ended == Err(RecvTimeoutError::Timeout) && !thread.is_finished() {
                 log::warn!(
-                    "a call for a stream to another node does not end; its thread stays until it does"
+                    "a call to the connect function has not returned; leaving its thread running"
                 );
             } else if thread.join().is_err() {
-                log::error!("the function that connects to other nodes has panicked");
+                log::error!("the connect function panicked");
             }
         }
     }
 }
 
 fn late() -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, "it did not answer in time")
+    io::Error::new(io::ErrorKind::TimedOut, "timed out")
 }
 
 /// Replaces the message of a TLS error with a readable explanation.
@@ -255,7 +255,7 @@ mod tests {
         assert!(panicked.to_string().contains("panicked"), "{panicked}");
         calls.end(Duration::from_secs(60));
         let stopped = calls.connect("2").await.unwrap_err();
-        assert_eq!(stopped.to_string(), "this node stops");
+        assert_eq!(stopped.to_string(), "this node is shutting down");
     }
 
     /// A cluster can switch to TLS from a version that responds to a handshake with a clear-text FAILURE. Once TLS is

@@ -43,7 +43,7 @@ fn prefix(len: usize, checksum: u32) -> io::Result<impl Buf> {
     let len = u32::try_from(len)
         .ok()
         .filter(|len| *len <= MAX_FRAME_BYTES)
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "a message is too long"))?;
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, "message too long"))?;
     let mut prefix = [0; 8];
     let mut rest = prefix.as_mut_slice();
     rest.put_u32_le(len);
@@ -79,7 +79,7 @@ pub(super) async fn read_frame_within(
     let len = reader.read_u32_le().await?;
     let crc = reader.read_u32_le().await?;
     if len > limit_bytes {
-        return Err(invalid("a frame is longer than any peer sends"));
+        return Err(invalid("frame exceeds the maximum length"));
     }
     let mut body = buffers.take(PREALLOCATED_BYTES.min(len as usize));
     let mut limited = reader.take(u64::from(len));
@@ -92,7 +92,7 @@ pub(super) async fn read_frame_within(
         }
     }
     if crc32fast::hash(&body) != crc {
-        return Err(invalid("the checksum of a frame is wrong"));
+        return Err(invalid("frame checksum mismatch"));
     }
     Ok(buffers.lend(body))
 }

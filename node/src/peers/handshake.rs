@@ -60,13 +60,13 @@ impl Hello {
 
     pub(super) fn decode(mut bytes: Bytes) -> Result<Self, String> {
         if bytes.len() < HELLO_BYTES || !bytes.starts_with(MAGIC) {
-            return Err("this is not the greeting of a peer".to_owned());
+            return Err("invalid peer handshake".to_owned());
         }
         bytes.advance(MAGIC.len());
         let version = bytes.get_u16_le();
         if version != VERSION {
             return Err(format!(
-                "peer protocol version {version} is not spoken here, only {VERSION}"
+                "unsupported peer protocol version {version}; this node supports {VERSION}"
             ));
         }
         let capabilities = bytes.get_u16_le();
@@ -92,7 +92,7 @@ impl Hello {
     pub(super) fn check(&self, identity: &Identity, announced: NodeId) -> Result<(), String> {
         let cluster = *identity.cluster.borrow();
         if self.from == identity.id {
-            return Err(format!("node {} is this node itself", self.from));
+            return Err(format!("the peer has this node's own id, {}", self.from));
         }
         if self.from != announced {
             return Err(format!(
@@ -102,13 +102,13 @@ impl Hello {
         }
         if self.to != identity.id {
             return Err(format!(
-                "you want node {}, but this is node {}",
+                "the connection is for node {}, but this is node {}",
                 self.to, identity.id
             ));
         }
         if cluster != 0 && self.cluster != 0 && self.cluster != cluster {
             return Err(format!(
-                "you belong to cluster {:032x}, this node to {cluster:032x}",
+                "the caller belongs to cluster {:032x}, but this node belongs to {cluster:032x}",
                 self.cluster
             ));
         }

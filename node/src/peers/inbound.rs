@@ -61,7 +61,7 @@ pub(crate) async fn accept(
     let hello = match timeout(HANDSHAKE_TIMEOUT, greeting).await {
         Ok(Ok(bytes)) => Hello::decode(bytes),
         Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err("no greeting came in time".to_owned()),
+        Err(_) => Err("peer handshake timed out".to_owned()),
     };
     let admitted = hello.as_ref().ok().filter(|_| inbound.refusal.is_none());
     let claimant = admitted.filter(|hello| hello.claims(&identity));

@@ -137,7 +137,7 @@ impl Peers {
 
     fn post(&mut self, to: NodeId, head: Bytes, data: Bytes) {
         let Some(address) = self.address(to) else {
-            log::debug!(to; "no address is known for this node; a message to it is dropped");
+            log::debug!(to; "dropped a message: the peer's address is unknown");
             return;
         };
         let known = self
@@ -166,7 +166,7 @@ impl Peers {
         if let Some(link) = self.links.get_mut(&to) {
             link.dirty = true;
             if !link.outgoing.push(head, data) {
-                log::trace!(to; "the queue to this node is full; a message is dropped");
+                log::trace!(to; "dropped a message: the peer's send queue is full");
             }
         }
     }

@@ -70,7 +70,7 @@ impl Outbound {
                     log::debug!(peer = outbound.to; "a peer has reconnected; replacing the connection to it");
                 }
                 Err(error) => {
-                    log::info!(peer = outbound.to, error:%; "the connection to a peer broke");
+                    log::info!(peer = outbound.to, error:%; "lost the connection to a peer");
                     if !outbound.report_failure() {
                         return;
                     }
@@ -146,7 +146,7 @@ impl Outbound {
         let members = status.configuration.as_ref();
         let is_member = members.is_none_or(|members| members.member(self.to).is_some());
         if !is_member {
-            log::info!(peer = self.to; "this peer is not a member; it is dialled again when there is a message for it");
+            log::info!(peer = self.to; "this peer is not a member; reconnecting only when there is a message for it");
         }
         is_member
     }
@@ -160,7 +160,7 @@ impl Outbound {
         let (socket, distrusted) = opened.map_err(|error| error.to_string())?;
         let socket = timeout(HANDSHAKE_TIMEOUT, self.greet(socket, responds))
             .await
-            .unwrap_or_else(|_| Err("it did not answer in time".to_owned()))?;
+            .unwrap_or_else(|_| Err("timed out".to_owned()))?;
         if let Some(certificates) = self.calls.certificates() {
             certificates.observe(self.to, &socket.certificates());
         }
@@ -206,8 +206,11 @@ impl Outbound {
             .map_err(said)?;
         match answer.split_first() {
             Some((1, _)) => Ok(socket),
-            Some((0, reason)) => Err(format!("it refused: {}", String::from_utf8_lossy(reason))),
-            _ => Err("invalid answer to the greeting".to_owned()),
+            Some((0, reason)) => Err(format!(
+                "the peer refused the connection: {}",
+                String::from_utf8_lossy(reason)
+            )),
+            _ => Err("invalid handshake response".to_owned()),
         }
     }
 
@@ -226,7 +229,7 @@ impl Outbound {
             cause = self.outgoing.redial_requested() => return Ok(cause),
             ended = self.outgoing.attend(&socket) => ended,
             ended = closed(&socket) => ended,
-            () = distrusted => Error::other("its certificate is trusted no more"),
+            () = distrusted => Error::other("its certificate is no longer trusted"),
         };
         self.outgoing.take_redial().ok_or(error)
     }
@@ -236,7 +239,10 @@ impl Outbound {
 async fn closed(socket: &Socket) -> Error {
     match socket.read(&mut BytesMut::new()).await {
         Ok(0) => Error::new(ErrorKind::ConnectionReset, "closed by the peer"),
-        Ok(_) => Error::new(ErrorKind::InvalidData, "the peer wrote where it never does"),
+        Ok(_) => Error::new(
+            ErrorKind::InvalidData,
+            "unexpected data from the peer on a send-only connection",
+        ),
         Err(error) => explain_tls_error(error),
     }
 }

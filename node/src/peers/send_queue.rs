@@ -61,7 +61,7 @@ impl SendQueue {
             return false;
         }
         if let Err(error) = put_prefix(&mut queue.tail, &head, &data) {
-            log::error!(bytes = len, error:%; "a message for a peer is dropped");
+            log::error!(bytes = len, error:%; "dropped a message for a peer");
             return false;
         }
         queue.waiting_bytes += FRAME_HEADER_BYTES + len;
@@ -183,7 +183,7 @@ impl Queue {
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return true,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => {
-                    log::debug!(error:%; "writing to a peer failed");
+                    log::debug!(error:%; "cannot write to a peer");
                     break;
                 }
             }

@@ -131,7 +131,7 @@ impl Replica {
             }
             Action::Diverged { index } => self.fence(now, Fence::Diverged { index }),
             Action::PeerRefused { peer, reason } => {
-                log::warn!(peer, reason:?; "messages of a node are refused");
+                log::warn!(peer, reason:?; "rejecting messages from a node");
             }
             other => {
                 // The core and the replica are built together, so this is not a version mismatch.
@@ -157,7 +157,7 @@ impl Replica {
         if *self.cluster.borrow() != state.cluster {
             log::info!(
                 cluster:% = format_args!("{:032x}", state.cluster);
-                "this node belongs to a cluster now"
+                "this node is now a cluster member"
             );
             self.cluster.send_replace(state.cluster);
         }
@@ -175,7 +175,8 @@ impl Replica {
             Ok(records) => {
                 let entries: Option<Vec<_>> = records.into_iter().map(store::entry).collect();
                 let Some(entries) = entries else {
-                    let reason = "the log holds an entry of a kind that this program does not know";
+                    let reason =
+                        "the log contains an entry type that this version does not support";
                     self.halt(now, reason.to_owned());
                     return;
                 };
@@ -183,7 +184,7 @@ impl Replica {
             }
             Err(error) if error.is_compacted() => Vec::new(),
             Err(error) => {
-                log::error!(error:%; "entries for a peer cannot be read");
+                log::error!(error:%; "cannot read log entries for a peer");
                 if error.is_damaged() {
                     self.hand_over(now);
                 }

@@ -31,7 +31,7 @@ impl Replica {
                 .try_for_each(|entry| self.note_entry(now, entry))
         };
         if let Err(error) = noted {
-            self.halt(now, format!("a committed entry cannot be applied: {error}"));
+            self.halt(now, format!("cannot apply a committed entry: {error}"));
             return;
         }
         self.applied = self.applied.max(last);

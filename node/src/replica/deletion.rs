@@ -31,7 +31,7 @@ impl Replica {
         };
         match proposed {
             Ok(index) => {
-                log::info!(database = name, index; "a database is being deleted");
+                log::info!(database = name, index; "deleting a database");
                 self.node.registry.condemn(&name);
                 leadership.begun.remove(&name);
                 // Remove its pages from memory. The pages of other databases are logged in full once, as after an

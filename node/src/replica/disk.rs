@@ -97,8 +97,9 @@ impl Replica {
         match look {
             DiskState::Gone => {
                 let directory = self.node.store.space.directory().display();
-                let reason =
-                    format!("the data directory {directory} was deleted under the running node");
+                let reason = format!(
+                    "the data directory {directory} was deleted while the node was running"
+                );
                 self.halt(now, reason);
             }
             DiskState::Short => {
@@ -150,10 +151,10 @@ impl Replica {
             if hangs {
                 log::error!(
                     waiting_ms = now.saturating_sub(since);
-                    "the disk does not answer: a write to the log is not done"
+                    "the disk is not responding: a log write has stalled"
                 );
             } else {
-                log::info!("the disk answers again");
+                log::info!("the disk is responding again");
             }
         }
         // Advertise the condition before transferring, so that no node transfers if all disks fill up together.
@@ -171,11 +172,11 @@ impl Replica {
             log::warn!(
                 to = healthy,
                 reason = match (hangs, self.health.is_short()) {
-                    (true, _) => "its disk hangs",
+                    (true, _) => "its disk is not responding",
                     (_, true) => "its disk is full",
                     _ => "it is out of file descriptors or disk space",
                 };
-                "this node cannot write: it hands leadership over"
+                "this node cannot write; transferring leadership"
             );
             let pause = self.raft.options().transfer_timeout_ms.saturating_mul(2);
             self.health.may_try_at = now.saturating_add(pause);

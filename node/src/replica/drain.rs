@@ -134,7 +134,7 @@ impl Replica {
         if is_first && !is_drained {
             log::info!(
                 open = tickets, limit_ms = GRACE_MS;
-                "waiting for open transactions before handing over leadership"
+                "waiting for open transactions before transferring leadership"
             );
         }
         is_drained || now >= since.saturating_add(GRACE_MS)

@@ -162,10 +162,10 @@ impl Replica {
         self.term = term;
         self.leader = leader;
         if state == State::Leader {
-            log::info!(term; "this node leads");
+            log::info!(term; "this node is now the leader");
         } else {
             if let Some(leader) = leader {
-                log::info!(term, leader; "this node follows");
+                log::info!(term, leader; "this node is now a follower");
             }
             if self.leadership.is_some() {
                 self.lose_leadership();
@@ -176,10 +176,13 @@ impl Replica {
     /// Begins leadership, once every entry that any leader has acknowledged is applied here.
     pub(super) fn begin_leadership(&mut self, now: u64, term: Term) {
         if self.leadership.is_some() {
-            self.halt(now, format!("elected in term {term} while it led"));
+            self.halt(
+                now,
+                format!("elected in term {term} while already the leader"),
+            );
             return;
         }
-        log::info!(term; "elected; writing what is committed into the database files");
+        log::info!(term; "elected leader; checkpointing committed entries");
         self.leadership = Some(Leadership::new(self.files.log_bytes));
         self.node.following.close_all();
     }

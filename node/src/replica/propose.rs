@@ -66,7 +66,7 @@ impl Replica {
                 log::warn!(
                     refusal:%,
                     database:% = database.name;
-                    "a transaction cannot be proposed; the databases are closed"
+                    "cannot propose a transaction; closing the databases"
                 );
                 if let Then::Commit { number, .. } = then {
                     database.commits.refuse_from(number);
@@ -86,7 +86,7 @@ impl Replica {
         let leadership = self.leadership.as_mut();
         let Some(leadership) = leadership.filter(|_| !database.sql.is_closed()) else {
             // Other writers may hold the write lock now, and a commit between the import's parts would end the import.
-            let why = "the import was given up, because its database was closed: deleted, or opened anew after a failure";
+            let why = "the import was aborted because its database was deleted, or reopened after a failure";
             reply(
                 done,
                 Err(ferrolite_sql::Error::Refused(why.to_owned()).into()),

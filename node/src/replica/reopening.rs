@@ -21,7 +21,7 @@ impl Replica {
         log::error!(
             database = database.name,
             reason;
-            "the SQL engine failed; the database is closed and reopened"
+            "the SQL engine failed; reopening the database"
         );
         self.node.following.close_engine(&database);
         // Leadership may have ended, or another session may have reported the same failure.

@@ -95,7 +95,7 @@ impl Replica {
         if let Err(error) = membership::keep(self.node.store.directory(), &known) {
             // A full disk has already been reported, and this is retried.
             if !error.is_full() {
-                log::error!(error:%; "the log is not shortened");
+                log::error!(error:%; "cannot compact the log");
             }
             return;
         }
@@ -132,7 +132,7 @@ impl Replica {
             .collect();
         for id in given_up {
             log::warn!(
-                "a node takes a snapshot more slowly than others write; it is begun again, so that the log need not be kept"
+                "a snapshot transfer is not keeping up with writes; restarting it so that the log can be compacted"
             );
             self.files.sending.remove(&id);
             self.send_job(Job::CloseSnapshot(id));

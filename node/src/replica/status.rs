@@ -8,7 +8,7 @@ impl Replica {
     /// Halts this node's participation in the cluster, because its disk contents or its next actions are unreliable.
     pub(super) fn halt(&mut self, now: u64, reason: String) {
         if self.halted.is_none() {
-            log::error!(reason:%; "this node takes no further part until it is started again");
+            log::error!(reason:%; "this node has halted and must be restarted");
             self.halted = Some(reason);
             self.lose_leadership();
             self.node.following.close_all();
@@ -19,7 +19,7 @@ impl Replica {
     /// Fails all pending requests after the replica has panicked and its state is unknown.
     pub(super) fn fail(&mut self) {
         let reason = "the replica has failed; see the node's log".to_owned();
-        log::error!(reason:%; "this node takes no further part until it is started again");
+        log::error!(reason:%; "this node has halted and must be restarted");
         self.halted = Some(reason);
         self.node.lease.set_until(0);
         self.lose_leadership();

@@ -373,7 +373,7 @@ impl ClientDatabase {
             Setting::Set(_) if self.in_transaction() => {
                 return Err(Failure::new(
                     ErrorCode::ERROR,
-                    "the staleness of reads cannot be set inside a transaction",
+                    "cannot set read staleness inside a transaction",
                 ));
             }
             Setting::Set(staleness) => self.set_staleness(staleness),

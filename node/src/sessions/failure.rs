@@ -61,7 +61,7 @@ impl Failure {
         Self::new(
             ErrorCode::IOERR_NOT_LEADER,
             format!(
-                "not leader: this connection reads what may be stale from a node that follows, and writes go to the leader{leader}"
+                "not leader: this connection is for stale reads on a follower; send writes to the leader{leader}"
             ),
         )
     }
@@ -69,7 +69,7 @@ impl Failure {
     /// This node's data is staler than the client allows. `behind` is the replication lag, if known.
     pub(super) fn too_stale(bound: Duration, behind: Option<Duration>) -> Self {
         let behind = behind.map_or_else(
-            || "it is not known how far this node is behind the cluster".to_owned(),
+            || "this node's replication lag is unknown".to_owned(),
             |behind| {
                 format!(
                     "this node may be {} ms behind the cluster",
@@ -80,7 +80,8 @@ impl Failure {
         Self::new(
             ErrorCode::BUSY_TOO_STALE,
             format!(
-                "too stale: {behind}, and {} ms were allowed; ask another node, or later, or allow more (PRAGMA ferrolite_staleness)",
+                "too stale: {behind}, and the limit is {} ms; use another node, retry later, or raise the limit \
+                 (PRAGMA ferrolite_staleness)",
                 bound.as_millis()
             ),
         )
@@ -91,7 +92,7 @@ impl Failure {
     pub(super) fn snapshot_lost() -> Self {
         Self::new(
             ErrorCode::BUSY_SNAPSHOT,
-            "database is locked: the snapshot of this transaction is gone, because the node opened the database anew; begin again",
+            "database is locked: this transaction lost its snapshot because the node reopened the database; retry the transaction",
         )
     }
 
@@ -108,7 +109,8 @@ impl Failure {
         Self::new(
             ErrorCode::DQLITE_NOTFOUND,
             format!(
-                "this node knows of no database named {name}, but finds no leader, who may know more; ask another node, or later"
+                "this node has no database named {name}, and cannot reach a leader to confirm that; use another node, \
+                 or retry later"
             ),
         )
     }
@@ -117,7 +119,7 @@ impl Failure {
     pub(crate) fn deleted(name: &str) -> Self {
         Self::new(
             ErrorCode::READONLY_DBMOVED,
-            format!("the database {name} was deleted; opened again, it is a new and empty one"),
+            format!("the database {name} was deleted; opening it again creates an empty database"),
         )
         .closing()
     }
@@ -126,7 +128,8 @@ impl Failure {
         Self::new(
             ErrorCode::FULL,
             format!(
-                "the leader's disk is nearly full, {} MiB are left: writes go on when there is room; DELETE, DROP and VACUUM are still taken",
+                "the leader's disk is nearly full ({} MiB free): writes resume when space is freed; DELETE, DROP and \
+                 VACUUM are still accepted",
                 free_bytes >> 20
             ),
         )
@@ -136,7 +139,7 @@ impl Failure {
         Self::new(
             ErrorCode::BUSY,
             format!(
-                "the cluster is slow: {} MiB of transactions wait for a quorum of its nodes; try again later",
+                "the cluster is overloaded: {} MiB of transactions are waiting for a quorum; try again later",
                 bytes >> 20
             ),
         )

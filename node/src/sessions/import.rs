@@ -108,7 +108,7 @@ impl Import {
         } = announced;
         let ours = handle.store.page_size;
         if !(512..=65536).contains(&page_size) || !page_size.is_power_of_two() {
-            let message = "an SQLite page has 512 to 65536 bytes, a power of two";
+            let message = "the page size must be a power of two from 512 to 65536 bytes";
             return Err(Failure::new(ErrorCode::NOTADB, message));
         }
         let pages = u32::try_from(pages).ok().filter(|pages| *pages > 0);
@@ -141,7 +141,7 @@ impl Import {
             return Err(Failure::new(
                 ErrorCode::CONSTRAINT,
                 format!(
-                    "a database named {name} exists already; replace it (--replace) or choose another name"
+                    "a database named {name} already exists; replace it (--replace) or choose another name"
                 ),
             ));
         }
@@ -166,7 +166,7 @@ impl Import {
     /// Receives the next pages. The import is unusable after a failure.
     pub(crate) async fn take(&mut self, first_page: u64, pages: &[u8]) -> Result<(), Failure> {
         if first_page != u64::from(self.next_page) {
-            let message = format!("page {} comes next, not page {first_page}", self.next_page);
+            let message = format!("expected page {}, got page {first_page}", self.next_page);
             return Err(Failure::new(ErrorCode::MISUSE, message));
         }
         let mut pages = pages.to_vec();
@@ -175,7 +175,7 @@ impl Import {
         if !pages.len().is_multiple_of(self.page_size) || pages.len() / self.page_size > left {
             return Err(Failure::new(
                 ErrorCode::MISUSE,
-                "these are not whole pages, or more than announced",
+                "received a partial page, or more pages than announced",
             ));
         }
         let size = self.page_size;

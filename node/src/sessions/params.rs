@@ -59,7 +59,8 @@ impl Params {
         let mut values = values.lock();
         let Some(kept) = values.as_ref() else {
             return Err(Error::Refused(
-                "the statement's large values are not there any more; send it again".to_owned(),
+                "the statement's large parameters are no longer available; send it again"
+                    .to_owned(),
             ));
         };
         if !last {

@@ -91,7 +91,7 @@ impl ClientDatabase {
             if Instant::now() >= attempt.deadline {
                 return Err(Failure::new(
                     ErrorCode::BUSY,
-                    "this node cannot be read from now: it is being elected, or has to catch up; ask another node, or later",
+                    "this node cannot serve reads while it is becoming leader or catching up; use another node, or retry later",
                 ));
             }
             tokio::time::sleep(REOPEN_PAUSE).await;

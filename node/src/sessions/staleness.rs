@@ -62,7 +62,7 @@ impl Staleness {
         let milliseconds = bound.parse::<u32>();
         let milliseconds = milliseconds.map_err(|_| {
             misuse(&format!(
-                "a bound of staleness is a number of milliseconds, not {bound:?}"
+                "staleness must be a number of milliseconds, not {bound:?}"
             ))
         })?;
         Ok(Self::Within(Duration::from_millis(milliseconds.into())))

@@ -144,7 +144,7 @@ impl DiskSpace {
             // If something is wrong with the disk, writes will fail.
             Err(error) => {
                 if !std::mem::replace(&mut state.is_unknown, true) {
-                    log::warn!(error:%; "cannot tell how much room the disk has");
+                    log::warn!(error:%; "cannot determine free disk space");
                 }
                 None
             }
@@ -241,10 +241,10 @@ impl DiskSpace {
                 free_bytes = space.free,
                 reserve_bytes = reserve,
                 directory:% = self.disk.path().display();
-                "the disk is nearly full: writes are refused until there is room"
+                "the disk is nearly full: writes are refused until space is freed"
             );
         } else if was_short && !state.is_short {
-            log::info!(free_bytes = space.free; "there is room on the disk again: writes go on");
+            log::info!(free_bytes = space.free; "disk space is available again: accepting writes");
         }
     }
 }

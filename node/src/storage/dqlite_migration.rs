@@ -86,7 +86,7 @@ fn left(from: &Path) -> Result<Option<dqlite::Directory>, Error> {
         Some(place) => Err(refused(
             from,
             format!(
-                "nothing can be read from {place} on, where its data begins. If it never had any, remove its files"
+                "its data is unreadable from the start, at {place}. If the server never held data, remove its files"
             ),
         )),
         None => Ok(None),
@@ -100,11 +100,12 @@ fn several(old: &dqlite::Directory) -> Error {
         .collect();
     let directory = old.path().display();
     let reason = format!(
-        "it was one of {count} servers ({members}), which would found as many clusters. Find the one whose last entry has the highest term, \
-         and among those the highest number (ferrolite import-dqlite {directory} --list). If it belongs to a program such as LXD, have that \
-         name the members anew there (lxd cluster edit, incus admin cluster edit, dqlite_node_recover_ext), and copy its directory to the \
-         others. If not, start one node with an empty directory and --bootstrap, and the others with empty directories and --join. Then load \
-         that server's databases: ferrolite import-dqlite {directory} --servers HOST:PORT",
+        "it was one of {count} servers ({members}), and migrating each would create separate clusters. Find the \
+         server whose last entry has the highest term, then the highest index (ferrolite import-dqlite {directory} \
+         --list). If it belongs to a program such as LXD, reconfigure the members on that server (lxd cluster edit, \
+         incus admin cluster edit, dqlite_node_recover_ext), and copy its directory to the others. Otherwise, start \
+         one node with an empty directory and --bootstrap, and the others with empty directories and --join. Then \
+         import that server's databases: ferrolite import-dqlite {directory} --servers HOST:PORT",
         count = members.len(),
         members = members.join(", "),
     );
@@ -139,12 +140,11 @@ fn take_over(
     };
     root.rename(UNFINISHED, FINISHED)
         .and_then(|()| root.sync())
-        .map_err(|error| Error::io("taking over a dqlite server", error))?;
+        .map_err(|error| Error::io("migrating a dqlite server", error))?;
     drop(root);
     finish(directory)?;
     log::info!(
-        "this directory was a dqlite server's: its databases ({}) are this node's now. The old files in {} stay as they were, and \
-         are not used any more",
+        "migrated the dqlite server's databases ({}) to this node; the old files in {} are unchanged and no longer used",
         databases.join(", "),
         old.path().display()
     );
@@ -161,7 +161,7 @@ fn make(
     let (store, _) = storage::open(Environment::system(place)?, id, options)?;
     store.bootstrap_cluster(id, address, bootstrap)?;
     let files = place.join("dqlite");
-    let unable = |error| Error::io(format!("making {}", files.display()), error);
+    let unable = |error| Error::io(format!("creating {}", files.display()), error);
     let created = crate::sys::fs::private_directory().create(&files);
     created.map_err(unable)?;
     let mut last = 1;
@@ -185,7 +185,8 @@ fn adapt(database: &Database, new: &Path, from: &Path, page_size: u32) -> Result
         refused(
             from,
             format!(
-                "its database {name} cannot be a cluster's: {why}. ferrolite import-dqlite loads the others, and has options for this one"
+                "cannot import its database {name}: {why}. ferrolite import-dqlite imports the others, and has \
+                 options for this one"
             ),
         )
     };
@@ -196,7 +197,7 @@ fn adapt(database: &Database, new: &Path, from: &Path, page_size: u32) -> Result
     }
     if texts.count > 0 {
         return Err(refuse(format!(
-            "{} of its texts are not in UTF-8",
+            "{} of its TEXT values contain invalid UTF-8",
             texts.count
         )));
     }

@@ -66,7 +66,7 @@ impl std::fmt::Display for Damage {
                     write!(f, ", term {term}")?;
                 }
                 if !damage.loses_entries {
-                    write!(f, "; nothing is lost by it")?;
+                    write!(f, "; no data is lost")?;
                 }
                 write!(f, ")")
             }

@@ -100,7 +100,7 @@ impl LogWriter {
         match write(&self.store, &mut self.batch, replica) {
             Ok(Progress::Done) => {
                 if std::mem::take(&mut self.is_full) {
-                    log::info!("the log is written again");
+                    log::info!("log writes have resumed");
                 }
                 replica.drive();
                 Next::Wait
@@ -108,19 +108,19 @@ impl LogWriter {
             Ok(Progress::Full) => {
                 if !std::mem::replace(&mut self.is_full, true) {
                     log::error!(
-                        "the log waits to be written: the disk is full, or no file descriptor is left"
+                        "log writes are blocked: the disk is full, or no file descriptor is left"
                     );
                 }
                 replica.drive();
                 if replica.has_stopped() {
                     // None of this work was acknowledged.
-                    log::warn!("there is no room for the last entries of the log");
+                    log::warn!("not enough disk space for the last log entries");
                     return Next::End;
                 }
                 Next::Retry(DISK_FULL_RETRY_DELAY)
             }
             Err(error) => {
-                log::error!(error:%; "the log cannot be written any more; this node takes no further part");
+                log::error!(error:%; "cannot write the log; this node has halted");
                 replica.send(Stored::Failed(error.to_string()));
                 Next::End
             }

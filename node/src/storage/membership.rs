@@ -32,7 +32,7 @@ pub(crate) fn save(directory: &dyn Backend, known: &[(Index, Configuration)]) ->
         .collect();
     let body = postcard::to_allocvec(&list).map_err(|error| {
         Error::io(
-            "saving the members of the cluster",
+            "saving the cluster membership",
             std::io::Error::other(error),
         )
     })?;
@@ -50,7 +50,7 @@ pub(crate) fn save(directory: &dyn Backend, known: &[(Index, Configuration)]) ->
         directory.rename(NEW, FILE)?;
         directory.sync()
     };
-    write().map_err(|error| Error::io("saving the members of the cluster", error))
+    write().map_err(|error| Error::io("saving the cluster membership", error))
 }
 
 /// Saves the configurations unless the file already has them, so that the log can be compacted on a completely full
@@ -75,7 +75,7 @@ pub(crate) fn load(directory: &dyn Backend) -> Result<Vec<(Index, Configuration)
         read_exact_at(&*file, 0, &mut bytes)?;
         Ok(Some(bytes))
     };
-    let read = read().map_err(|error| Error::io("reading the members of the cluster", error))?;
+    let read = read().map_err(|error| Error::io("reading the cluster membership", error))?;
     let Some(bytes) = read else {
         return Ok(Vec::new());
     };

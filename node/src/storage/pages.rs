@@ -148,7 +148,7 @@ impl SmallTransaction {
             debug_assert!(
                 base.as_ref().is_none_or(|base| base.place.index < index
                     && reach.is_some_and(|reach| base.root >= reach)),
-                "page {} is the difference against an image that the log may not have",
+                "page {} is a delta against an image that may be missing from the log",
                 page.page_no
             );
             let previous = base

@@ -107,14 +107,14 @@ pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
         let new = recovery::found(directory, &members)?;
         clear_promotions(directory)?;
         let promised = std::fs::rename(directory.join(SUCCESSORS), directory.join(PROMISED));
-        promised.map_err(|error| Error::io("noting who is to get a vote", error))?;
-        log::info!(node = id, cluster:% = format_args!("{:032x}", new.cluster), index = new.last.0; "this node founds a new cluster with the data that it has");
+        promised.map_err(|error| Error::io("recording pending promotions", error))?;
+        log::info!(node = id, cluster:% = format_args!("{:032x}", new.cluster), index = new.last.0; "bootstrapping a new cluster from this node's data");
         return Ok(None);
     }
     put_aside(directory)?;
     log::info!(
         node = id;
-        "this node begins anew, and waits for node {:?} to send it the data; what lay here is in {}",
+        "this node starts empty and waits for node {:?} to send it the data; its previous files are in {}",
         members.voter_ids().first(),
         directory.join(ASIDE).display()
     );

@@ -39,14 +39,14 @@ impl Store {
                 Err(Error::Storage(error)) if error.is_damaged() => {
                     log::error!(
                         error:%;
-                        "the checkpoint cannot be finished before the log is whole again"
+                        "cannot finish the checkpoint until the log is repaired"
                     );
                 }
                 // The checkpoint is finished later, once there is space.
                 Err(error) if error.is_full() => {
                     log::error!(
                         error:%;
-                        "the checkpoint cannot be finished before there is room on the disk"
+                        "cannot finish the checkpoint until disk space is freed"
                     );
                 }
                 Err(error) => return Err(error),
@@ -121,7 +121,7 @@ struct Outcome {
     is_unwritten: bool,
 }
 
-const UNKNOWN: Error = Error::Bug("redo writes pages of a database that it does not know");
+const UNKNOWN: Error = Error::Bug("redo found pages of an unknown database");
 
 /// The last image of a page.
 struct Page {
@@ -189,7 +189,7 @@ impl Redo<'_> {
         }
         let outcome = self.files.get_mut(name).ok_or(UNKNOWN)?;
         if outcome.page_size != last.page_size() {
-            let reason = format!("the pages of {name} change their size in the log");
+            let reason = format!("the page size of {name} changes within the log");
             return Err(Error::io("redo", std::io::Error::other(reason)));
         }
         if db_size < outcome.db_size {
@@ -250,7 +250,7 @@ impl Redo<'_> {
             }
             debug_assert!(
                 outcome.pages.values().all(|page| page.committed <= target),
-                "pages of {name} are newer than the mark allows"
+                "pages of {name} are newer than the checkpoint mark allows"
             );
             let pages = outcome.pages.iter();
             let pages =

@@ -118,7 +118,7 @@ pub(super) fn from_log(
         log::warn!(
             database = name.database,
             page = name.page_no;
-            "a rotten page was put back from the log"
+            "repaired a corrupt page from the log"
         );
     }
     Ok(repaired)
@@ -131,7 +131,7 @@ pub(crate) fn read(store: &Store, name: &PageId, applied: Index) -> Vec<PageCopy
     let unable = |error: &dyn std::fmt::Display| {
         log::debug!(
             error:%;
-            "a page for a peer cannot be given"
+            "cannot provide a page to a peer"
         )
     };
     let newest = images_in_log(store, name, applied, |index, bytes| {
@@ -189,11 +189,11 @@ pub(crate) fn from_peer(store: &Store, from: NodeId, given: &PageCopy) -> Result
                 database = name.database,
                 page = name.page_no,
                 peer = from;
-                "a rotten page was put back from a peer"
+                "repaired a corrupt page from a peer"
             );
         }
         Err(error) if error.is_refused() => {
-            log::debug!(error:%, peer = from; "a peer's page is not the one that was lost");
+            log::debug!(error:%, peer = from; "a peer's copy of a corrupt page does not match the expected version");
         }
         Err(error) => return Err(error.into()),
     }

@@ -76,7 +76,7 @@ impl Scrub {
             match self.scrubber.next_of(next, PAGES_PER_STEP) {
                 Ok(found) if found.ends_round => self.next_round = now + PASS_INTERVAL,
                 Ok(_) => {}
-                Err(error) => log::error!(error:%; "a page cannot be looked at"),
+                Err(error) => log::error!(error:%; "cannot verify a page"),
             }
         }
         let (mut wanted, mut is_whole) = (Vec::new(), true);
@@ -96,14 +96,14 @@ impl Scrub {
                     database,
                     page = rot.page_no,
                     entry = rot.index;
-                    "a page has rotted on the disk; it is fetched again"
+                    "found a corrupt page on disk; fetching a replacement"
                 );
                 self.asked.insert(name.clone(), now);
                 match repair::from_log(store, &file, &name, &rot) {
                     Ok(true) => {}
                     Ok(false) => wanted.push(name),
                     Err(error) => {
-                        log::error!(error:%; "a rotten page was not put back from the log");
+                        log::error!(error:%; "cannot repair a corrupt page from the log");
                         wanted.push(name);
                     }
                 }

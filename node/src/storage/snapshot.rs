@@ -149,7 +149,7 @@ impl Snapshots {
             // A page or an entry is corrupt. It will be repaired, and the snapshot restarted.
             Err(error) if error.is_rot() || matches!(error, Error::NoAnchor { .. }) => {
                 if let Some(suppressed) = self.failures.record(Instant::now()) {
-                    log::error!(error:%, peer = read.peer, suppressed; "a snapshot cannot be sent now");
+                    log::error!(error:%, peer = read.peer, suppressed; "cannot send a snapshot now");
                 }
                 Ok(None)
             }
@@ -175,7 +175,7 @@ impl Snapshots {
         max_bytes: u64,
     ) -> Result<Option<ChunkRead>, Error> {
         let Some(sending) = self.sending.get(&id) else {
-            return Err(Error::Bug("a snapshot that was just begun is not there"));
+            return Err(Error::Bug("a newly started snapshot is missing"));
         };
         let index = sending.index;
         if offset > sending.source.len() {
@@ -268,12 +268,12 @@ impl Snapshots {
         match receiving.sink.write(write.offset, &write.data) {
             Ok(()) => Ok(ChunkWritten::Kept { token }),
             Err(error) if error.is_corrupt() => {
-                log::warn!(error:%; "invalid chunk of a snapshot; the snapshot starts over");
+                log::warn!(error:%; "invalid snapshot chunk; restarting the transfer");
                 self.receiving = None;
                 Ok(ChunkWritten::Refused { token })
             }
             Err(error) if error.is_full() => {
-                log::error!(error:%; "there is no room for a snapshot; it starts over");
+                log::error!(error:%; "not enough disk space for a snapshot; restarting the transfer");
                 self.receiving = None;
                 if self.store.workers.may_wait() {
                     std::thread::sleep(DISK_FULL_RETRY_DELAY);
@@ -311,7 +311,7 @@ impl Snapshots {
         let (_, install) = self
             .arrived
             .take()
-            .ok_or(Error::Bug("a snapshot that is in place is not there"))?;
+            .ok_or(Error::Bug("an installed snapshot is missing"))?;
         Ok(ChunkWritten::Ready {
             token,
             install: Box::new(install),
@@ -341,7 +341,7 @@ impl Snapshots {
                 Install::pending(&self.store)
             }
             Err(error) if error.is_corrupt() => {
-                log::warn!(error:%; "a snapshot is not complete; it starts over");
+                log::warn!(error:%; "incomplete snapshot; restarting the transfer");
                 Ok(None)
             }
             Err(error) => Err(error.into()),
@@ -414,7 +414,7 @@ impl Note {
             configuration: self.meta.configuration.encode().to_vec(),
         };
         postcard::to_allocvec(&note)
-            .map_err(|error| Error::io("noting a snapshot", std::io::Error::other(error)))
+            .map_err(|error| Error::io("encoding snapshot metadata", std::io::Error::other(error)))
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {

@@ -151,7 +151,7 @@ impl Store {
         if recovery.torn_bytes > 0 {
             log::info!(
                 bytes = recovery.torn_bytes;
-                "cut off a write to the log that had not finished"
+                "truncated an incomplete write at the end of the log"
             );
         }
         for damage in &recovery.damaged {
@@ -276,7 +276,7 @@ impl Store {
             for record in records {
                 next = record.index.saturating_add(1);
                 let entry = entry(record).ok_or(consensus::Error::InvalidRecovery(
-                    "the log holds an entry of a kind that this program does not know",
+                    "the log contains an entry type that this version does not support",
                 ))?;
                 visit(entry)?;
             }
@@ -445,13 +445,13 @@ impl Store {
             ferrolite_pager::validate::replica(self.file(&name)?.as_ref())?;
         }
         *self.unexamined.lock() = None;
-        log::info!("the databases of the snapshot are sound");
+        log::info!("the snapshot's databases are consistent");
         Ok(())
     }
 
     /// Records the checkpoint index that a peer has reported.
     pub(crate) fn note_peer(&self, peer: u64, done: u64) {
-        log::debug!(peer, done; "a peer said how far its files are");
+        log::debug!(peer, done; "a peer reported its checkpoint index");
         self.peers_done.lock().insert(peer, done);
     }
 
@@ -486,8 +486,9 @@ impl Store {
             return Err(ferrolite_sql::Error::Statement {
                 code: CANTOPEN,
                 message: format!(
-                    "this node has no file descriptor left for another database: it may have {limit}, some of which it keeps for its \
-                     log; close connections that keep databases open, or raise the limit (ulimit -n, or LimitNOFILE= of systemd)"
+                    "this node has no file descriptor left for another database (the limit is {limit}, part of it \
+                     reserved for the log); close connections that keep databases open, or raise the limit (ulimit \
+                     -n, or LimitNOFILE= in systemd)"
                 ),
             });
         }

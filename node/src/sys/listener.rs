@@ -67,7 +67,7 @@ impl Listener {
             source: match source.kind() {
                 // The usual hint for this error kind is about ports.
                 ErrorKind::PermissionDenied => {
-                    io::Error::other("this process may make no socket there")
+                    io::Error::other("no permission to create a socket at this path")
                 }
                 _ => source,
             },
@@ -120,7 +120,7 @@ impl Listener {
         };
         let mut listeners = Vec::new();
         let failed = |source| Error::Listen {
-            address: "what systemd has given".to_owned(),
+            address: "the socket passed by systemd".to_owned(),
             source,
         };
         // `take` returns `None` after the last socket.
@@ -133,7 +133,7 @@ impl Listener {
     fn of(socket: Socket, file: Option<SocketFile>) -> io::Result<Self> {
         let invalid = |what| io::Error::new(ErrorKind::InvalidInput, what);
         if socket.r#type()? != Type::STREAM || !socket.is_listener()? {
-            return Err(invalid("it is no socket that listens"));
+            return Err(invalid("it is not a listening socket"));
         }
         let name = socket.local_addr()?;
         let address = match name.as_socket() {
@@ -234,7 +234,7 @@ impl Acceptor {
                 if !own_process_only || is_of_this_process(&stream)? {
                     return register(stream.into_std()?.into());
                 }
-                log::debug!("a connection of another process is closed");
+                log::debug!("closed a connection from another process");
             },
         }
     }
@@ -290,7 +290,7 @@ fn bind_file(path: &Path) -> io::Result<(Socket, SocketFile)> {
 /// Whether a socket file no longer has a listener.
 fn is_stale(path: &Path, address: &SockAddr) -> io::Result<bool> {
     if !path.symlink_metadata()?.file_type().is_socket() {
-        return Err(io::Error::other("there is a file that is no socket"));
+        return Err(io::Error::other("the path exists and is not a socket"));
     }
     let refused = |error: io::Error| error.kind() == ErrorKind::ConnectionRefused;
     Ok(unix_socket()?.connect(address).is_err_and(refused))
@@ -324,7 +324,7 @@ impl Drop for SocketFile {
         if identity(&self.path).is_ok_and(|found| found == self.identity)
             && let Err(error) = std::fs::remove_file(&self.path)
         {
-            log::warn!(path:% = self.path.display(), error:%; "a socket's file stays");
+            log::warn!(path:% = self.path.display(), error:%; "cannot remove a socket file");
         }
     }
 }
@@ -375,7 +375,7 @@ mod tests {
         drop(listener);
         assert!(path.exists());
         let refused = Listener::bind(&on).unwrap_err().to_string();
-        assert!(refused.contains("no socket"), "{refused}");
+        assert!(refused.contains("not a socket"), "{refused}");
         assert!(path.exists(), "it is nobody's to remove");
     }
 

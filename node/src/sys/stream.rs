@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 pub(crate) fn adopt(socket: OwnedFd) -> io::Result<TcpStream> {
     let socket = Socket::from(socket);
     if socket.r#type()? != Type::STREAM {
-        let other = "it is a socket, but no stream";
+        let other = "it is not a stream socket";
         return Err(io::Error::new(io::ErrorKind::InvalidInput, other));
     }
     socket.set_cloexec(true)?;

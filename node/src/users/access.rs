@@ -162,7 +162,7 @@ impl Access {
     /// Reloads the users, so that a change by this client is in effect before it is acknowledged.
     pub(crate) async fn renew(&self) {
         if let Err(failure) = self.subject.users.renew().await {
-            log::debug!(reason = failure.message; "the cluster's users are read again later");
+            log::debug!(reason = failure.message; "cannot reload the cluster's users; retrying later");
         }
     }
 
@@ -173,10 +173,10 @@ impl Access {
             Principal::User { name, .. } => format!("the user {name:?}"),
             Principal::Holder {
                 name: Some(name), ..
-            } => format!("the holder of the certificate {name:?}"),
-            Principal::Holder { .. } => "the holder of a certificate without a name".to_owned(),
-            Principal::Token(_) | Principal::Bearer(_) => "the holder of a token".to_owned(),
-            Principal::Local => "a program on this machine".to_owned(),
+            } => format!("the client with the certificate {name:?}"),
+            Principal::Holder { .. } => "a client with an unnamed certificate".to_owned(),
+            Principal::Token(_) | Principal::Bearer(_) => "a client with a token".to_owned(),
+            Principal::Local => "a local process".to_owned(),
         })
     }
 
@@ -200,8 +200,8 @@ impl Access {
                     .is_none_or(|known| !known.is_empty())
             };
             let way = match has_users {
-                true => "log in as a user who may",
-                false => "show a certificate to",
+                true => "log in as a user with permission to",
+                false => "present a certificate to",
             };
             return Failure::new(ErrorCode::AUTH, format!("not authorized: {way} {what}"));
         };

@@ -27,9 +27,9 @@ impl fmt::Display for Refused {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Wrong => "wrong user name, password or token",
-            Self::Throttled => "too many wrong passwords came from there: try again in a minute",
+            Self::Throttled => "too many failed logins from this address; try again in a minute",
             Self::Unavailable => {
-                "this node cannot read the cluster's users now: ask another node, or later"
+                "this node cannot read the cluster's users at the moment; use another node, or retry later"
             }
         })
     }
@@ -72,7 +72,7 @@ impl Users {
                     self.throttle
                         .lock()
                         .record_failure(caller.address, "", Instant::now());
-                    log::warn!(caller:%, reason:% = error; "a token is refused");
+                    log::warn!(caller:%, reason:% = error; "rejected a token");
                     Err(Refused::Wrong)
                 }
             },
@@ -140,11 +140,11 @@ impl Users {
                     .lock()
                     .record_failure(caller.address, name, Instant::now());
                 let user: String = name.chars().take(MAX_LOGGED_NAME_CHARS).collect();
-                log::warn!(user:?, caller:%; "a wrong name or password is refused");
+                log::warn!(user:?, caller:%; "rejected a wrong user name or password");
                 Err(Refused::Wrong)
             }
             Err(panicked) => {
-                log::error!(panicked:?; "a password cannot be checked");
+                log::error!(panicked:?; "cannot verify a password");
                 Err(Refused::Unavailable)
             }
         }

@@ -39,7 +39,7 @@ impl Users {
             if !is_known && let Err(failure) = self.renew().await {
                 // Each reason is logged once. `BUSY` is expected while a node catches up.
                 if last_logged != failure.message && failure.code != ErrorCode::BUSY {
-                    log::warn!(reason = failure.message; "the cluster's users cannot be read; those that were known go on");
+                    log::warn!(reason = failure.message; "cannot read the cluster's users; keeping the cached ones");
                     last_logged = failure.message;
                 }
                 tokio::time::sleep(RETRY_DELAY).await;
@@ -87,7 +87,10 @@ impl Users {
             let arrived = progress.wait_for(|applied| *applied >= from);
             let arrived = tokio::time::timeout(OPEN_TIMEOUT, arrived).await;
             if !matches!(arrived, Ok(Ok(_))) {
-                return Err(Failure::new(ErrorCode::BUSY, "their database was closed"));
+                return Err(Failure::new(
+                    ErrorCode::BUSY,
+                    "the users database was closed",
+                ));
             }
         }
         // A client may have created the database without any tables.
@@ -117,13 +120,13 @@ impl Users {
         }
         if has_users {
             log::warn!(
-                "passwords and data can be read on their way to {address}: make certificates with `ferrolite certificate DIR`, and start \
-                 nodes with them (--tls-cert, --tls-key, --tls-ca)"
+                "connections to {address} are not encrypted, which exposes passwords and data: create certificates \
+                 with `ferrolite certificate DIR`, and start the nodes with them (--tls-cert, --tls-key, --tls-ca)"
             );
         } else {
             log::warn!(
-                "whoever reaches {address} may read and change everything, for neither users nor certificates are asked for: make a first \
-                 user with `ferrolite user add NAME --admin`"
+                "authentication is disabled: anyone who can reach {address} can read and change all data; create the \
+                 first user with `ferrolite user add NAME --admin`"
             );
         }
     }
@@ -140,7 +143,7 @@ fn directory(mut rows: Vec<Vec<Value>>) -> Directory {
         unread += u32::from(take(&mut directory, row).is_none());
     }
     if unread > 0 {
-        log::warn!(rows = unread; "some of the cluster's users, rights, tokens or keys make no sense, and are left out");
+        log::warn!(rows = unread; "ignoring invalid users, permissions, tokens or keys in the users database");
     }
     directory
 }

@@ -37,11 +37,11 @@ impl fmt::Display for Caller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.certificate {
             Some(certificate) => match &certificate.name {
-                Some(name) => write!(f, "the holder of the certificate {name:?}")?,
-                None => f.write_str("the holder of a certificate without a name")?,
+                Some(name) => write!(f, "the client with the certificate {name:?}")?,
+                None => f.write_str("a client with an unnamed certificate")?,
             },
-            None if self.is_local => f.write_str("a program on this machine")?,
-            None => f.write_str("somebody without a certificate")?,
+            None if self.is_local => f.write_str("a local process")?,
+            None => f.write_str("a client without a certificate")?,
         }
         match self.address {
             Some(address) => write!(f, " at {address}"),

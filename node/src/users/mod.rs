@@ -77,7 +77,7 @@ impl Users {
         addresses: impl IntoIterator<Item = &'a str>,
     ) -> Result<Self, Error> {
         let credential_cache = CredentialCache::new()
-            .map_err(|error| Error::io("asking for random numbers", std::io::Error::from(error)))?;
+            .map_err(|error| Error::io("generating random numbers", std::io::Error::from(error)))?;
         let changed = *handle.store.users_changed.borrow();
         let known = LoadedUsers {
             // A node without a users database need not wait to read it.

@@ -62,7 +62,7 @@ impl Users {
             self.look_up_certificate(id).await;
         }
         (!self.is_node(&known, &person)).then(|| {
-            "the certificate has the name of a user, so it is not a node's certificate; if it should be, list the name in --tls-node-names"
+            "the certificate has the name of a user, so it is not a node certificate; if it should be, list the name in --tls-node-names"
                 .to_owned()
         })
     }

@@ -16,22 +16,23 @@ pub(super) fn families(backup: &Progress, handle: &Handle) -> Vec<Family> {
     vec![
         gauge(
             "ferrolite_backup_behind_seconds",
-            "For how long the oldest write has been committed that the backup does not have.",
+            "Age of the oldest committed write that is not in the backup.",
             backup.behind(handle).as_secs_f64(),
         ),
         gauge(
             "ferrolite_backup_last_upload_timestamp_seconds",
-            "When this node last put something into the backup, in seconds since 1970; 0 if it has not.",
+            "Unix time of this node's last upload to the backup; 0 if none.",
             seconds(doing.last_success),
         ),
         gauge(
             "ferrolite_backup_last_snapshot_timestamp_seconds",
-            "When this node last completed a snapshot of the backup, in seconds since 1970; 0 if it has not.",
+            "Unix time of the last backup snapshot that this node completed; 0 if none.",
             seconds(doing.last_snapshot),
         ),
         gauge(
             "ferrolite_backup_histories",
-            "Histories of this cluster in the backup location, as the leader sees them; more than 1 after a clone or a restored disk.",
+            "Histories of this cluster in the backup location, as seen by the leader; more than 1 after a clone or a \
+             restored disk.",
             float(if doing.ships {
                 doing.histories as u64
             } else {
@@ -45,12 +46,12 @@ pub(super) fn families(backup: &Progress, handle: &Handle) -> Vec<Family> {
         ),
         counter(
             "ferrolite_backup_failures_total",
-            "How often this node could not go on with the backup, and tried again.",
+            "Failed backup attempts on this node.",
             doing.failures,
         ),
         counter(
             "ferrolite_backup_bytes_total",
-            "Bytes that this node has put into the backup.",
+            "Bytes that this node has uploaded to the backup.",
             doing.bytes,
         ),
     ]

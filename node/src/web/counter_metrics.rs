@@ -70,19 +70,19 @@ pub(super) fn families(handle: &Handle, history: &History) -> Vec<Family> {
         ),
         of(
             "ferrolite_statement_duration_seconds",
-            "How long statements took that have succeeded, until their answer could leave.",
+            "Latency of successful statements, until the response is ready to send.",
             Kind::Histogram,
             times.collect(),
         ),
         of(
             "ferrolite_log_sync_duration_seconds",
-            "How long the disk took to make the log durable.",
+            "Latency of log syncs to disk.",
             Kind::Histogram,
             histogram(&[], &counters.syncs.read()),
         ),
         of(
             "ferrolite_peer_round_trip_seconds",
-            "The way to another node and back, as the leader has it.",
+            "Round-trip time to a peer, measured by the leader.",
             Kind::Gauge,
             trips
                 .map(|(to, took)| sample("to", to.to_string(), took.as_secs_f64()))
@@ -90,26 +90,26 @@ pub(super) fn families(handle: &Handle, history: &History) -> Vec<Family> {
         ),
         Family::single(
             "ferrolite_leader_changes_total",
-            "How often another node began to lead, as this one has seen it.",
+            "Leader changes seen by this node.",
             Kind::Counter,
             float(history.leader_changes()),
         ),
         Family::single(
             "ferrolite_damaged_pages_total",
-            "Pages that had changed on the disk.",
+            "Corrupt pages detected on disk.",
             Kind::Counter,
             float(damaged_pages(handle)),
         ),
         Family::single(
             "ferrolite_repaired_pages_total",
-            "How many of them were put back.",
+            "Corrupt pages repaired.",
             Kind::Counter,
             float(counters.repaired_pages.load(Ordering::Relaxed)),
         ),
     ];
     families.push(of(
         "ferrolite_connections",
-        "Clients that are connected.",
+        "Connected clients.",
         Kind::Gauge,
         [("dqlite", &counters.dqlite), ("http", &counters.http)]
             .map(|(protocol, present)| {
@@ -120,7 +120,7 @@ pub(super) fn families(handle: &Handle, history: &History) -> Vec<Family> {
     if let Some(at) = counters.copied_at() {
         families.push(Family::single(
             "ferrolite_backup_last_success_timestamp_seconds",
-            "When somebody last got a whole copy of a database, in seconds since 1970.",
+            "Unix time of the last complete database export.",
             Kind::Gauge,
             seconds(at),
         ));
@@ -128,7 +128,7 @@ pub(super) fn families(handle: &Handle, history: &History) -> Vec<Family> {
     if let Some((_, reserve)) = handle.store.space.whole() {
         families.push(Family::single(
             "ferrolite_disk_reserve_bytes",
-            "With less than this free on the disk, writes are refused.",
+            "Free disk space below which writes are refused.",
             Kind::Gauge,
             float(reserve),
         ));

@@ -17,7 +17,7 @@ pub(super) fn log_bytes(store: &Store) -> u64 {
 /// The size of each database in bytes, by name.
 pub(super) fn databases(handle: &Handle) -> BTreeMap<String, u64> {
     handle.databases().unwrap_or_else(|error| {
-        log::warn!(error:%; "the databases cannot be counted");
+        log::warn!(error:%; "cannot list the databases");
         BTreeMap::new()
     })
 }
@@ -79,58 +79,58 @@ pub(super) fn families(context: &Context, started: SystemTime) -> Vec<Family> {
         ),
         gauge(
             "ferrolite_is_leader",
-            "Whether this node leads.",
+            "Whether this node is the leader.",
             is(status.leads),
         ),
-        gauge("ferrolite_term", "Raft's term.", float(status.term)),
+        gauge("ferrolite_term", "Current Raft term.", float(status.term)),
         counter(
             "ferrolite_elections_total",
-            "Elections that this node has begun.",
+            "Elections started by this node.",
             counted.elections,
         ),
         counter(
             "ferrolite_elections_won_total",
-            "Elections that this node has won.",
+            "Elections won by this node.",
             counted.elections_won,
         ),
         gauge(
             "ferrolite_proposals_committed",
-            "The last index of the log that a quorum has.",
+            "Index of the last committed log entry.",
             float(status.committed),
         ),
         gauge(
             "ferrolite_proposals_applied",
-            "The last index of the log that the databases have.",
+            "Index of the last applied log entry.",
             float(status.applied),
         ),
         gauge(
             "ferrolite_proposals_pending",
-            "Entries that wait for a quorum.",
+            "Log entries waiting for a quorum.",
             float(counted.uncommitted_proposals),
         ),
         counter(
             "ferrolite_proposals_failed_total",
-            "Entries that were refused because too many waited.",
+            "Log entries refused because too many were pending.",
             counted.proposals_refused_full,
         ),
         of_each(
             "ferrolite_replica_lag_entries",
-            "By how many entries the leader's log is ahead of a node's.",
+            "Replication lag of a node behind the leader, in log entries.",
             behind.collect(),
         ),
         of_each(
             "ferrolite_database_bytes",
-            "How large a database is.",
+            "Size of a database.",
             sizes.collect(),
         ),
         gauge(
             "ferrolite_log_bytes",
-            "How large the log is.",
+            "Size of the log.",
             float(log_bytes(store)),
         ),
         gauge(
             "ferrolite_disk_free_bytes",
-            "How much room the disk of the data directory has.",
+            "Free space on the data directory's disk.",
             float(store.space.shortage().free_bytes),
         ),
         gauge(
@@ -140,12 +140,12 @@ pub(super) fn families(context: &Context, started: SystemTime) -> Vec<Family> {
         ),
         of_each(
             "ferrolite_build_info",
-            "The version.",
+            "Ferrolite version.",
             vec![sample("version", env!("CARGO_PKG_VERSION").to_owned(), 1.0)],
         ),
         gauge(
             "process_start_time_seconds",
-            "When the node was started, in seconds since 1970.",
+            "Unix time at which the node started.",
             seconds(started),
         ),
     ];
@@ -153,7 +153,7 @@ pub(super) fn families(context: &Context, started: SystemTime) -> Vec<Family> {
         let until = certificates.credentials.details().until;
         families.push(gauge(
             "ferrolite_certificate_expiry_timestamp_seconds",
-            "Until when the node's certificate is valid, in seconds since 1970.",
+            "Unix time at which the node's certificate expires.",
             seconds(until),
         ));
     }

@@ -55,7 +55,7 @@ impl NodeAdapter {
         let known = known.and_then(|members| members.member(member));
         let known = known.map(|member| member.address.as_str());
         let address = self.parts.addresses.find(member, known);
-        address.ok_or_else(|| io::Error::other(format!("no address is known of node {member}")))
+        address.ok_or_else(|| io::Error::other(format!("the address of node {member} is unknown")))
     }
 }
 

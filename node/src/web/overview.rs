@@ -273,60 +273,60 @@ fn with_advice(warning: warnings::Warning) -> Warning {
 /// Advice for warnings, by message prefix. `docs/troubleshooting.md` has the details.
 const ADVICE: &[(&str, &str)] = &[
     (
-        "the log cannot be written any more",
-        "Look after the disk, then start the node again: it recovers, or says what is damaged.",
+        "cannot write the log",
+        "Check the disk, then restart the node. It recovers or reports the damage.",
     ),
     (
-        "the database files cannot be written",
-        "Look after the disk, then start the node again.",
+        "cannot write the database files",
+        "Check the disk, then restart the node.",
     ),
     (
         "the disk is nearly full",
-        "Make room, and writes go on by themselves.",
+        "Free disk space. Writes resume automatically.",
     ),
     (
-        "waiting for room on the disk",
-        "Free some space: nothing was lost, and it goes on by itself.",
+        "waiting for disk space",
+        "Free disk space. No data was lost, and the node resumes automatically.",
     ),
     (
-        "the log waits to be written",
-        "Free some space, or let the node have more file descriptors.",
+        "log writes are blocked",
+        "Free disk space, or raise the file descriptor limit.",
     ),
     (
         "this node cannot write",
-        "See to this node's disk. Another one leads meanwhile.",
+        "Check this node's disk. Leadership moves to another node.",
     ),
     (
-        "clients are turned away",
-        "Close connections that are not used, or raise the limit that it names.",
+        "rejecting client connections",
+        "Close unused connections, or raise the limit named in the message.",
     ),
     (
         "the log is damaged",
-        "It mends itself. Look after the disk.",
+        "The log is repaired automatically. Check the disk.",
     ),
     (
-        "a page has rotted",
-        "It is fetched from another node. Look after the disk: it is likely to fail.",
+        "found a corrupt page",
+        "The page is fetched from another node. Check the disk, which may be failing.",
     ),
     (
         "cannot connect to a peer",
-        "That node is down, or its address is wrong. It is tried again.",
+        "The peer is down, or its address is wrong. The node keeps retrying.",
     ),
     (
-        "messages of a node are refused",
-        "It was started with the wrong directory or address: see operations, replacing a node.",
+        "rejecting messages from a node",
+        "That node was started with the wrong data directory or address. See docs/clustering.md to replace it.",
     ),
     (
         "the SQL engine failed",
-        "Clients with open transactions try again. The message before it says which statement it was.",
+        "Clients must retry their open transactions. The preceding log message names the statement.",
     ),
     (
-        "a client was silent for too long",
-        "That program should commit before it waits for something else.",
+        "a client was idle for too long",
+        "The application should commit before it waits for other work.",
     ),
     (
         "a client left a transaction open",
-        "That program should commit before it waits for something else.",
+        "The application should commit before it waits for other work.",
     ),
 ];
 

@@ -15,13 +15,13 @@ pub(super) fn families() -> Vec<Family> {
         ),
         (
             "process_cpu_seconds_total",
-            "Time of processors.",
+            "CPU time used.",
             Kind::Counter,
             process::cpu_seconds(),
         ),
         (
             "process_open_fds",
-            "File descriptors that are open.",
+            "Open file descriptors.",
             Kind::Gauge,
             process::open_descriptors()
                 .and_then(|count| u32::try_from(count).ok())
@@ -29,7 +29,7 @@ pub(super) fn families() -> Vec<Family> {
         ),
         (
             "process_max_fds",
-            "File descriptors that may be open.",
+            "Maximum number of open file descriptors.",
             Kind::Gauge,
             process::max_descriptors(),
         ),

@@ -243,9 +243,12 @@ impl Session for WebSession {
         let ran = ran.await;
         self.is_busy = false;
         ran.map_err(|failure| self.note(failure))?;
-        let done = reader
-            .done
-            .ok_or_else(|| Failure::new(ErrorCode::INTERNAL, "the result has no end"))?;
+        let done = reader.done.ok_or_else(|| {
+            Failure::new(
+                ErrorCode::INTERNAL,
+                "the statement returned an incomplete result",
+            )
+        })?;
         let end = at + done.end;
         Ok(ExecSummary {
             changes: u64::try_from(done.effect.rows_affected).unwrap_or(0),

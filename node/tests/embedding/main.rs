@@ -206,7 +206,7 @@ fn a_used_port_or_directory_is_rejected() {
         second.unwrap_err().to_string()
     };
     let port = refused(2, &address, &two);
-    assert!(port.contains("listens there"), "{port}");
+    assert!(port.contains("is using this address"), "{port}");
     assert!(!two.exists());
     let directory = refused(1, "127.0.0.1:0", &one);
     assert!(directory.contains("in use"), "{directory}");

@@ -87,7 +87,11 @@ async fn old_snapshots_expire() {
         rows += 1;
         let status = cluster.status(1).await?;
         // The reader is idle. Its next statement gets the error, and only then is its snapshot released.
-        if cluster.node(1).log().contains("snapshots are given up") {
+        if cluster
+            .node(1)
+            .log()
+            .contains("invalidating their snapshots")
+        {
             let refused = reader.query("SELECT count(*) FROM t").await;
             if refused == Err(ErrorCode::BUSY_SNAPSHOT) {
                 assert!(rows > 10, "after {rows} rows already");

@@ -111,7 +111,7 @@ async fn sigterm_hands_leadership_over() {
     let leader = cluster.leader().await;
     assert!(cluster.node(leader).terminate().await.success());
     let log = cluster.node(leader).log();
-    assert!(log.contains("leadership was handed over"), "{log}");
+    assert!(log.contains("transferred leadership"), "{log}");
     let next = cluster.leader().await;
     assert_ne!(next, leader);
     client
@@ -249,7 +249,7 @@ async fn an_unspecified_address_is_rejected() {
         let printed = text(&output.stderr);
         assert!(!output.status.success(), "{address}");
         assert!(
-            printed.contains("give the address by which they reach this one")
+            printed.contains("advertise an address at which they can reach this node")
                 && printed.contains(&format!("--listen {address}")),
             "{address}: {printed}"
         );

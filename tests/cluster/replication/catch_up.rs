@@ -83,7 +83,7 @@ async fn from_a_snapshot() {
     let leader = cluster.leader().await;
     eventually("the leader knows that the node has files", async || {
         let log = cluster.node(leader).log();
-        let printed = format!("a peer said how far its files are peer={away} done=");
+        let printed = format!("a peer reported its checkpoint index peer={away} done=");
         let (_, done) = log.rsplit_once(&printed)?;
         (!done.starts_with('0')).then_some(())
     })
@@ -263,7 +263,7 @@ async fn from_a_snapshot_that_is_cut_off() {
 async fn wait_for_snapshot_validation(cluster: &mut Cluster, id: u64) {
     eventually("the databases of a snapshot are looked at", async || {
         let log = cluster.node(id).log();
-        log.contains("the databases of the snapshot are sound")
+        log.contains("the snapshot's databases are consistent")
             .then_some(())
     })
     .await;

@@ -9,7 +9,7 @@ use ferrolite_client::{Client, params};
 use crate::harness::{Cluster, eventually, files, finished, program, text};
 
 const PAGE_BYTES: u64 = 4096;
-const REPAIRED: &str = "a rotten page was put back";
+const REPAIRED: &str = "repaired a corrupt page";
 
 async fn rows(client: &Client) -> (i64, i64) {
     client

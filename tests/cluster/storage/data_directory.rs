@@ -68,7 +68,7 @@ async fn a_deleted_directory_ends_the_node() {
     let status = cluster.node(1).ended().await;
     assert!(!status.success(), "{status}");
     let printed = cluster.node(1).log();
-    assert_contains(&printed, &["was deleted under the running node"]);
+    assert_contains(&printed, &["was deleted while the node was running"]);
 }
 
 async fn one_node_with_a_row() -> Cluster {
@@ -248,7 +248,7 @@ async fn with_a_port_in_use() {
     let address = taken.local_addr().unwrap().to_string();
     let directory = cluster.node(1).directory.clone();
     let printed = refused(&mut serve(1, &address, &directory)).await;
-    assert_contains(&printed, &[&address, "another program"]);
+    assert_contains(&printed, &[&address, "another process"]);
     cluster.node(1).start(&[]).await;
     assert_has_the_row(&cluster).await;
 }
@@ -277,7 +277,7 @@ async fn of_another_cluster() {
             cluster
                 .node(id)
                 .log()
-                .contains("you belong to cluster")
+                .contains("the caller belongs to cluster")
                 .then_some(())
         })
         .await;

@@ -140,7 +140,7 @@ async fn others_start_on_copies() {
     cluster.stop().await;
 }
 
-/// `recover` rejects a directory that is not a data directory or has never held data.
+/// `recover` rejects a directory that is not a data directory or has never held cluster data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_to_recover() {
     let root = tempfile::tempdir().unwrap();
@@ -161,5 +161,5 @@ async fn nothing_to_recover() {
     cluster.node(2).kill();
     let directory = cluster.node(2).directory.clone();
     let printed = recover(&directory, &["--voters", "2=127.0.0.1:9", "--yes"]).await;
-    assert!(text(&printed.stderr).contains("never held data"));
+    assert!(text(&printed.stderr).contains("never held cluster data"));
 }

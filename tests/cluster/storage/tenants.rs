@@ -91,7 +91,7 @@ async fn snapshots_of_more_databases_than_descriptors() {
         cluster.caught_up(2).await;
         eventually("the snapshot is validated", async || {
             let log = cluster.node(2).log();
-            (log.matches("of the snapshot are sound").count() > round).then_some(())
+            (log.matches("snapshot's databases are consistent").count() > round).then_some(())
         })
         .await;
         if round == 0 {

@@ -83,13 +83,13 @@ async fn a_busy_server_is_asked_again() {
 #[tokio::test]
 async fn a_port_for_something_else() {
     let server = Server::start(&Leadership::default(), |_, _| {
-        let answer = failure(ErrorCode::PROTO, "this port speaks TLS");
+        let answer = failure(ErrorCode::PROTO, "this port requires TLS");
         Some(vec![Act::Answer(answer)])
     })
     .await;
     let error = builder(&[&server]).connect().await.unwrap_err();
     assert!(matches!(error, Error::Denied { .. }), "{error}");
-    assert!(error.to_string().contains("this port speaks TLS"));
+    assert!(error.to_string().contains("this port requires TLS"));
 }
 
 /// Missing certificate files are a local error, reported before any server is contacted.

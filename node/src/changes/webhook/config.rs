@@ -119,15 +119,15 @@ impl WebhookConfig {
         let tls = file.tls.unwrap_or_default();
         if tls.insecure_skip_verify || !tls.server_name.is_empty() {
             return wrong(
-                "the receiver is always known by its certificate and its name: leave out insecure_skip_verify and server_name, and name the \
-                 certificate in ca_cert_file"
+                "insecure_skip_verify and server_name are not supported: the receiver's certificate and host name are \
+                 always verified; set ca_cert_file to trust its certificate"
                     .to_owned(),
             );
         }
         let own = match (tls.cert_file, tls.key_file) {
             (None, None) => None,
             (Some(certificate), Some(key)) => Some((certificate, key)),
-            _ => return wrong("cert_file and key_file belong together".to_owned()),
+            _ => return wrong("cert_file and key_file must be set together".to_owned()),
         };
         let is_exponential = match file.transmit_retry_policy {
             None | Some(Policy::Number(1)) => true,
@@ -136,7 +136,7 @@ impl WebhookConfig {
             Some(Policy::Word(word)) if word.eq_ignore_ascii_case("linear") => false,
             Some(other) => {
                 return wrong(format!(
-                    "{other:?} is no retry policy: 0 is linear, 1 exponential"
+                    "invalid retry policy {other:?}: use 0 (linear) or 1 (exponential)"
                 ));
             }
         };
@@ -144,7 +144,7 @@ impl WebhookConfig {
         let tables = tables.map(|filter| Regex::new(&filter)).transpose();
         let is_printed = file.log_only || file.endpoint == "stdout";
         if !is_printed && !file.endpoint.starts_with("http") {
-            return wrong(format!("{:?} is no URL to post to", file.endpoint));
+            return wrong(format!("invalid webhook URL {:?}", file.endpoint));
         }
         span(&file.max_batch_delay, 0)?;
         Ok(Self {

@@ -42,7 +42,7 @@ impl fmt::Display for Gap {
             Reason::Unavailable => "no reachable node has them",
             Reason::OtherHistory => "the stored position belongs to another cluster or history",
             Reason::Abandoned => "the receiver did not accept them within transmit_max_retries",
-            Reason::Replaced => "the transaction changed too much to be listed row by row",
+            Reason::Replaced => "the transaction is too large to list row by row",
         };
         let Self { after, through, .. } = self;
         write!(

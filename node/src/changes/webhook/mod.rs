@@ -45,7 +45,9 @@ pub(crate) async fn until_begun(handle: &Handle, begun: Option<watch::Receiver<b
     };
     let is_begun = begun.wait_for(|has_begun| *has_begun);
     if tokio::time::timeout(WAIT_TIMEOUT, is_begun).await.is_err() {
-        log::warn!("changes are not posted yet, and what is written now may never be");
+        log::warn!(
+            "webhook delivery has not started yet; changes committed now may never be delivered"
+        );
     }
 }
 
@@ -136,7 +138,7 @@ fn failed(handle: &Handle, reason: String) {
     webhook.set_behind(Some(Duration::ZERO));
     webhook.update(|state| {
         if state.error.as_ref() != Some(&reason) {
-            log::warn!(reason; "webhook delivery failed and is retried");
+            log::warn!(reason; "webhook delivery failed; retrying");
         }
         state.failures += 1;
         state.consecutive_failures += 1;

@@ -190,14 +190,14 @@ impl Sender {
             Some(endpoint) => {
                 let uri: Uri = endpoint
                     .parse()
-                    .map_err(|_| format!("{endpoint:?} is no URL"))?;
+                    .map_err(|_| format!("invalid webhook URL {endpoint:?}"))?;
                 let connections = match &config.own {
                     Some((certificate, key)) => {
                         let trusted = config.trusted.clone();
                         let files = Files {
                             certificate: certificate.clone(),
                             key: key.clone(),
-                            trusted: trusted.ok_or("cert_file needs ca_cert_file, too")?,
+                            trusted: trusted.ok_or("cert_file requires ca_cert_file")?,
                         };
                         let credentials = ClientCredentials::read(files);
                         Connections::with(credentials.map_err(|error| error.to_string())?)

@@ -168,7 +168,7 @@ impl Sources<'_> {
         if first(handle, database).await?.is_none()
             && let Err(failure) = follow(handle, database).await
         {
-            log::warn!(database, reason = failure.message; "cannot keep the changes for the webhook on this node");
+            log::warn!(database, reason = failure.message; "cannot capture changes for the webhook on this node");
         }
         let mut found = Vec::new();
         for node in nodes {

@@ -75,7 +75,7 @@ pub(crate) fn checkpoint<'a>(
                 log::warn!(
                     database:% = database.name,
                     kept_bytes;
-                    "readers keep too much of the log; their snapshots are given up"
+                    "readers are retaining too much of the log; invalidating their snapshots"
                 );
                 database.revoke_snapshots();
             }
@@ -117,10 +117,12 @@ fn start_over(store: &Store, database: &LiveDatabase) -> Result<(), Error> {
         return Ok(());
     }
     match database.start_over(&lock) {
-        Ok(true) => log::debug!(database:% = database.name; "the log view was started over"),
-        Ok(false) => log::debug!(database:% = database.name; "a reader keeps the log view"),
+        Ok(true) => log::debug!(database:% = database.name; "restarted the log view"),
+        Ok(false) => {
+            log::debug!(database:% = database.name; "a reader prevents restarting the log view")
+        }
         Err(error) => {
-            log::warn!(database:% = database.name, error:%; "the log view was not started over")
+            log::warn!(database:% = database.name, error:%; "cannot restart the log view")
         }
     }
     Ok(())

@@ -218,7 +218,7 @@ pub(crate) fn run(store: &Store, following: &FollowerReads) {
                 log::error!(
                     database = database.live.name,
                     error:%;
-                    "the log cannot be read for stale reads; the database is closed"
+                    "cannot read the log for stale reads; closing the database"
                 );
                 following.close(database);
             }
@@ -302,17 +302,17 @@ fn log_failure(database: &FollowedDatabase, reason: &FeedError) {
         FeedError::Replaced => {
             log::info!(
                 database = name;
-                "a database that is open for stale reads is replaced; it is reopened"
+                "a database open for stale reads was replaced; reopening it"
             );
         }
         FeedError::Deleted => {
-            log::info!(database = name; "a database that is open for stale reads is deleted");
+            log::info!(database = name; "a database open for stale reads was deleted");
         }
         reason => {
             log::warn!(
                 database = name,
                 reason:%;
-                "a database cannot be followed; it is reopened"
+                "cannot apply the log to a database open for stale reads; reopening it"
             );
         }
     }

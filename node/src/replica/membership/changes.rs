@@ -42,7 +42,7 @@ impl PendingChange {
             (Some(answer), result) => reply(answer, result),
             (None, Ok(())) => {}
             (None, Err(error)) => {
-                log::warn!(change:? = self.goal, error:%; "what the node wanted is not changed")
+                log::warn!(change:? = self.goal, error:%; "a membership change requested by a node failed")
             }
         }
     }
@@ -101,7 +101,7 @@ impl Replica {
         };
         for known in std::mem::take(&mut self.requests.changes) {
             if known.is_superseded_by(&change.goal) {
-                let why = "the node was removed, or something else was asked for it, meanwhile";
+                let why = "the node was removed, or a later request superseded this one";
                 known.end(Err(Refusal::InvalidChange(why).into()));
             } else {
                 self.requests.changes.push_back(known);
@@ -134,11 +134,11 @@ impl Replica {
             return;
         }
         if !is_known {
-            log::warn!(node = id; "a node without a vote has begun anew with another data directory");
+            log::warn!(node = id; "a non-voter has restarted with a different data directory");
             self.queue_change(now, Change::SetIncarnation { id, incarnation }, None);
         }
         if has_moved {
-            log::info!(node = id, address:%; "a node has moved");
+            log::info!(node = id, address:%; "a node's address has changed");
             self.queue_change(now, Change::SetAddress { id, address }, None);
         }
     }

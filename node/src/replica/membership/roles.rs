@@ -253,7 +253,7 @@ impl Replica {
             .into_iter()
             .find(|step| self.raft.change_membership(now, step).is_ok());
         if let Some(step) = made {
-            log::info!(step:?; "nodes get the roles that the cluster needs");
+            log::info!(step:?; "adjusting node roles");
             self.note_replaced(&members, &step);
             // A replaced voter still has its incarnation recorded, as if its role were manual. Check again immediately.
             self.roles.check_at = now;

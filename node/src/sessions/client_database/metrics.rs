@@ -43,7 +43,7 @@ impl ClientDatabase {
         if self.interrupts.ends(in_transaction) {
             // Closing the session rolls back the transaction.
             self.park();
-            let message = "somebody who may has ended this transaction; it was rolled back";
+            let message = "an operator terminated this transaction; it was rolled back";
             return Err(Failure::new(ErrorCode::INTERRUPT, message).closing());
         }
         let (writes, is_small) = self.knows(text);

@@ -59,7 +59,8 @@ impl ClientSession {
         });
         if overflows.swap(false, Ordering::Relaxed) && matches!(last, Err(Error::Interrupted)) {
             return Err(Error::Refused(format!(
-                "RETURNING yields more than {MAX_HELD_BYTES} bytes, which wait in memory for the commit; return less"
+                "RETURNING produced more than {MAX_HELD_BYTES} bytes, the limit for rows buffered until commit; \
+                 return fewer rows or columns"
             )));
         }
         held.push(last?);

@@ -71,7 +71,7 @@ impl GroupCommitSession {
         let session = database.sql.connect()?;
         let control = |sql| {
             let statement = session.prepare(sql)?;
-            statement.ok_or_else(|| Error::Refused(format!("{sql} is no statement")))
+            statement.ok_or_else(|| Error::Refused(format!("{sql} is not a statement")))
         };
         Ok(Self {
             begin: control("BEGIN")?,
@@ -142,7 +142,7 @@ impl GroupCommitSession {
         let select = "SELECT lower(sql) FROM sqlite_schema WHERE type IN ('trigger', 'view')";
         let statement = self.session.prepare(select)?;
         let mut statement =
-            statement.ok_or_else(|| Error::Refused("the schema cannot be read".to_owned()))?;
+            statement.ok_or_else(|| Error::Refused("cannot read the schema".to_owned()))?;
         self.session.set_allowance(None);
         while self.session.step(&mut statement)? == Step::Row {
             let Some(ValueRef::Text(sql)) = statement.row().next() else {

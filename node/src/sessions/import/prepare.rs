@@ -109,7 +109,8 @@ impl Import {
         };
         if new.examine(kind, ConversionOptions::default()).await? == Verdict::NeedsConversion {
             return Err(refused(
-                "it has something that this node can neither use nor convert; make a new file: sqlite3 FILE .dump | sqlite3 NEWFILE",
+                "it uses a feature that this node can neither read nor convert; rebuild the file: sqlite3 FILE .dump \
+                 | sqlite3 NEWFILE",
             ));
         }
         self.log(&new, &progress).await?;

@@ -43,7 +43,7 @@ pub(crate) fn check_droppable(name: &str) -> Result<(), Failure> {
     if reserved(name).is_none() {
         return Ok(());
     }
-    let message = format!("the database {name} belongs to the cluster and cannot be dropped");
+    let message = format!("{name} is a system database and cannot be dropped");
     Err(Failure::new(ErrorCode::AUTH, message))
 }
 
@@ -108,5 +108,5 @@ fn defect_of_switch(file: &Session) -> Option<String> {
             }
         }
     }
-    (!has_any).then(|| "it has neither the table followed nor posted".to_owned())
+    (!has_any).then(|| "it has neither a `followed` nor a `posted` table".to_owned())
 }

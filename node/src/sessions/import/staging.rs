@@ -65,7 +65,7 @@ impl StagingFile {
         let file = Arc::clone(&self.file);
         run_blocking(move || file.write_all_at(&pages, at))
             .await?
-            .map_err(|error| match Error::io("keeping an import aside", error) {
+            .map_err(|error| match Error::io("staging an import", error) {
                 error if error.is_full() => Failure::full(0),
                 error => error.into(),
             })
@@ -79,14 +79,14 @@ impl StagingFile {
             file.read_exact_at(&mut bytes, at).map(|()| bytes)
         };
         let read = run_blocking(read).await?;
-        read.map_err(|error| Error::io("reading a database that was converted", error).into())
+        read.map_err(|error| Error::io("reading the converted database", error).into())
     }
 
     /// The file size in bytes.
     pub(super) fn len(&self) -> Result<u64, Error> {
         let metadata = self.file.metadata();
-        let metadata = metadata
-            .map_err(|error| Error::io("looking at a database that was converted", error))?;
+        let metadata =
+            metadata.map_err(|error| Error::io("inspecting the converted database", error))?;
         Ok(metadata.len())
     }
 
@@ -114,7 +114,7 @@ fn examine(
     };
     if let Some(first) = report.problems.first() {
         return Err(refused(&format!(
-            "it is damaged: {first}; PRAGMA integrity_check lists what is wrong. To save what can be read, run: \
+            "it is damaged: {first}; PRAGMA integrity_check lists the errors. To salvage the readable data, run: \
              sqlite3 FILE .dump | sed 's/^ROLLBACK.*/COMMIT;/' | sqlite3 NEWFILE"
         )));
     }
@@ -143,9 +143,8 @@ fn not_utf8(texts: &InvalidTexts) -> String {
         others => format!("; and {others} more"),
     };
     format!(
-        "texts that are not in UTF-8 are in {}{others}. If they are in Latin-1, run: \
-         sqlite3 FILE .dump | iconv -f LATIN1 -t UTF-8 | sqlite3 NEWFILE; or import the file with --lossy, which puts U+FFFD in the place \
-         of what is no text",
+        "invalid UTF-8 in TEXT values: {}{others}. If they are Latin-1, run: sqlite3 FILE .dump | iconv -f LATIN1 -t \
+         UTF-8 | sqlite3 NEWFILE; or import the file with --lossy, which replaces invalid bytes with U+FFFD",
         named.join("; "),
     )
 }
@@ -156,7 +155,7 @@ impl Drop for StagingFile {
             log::warn!(
                 error:%,
                 path:% = self.path.display();
-                "cannot remove what is left of an import"
+                "cannot remove an import's temporary files"
             );
         }
     }

@@ -63,11 +63,12 @@ impl FileUpload {
     ) -> Result<(), Failure> {
         self.write().await?;
         if self.written < HEADER_BYTES as u64 {
-            return Err(refused("it is no SQLite database"));
+            return Err(refused("it is not an SQLite database"));
         }
         let header = self.staging.read(0, HEADER_BYTES).await?;
         let announced = announced(&header, self.written);
-        let announced = announced.ok_or_else(|| refused("it is cut off, or no SQLite database"))?;
+        let announced =
+            announced.ok_or_else(|| refused("it is truncated, or not an SQLite database"))?;
         let mut import = Import::begin(&self.handle, name, announced, busy_timeout).await?;
         let page_size = usize::try_from(announced.page_size).unwrap_or(usize::MAX);
         let (mut page, at_once) = (0, PART_BYTES as u64 / announced.page_size);

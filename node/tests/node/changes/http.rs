@@ -248,7 +248,7 @@ async fn permissions_are_enforced() {
     assert_eq!(ask("eve").await.status, 401);
     let (status, said) = ask("bob").await.refusal().await;
     assert_eq!(status, 403, "{said}");
-    assert!(said.contains("not kept"), "{said}");
+    assert!(said.contains("not enabled"), "{said}");
     assert_eq!(ask("ann").await.status, 200);
 
     let of = async |name: &str| {

@@ -203,7 +203,7 @@ async fn nodes_are_tied_to_names() {
     let first = start(&named(1, "db-1").bootstrap()).await;
     let web = issuer.server("web");
     let refusal = greet(&web, &first, 7).await.err().unwrap();
-    assert!(refusal.contains("a node's certificate"), "{refusal}");
+    assert!(refusal.contains("a node certificate"), "{refusal}");
     let admin = client(&issuer.server("root"), &first, "shop").await;
     add_users(&admin, &[("root", "admin", "*"), ("db-2", "read", "x")]).await;
     assert_unauthorized(&client(&web, &first, "shop").await).await;

@@ -121,7 +121,7 @@ async fn a_cluster_with_certificates() {
 
     let address = second.address();
     let said = refused(Client::builder(), address).await;
-    assert!(said.contains("speaks TLS"), "{said}");
+    assert!(said.contains("requires TLS"), "{said}");
     let nobody = Client::builder().trusted(issuer.client().trusted);
     refused(nobody, address).await;
     let strangers = Issuer::new();
@@ -168,7 +168,7 @@ async fn a_client_certificate_is_not_a_node() {
         let mut answer = BytesMut::new();
         while socket.read(&mut answer).await.unwrap() > 0 {}
         let answer = String::from_utf8_lossy(&answer);
-        let is_refused = answer.contains("a node's certificate");
+        let is_refused = answer.contains("a node certificate");
         assert_eq!(is_refused, !is_welcome, "{answer}");
     }
     node.stop().await;
@@ -287,7 +287,7 @@ async fn missing_or_unusable_certificates() {
     assert!(said.contains("has expired"), "{said}");
     let said = node(1, root.path()).tls_optional().bootstrap().launch();
     let said = said.unwrap_err().to_string();
-    assert!(said.contains("certificates"), "{said}");
+    assert!(said.contains("requires a certificate"), "{said}");
 
     let clear = node(1, root.path()).bootstrap().start().await.unwrap();
     let client = Client::builder().certificates(issuer.client());

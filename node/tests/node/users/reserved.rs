@@ -48,7 +48,7 @@ async fn neither_dropped_nor_ruined() {
         ("app", DATABASE, "no such table"),
         ("empty", DATABASE, "it has no user or key"),
         ("headless", DATABASE, "it has no administrator"),
-        ("app", CHANGES, "neither the table followed nor posted"),
+        ("app", CHANGES, "neither a `followed` nor a `posted` table"),
     ] {
         let file = export(leader, source).await;
         // `/boot` has no database in its path, so a header follows its request line.

@@ -44,7 +44,7 @@ async fn requests_are_small() {
     peer.send(Request::Connect { id: 9, address }).await;
     let frame = [(1_u32 << 20).to_le_bytes(), [0; 4]].concat();
     peer.stream.write_all(&frame).await.unwrap();
-    assert!(peer.rest().await.contains("a frame is longer"));
+    assert!(peer.rest().await.contains("frame exceeds"));
 
     let mut stranger = TcpStream::connect(leader.address()).await.unwrap();
     let mut head = b"GET /readyz HTTP/1.1\r\nX: ".to_vec();

@@ -279,7 +279,7 @@ async fn bounds_are_kept() {
     let (code, message) = failure(refused);
     assert_eq!(code, ErrorCode::BUSY_TOO_STALE, "{message}");
     assert!(
-        message.contains("ms behind the cluster, and 300 ms were allowed"),
+        message.contains("ms behind the cluster, and the limit is 300 ms"),
         "{message}"
     );
     assert!(began.elapsed() < Duration::from_secs(20));

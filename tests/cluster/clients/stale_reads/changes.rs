@@ -179,7 +179,7 @@ async fn old_snapshots_expire() {
         if cluster
             .node(follower)
             .log()
-            .contains("snapshots are given up")
+            .contains("invalidating their snapshots")
         {
             match reader.query("SELECT count(*) FROM t").await {
                 Err(code) => assert_eq!(code, ErrorCode::BUSY_SNAPSHOT),

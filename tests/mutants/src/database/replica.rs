@@ -62,8 +62,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
             ),
             text(
                 "node/src/replica/leadership.rs",
-                r#"if state == State::Leader { log::info!(term; "this node leads");"#,
-                r#"if state == State::Leader { if ON { self.begin_leadership(0, term); } log::info!(term; "this node leads");"#,
+                r#"if state == State::Leader { log::info!(term; "this node is now the leader");"#,
+                r#"if state == State::Leader { if ON { self.begin_leadership(0, term); } log::info!(term; "this node is now the leader");"#,
             ),
         ],
     },
