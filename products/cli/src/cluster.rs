@@ -30,8 +30,8 @@ Examples:
   ferrolite cluster transfer db2:9001
   ferrolite cluster list --format json | jq '.[] | select(.leader).address'
 
-A voter counts for the majority that every write needs; a standby has the data
-and no vote; a spare has neither.")]
+A voter replicates the data and counts toward the quorum. A standby replicates the data but does not vote. A spare \
+does neither.")]
 pub struct ClusterArgs {
     /// What to do.
     #[command(subcommand)]
@@ -44,7 +44,7 @@ pub struct Common {
     /// Where the cluster is.
     #[command(flatten)]
     pub servers: Servers,
-    /// How to write the answer
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub format: ReportFormat,
 }
@@ -58,20 +58,20 @@ pub enum ClusterCommand {
         #[command(flatten)]
         common: Common,
     },
-    /// Show which node leads
+    /// Show the current leader
     Leader {
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Add a node: it must run, and wait to be added
+    /// Add a running node that is waiting to join
     Add {
-        /// The node's id, as it was started with
+        /// Node ID, as passed to `serve --id`
         id: u64,
-        /// The node's address, HOST:PORT, as the other nodes reach it
+        /// Address at which the other nodes reach the node, as HOST:PORT
         #[arg(value_parser = parse_address)]
         address: String,
-        /// The role to give it
+        /// Initial role
         #[arg(long, value_enum, default_value_t = RoleName::Spare)]
         role: RoleName,
         /// Where the cluster is, and how to answer.
@@ -80,44 +80,44 @@ pub enum ClusterCommand {
     },
     /// Remove a node
     Remove {
-        /// Its id or address
+        /// Node ID or address
         node: String,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Give a node a role
+    /// Assign a role to a node
     Assign {
-        /// Its id or address
+        /// Node ID or address
         node: String,
-        /// The role
+        /// New role
         #[arg(value_enum)]
         role: RoleName,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Hand leadership over to a voter
+    /// Transfer leadership to a voter
     Transfer {
-        /// Its id or address
+        /// Node ID or address
         node: String,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Show the failure domain and weight of a node, or of all
+    /// Show the failure domain and weight of one node or of all nodes
     Describe {
-        /// Its id or address
+        /// Node ID or address
         node: Option<String>,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Set a node's weight: among equals the lightest is promoted first
+    /// Set a node's weight; among equal candidates the lowest weight is promoted first
     Weight {
-        /// Its id or address
+        /// Node ID or address
         node: String,
-        /// The weight
+        /// New weight
         weight: u64,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
@@ -130,9 +130,9 @@ pub enum ClusterCommand {
 pub enum RoleName {
     /// Replicates and votes
     Voter,
-    /// Replicates without a vote
+    /// Replicates but does not vote
     Standby,
-    /// Does neither
+    /// Neither replicates nor votes
     Spare,
 }
 
@@ -197,7 +197,7 @@ async fn execute(command: ClusterCommand) -> Result<()> {
                 timeout(PROBE_TIMEOUT, client.node(&address)).await,
                 Ok(Ok(_))
             ) {
-                eprintln!("-- nobody answers at {address} yet: start node {id} there");
+                eprintln!("-- {address} is not reachable yet: start node {id} there");
             }
             if role != RoleName::Spare {
                 assign(&client, id, role.into()).await?;
@@ -222,7 +222,7 @@ async fn execute(command: ClusterCommand) -> Result<()> {
         }
         ClusterCommand::Transfer { node, .. } => {
             let id = find(&client, &node).await?.id;
-            let failed = Error::client(format!("cannot hand leadership over to node {node}"));
+            let failed = Error::client(format!("cannot transfer leadership to node {node}"));
             client.transfer(id).await.map_err(failed)?;
             node_report(&client, id).await?
         }
@@ -297,9 +297,9 @@ pub async fn databases(client: &Client) -> Result<Vec<DatabaseInfo>> {
     match timeout(EXTENSION_TIMEOUT, client.databases()).await {
         Ok(listed) => listed.map_err(Error::client("cannot list the databases")),
         Err(_) => Err(Error::Input {
-            message: "the leader does not answer the request for its databases".to_owned(),
+            message: "the leader did not respond to the request to list databases".to_owned(),
             advice: Some(
-                "dqlite does not know it, nor import and export: this needs Ferrolite nodes"
+                "listing, importing and exporting databases require Ferrolite nodes; dqlite does not support them"
                     .to_owned(),
             ),
         }),
@@ -314,7 +314,7 @@ pub async fn leader(client: &Client) -> Result<Leader> {
     client
         .leader()
         .await
-        .map_err(Error::client("cannot ask for the leader"))
+        .map_err(Error::client("cannot determine the leader"))
 }
 
 /// Returns the nodes, sorted by id.

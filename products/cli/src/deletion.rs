@@ -24,11 +24,11 @@ Examples:
   ferrolite drop shop --servers db1:9001
   ferrolite export shop shop.sqlite && ferrolite drop shop --yes
 
-The database is gone on all nodes, also on those that do not run now. Clients that have it open are told so.")]
+The database is deleted on all nodes, including nodes that are offline. Clients that have it open receive an error.")]
 pub struct DropArgs {
-    /// The database's name
+    /// Database name
     pub database: String,
-    /// Delete it without asking
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     pub yes: bool,
     /// Where the cluster is.
@@ -58,7 +58,7 @@ pub async fn run(args: DropArgs) -> Result<()> {
     }
     let deleting = delete(&client, &args.database);
     interrupts.or_interrupt(deleting).await?;
-    println!("{} is deleted", args.database);
+    println!("{} deleted", args.database);
     Ok(())
 }
 
@@ -75,7 +75,7 @@ pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
     Err(Error::Input {
         message: format!("the cluster has no database {name}"),
         advice: Some(match names.as_slice() {
-            [] => "it has none at all".to_owned(),
+            [] => "the cluster has no databases".to_owned(),
             [one] => format!("its only database is {one}"),
             several if several.len() <= MAX_NAMES => {
                 format!("its databases are {}", several.join(", "))
@@ -92,9 +92,10 @@ pub async fn find(client: &Client, name: &str) -> Result<DatabaseInfo> {
 pub async fn delete(client: &Client, name: &str) -> Result<()> {
     match client.drop_database(name).await {
         Err(error) if error.server_code() == Some(ErrorCode::PARSE) => Err(Error::Input {
-            message: format!("cannot delete {name}: the node that leads does not know how to"),
+            message: format!("cannot delete {name}: the leader does not support deleting databases"),
             advice: Some(
-                "it runs an older version of Ferrolite: update it, or hand leadership to a newer node with: ferrolite cluster transfer NODE"
+                "the leader runs an older version of Ferrolite: upgrade it, or transfer leadership to a newer node \
+                 with: ferrolite cluster transfer NODE"
                     .to_owned(),
             ),
         }),
@@ -104,18 +105,20 @@ pub async fn delete(client: &Client, name: &str) -> Result<()> {
 
 fn ask(database: &DatabaseInfo) -> Result<bool> {
     let failed = |source| Error::Terminal {
-        doing: "cannot ask whether to go on",
+        doing: "cannot read the confirmation",
         source,
     };
     let name = &database.name;
     if !std::io::stdin().is_terminal() {
         return Err(Error::Input {
-            message: format!("{name} is not deleted: standard input is no terminal to ask on"),
-            advice: Some("say --yes to delete it without being asked".to_owned()),
+            message: format!(
+                "{name} was not deleted: confirmation is required, but standard input is not a terminal"
+            ),
+            advice: Some("pass --yes to delete it without confirmation".to_owned()),
         });
     }
     print!(
-        "{name}, {}, will be deleted on all nodes, for good. Type its name to go on: ",
+        "{name}, {}, will be permanently deleted on all nodes. Type its name to confirm: ",
         crate::progress::bytes(database.size_bytes)
     );
     std::io::stdout().flush().map_err(failed)?;

@@ -97,7 +97,10 @@ pub enum Error {
     #[error("more than one node is the leader: {0}")]
     SeveralLeaders(String),
     /// Some nodes respond, but none is the leader.
-    #[error("no node leads: this is what those that answer know; `ferrolite status` shows which")]
+    #[error(
+        "the cluster has no leader, so this list may be out of date; run `ferrolite status` to see which nodes are \
+     reachable"
+    )]
     Leaderless,
     /// The user pressed Ctrl-C.
     #[error("interrupted")]
@@ -184,7 +187,7 @@ impl Error {
             }
             Self::Script { source, .. } | Self::Pointed { source, .. } => source.advice(),
             Self::File { source, .. } if source.kind() == io::ErrorKind::StorageFull => {
-                Some("free some space on that file system, or choose another".to_owned())
+                Some("free disk space on that file system, or use another one".to_owned())
             }
             Self::SeveralClusters(_) | Self::SeveralLeaders(_) => Some(
                 "check --servers; if these nodes are meant to be one cluster, stop the ones that do not belong to it before \
@@ -234,9 +237,11 @@ fn strip_os_error_codes(text: &str) -> String {
 
 fn unhealthy(agreeing: usize, voters: usize) -> String {
     match voters {
-        0 => "no node answers that belongs to a cluster".to_owned(),
+        0 => "no cluster member is reachable".to_owned(),
         _ if agreeing == 0 => "the cluster has no leader".to_owned(),
-        _ => format!("{agreeing} of {voters} voters answer and agree on the leader: no majority"),
+        _ => format!(
+            "no quorum: {agreeing} of {voters} voters are reachable and agree on the leader"
+        ),
     }
 }
 
@@ -244,20 +249,20 @@ fn client_advice(error: &ferrolite_client::Error) -> Option<&'static str> {
     use ferrolite_client::Error as E;
     match error {
         E::NoLeader { .. } | E::Connect { .. } => Some(
-            "check that the addresses in --servers (or FERROLITE_SERVERS) are those of running nodes, and that a \
-             majority of the cluster's voters runs; ferrolite status shows which answer",
+            "check that --servers (or FERROLITE_SERVERS) lists running nodes and that a majority of the voters is \
+             running; ferrolite status shows which nodes are reachable",
         ),
         E::Denied { .. } => Some(
             "check --tls-ca, --tls-cert and --tls-key (or FERROLITE_TLS_CA, …), and --user with FERROLITE_PASSWORD",
         ),
         _ if error.is_outcome_unknown() => {
-            Some("look whether the change is there before making it again")
+            Some("check whether the change was applied before retrying it")
         }
-        E::NoServer { .. } => Some(
-            "check that the addresses in --servers (or FERROLITE_SERVERS) are those of running nodes",
-        ),
+        E::NoServer { .. } => {
+            Some("check that --servers (or FERROLITE_SERVERS) lists running nodes")
+        }
         _ if error.is_too_stale() => {
-            Some("try again, or allow more milliseconds with --stale or .stale")
+            Some("try again, or raise the staleness limit with --stale or .stale")
         }
         _ if error.is_busy() => {
             Some("another connection is writing; try again, or raise the busy timeout")

@@ -66,26 +66,26 @@ pub use servers::Servers;
 pub enum Command {
     /// Open an SQL shell, or run SQL
     Shell(shell::ShellArgs),
-    /// List and change the nodes of a cluster
+    /// Manage cluster membership, roles and leadership
     Cluster(cluster::ClusterArgs),
-    /// Show whether the nodes answer and agree on a leader
+    /// Show the health of the cluster and its nodes
     Status(status::StatusArgs),
-    /// Load an SQLite file into a cluster
+    /// Import an SQLite file into a cluster
     #[command(visible_alias = "restore")]
     Import(transfer::import::ImportArgs),
-    /// Load the databases of a dqlite or cowsql server into a cluster
+    /// Import the databases of a dqlite or cowsql server into a cluster
     ImportDqlite(transfer::dqlite::ImportDqliteArgs),
-    /// Write a database of a cluster to an SQLite file, while it is in use
+    /// Export a live database to an SQLite file
     Export(transfer::export::ExportArgs),
-    /// The same as export, and from a node that does not lead if you like
+    /// Export a live database, optionally from a follower
     Backup(transfer::export::BackupArgs),
-    /// Follow what changes in a database
+    /// Stream the row changes of a database (change data capture)
     Changes(changes::ChangesArgs),
     /// Delete a database on all nodes
     Drop(deletion::DropArgs),
-    /// List and change who may use a cluster, and for what
+    /// Manage users, permissions and tokens
     User(users::UserArgs),
-    /// Measure how fast a cluster is
+    /// Measure the throughput and latency of a cluster
     Bench(bench::BenchArgs),
 }
 

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-/// The client of a replicated SQLite: an SQL shell, and what looks after a cluster.
+/// SQL shell and administration client for Ferrolite, a distributed SQLite.
 #[derive(Debug, Parser)]
 #[command(
     name = "ferrolite-cli",

@@ -112,7 +112,7 @@ pub(crate) async fn report_unreachable_nodes(addresses: &[String], access: &Acce
     if let Ok(builder) = access.builder() {
         let reported = probe_all(&builder, addresses, false, Instant::now() + NOTICE_DELAY).await;
         eprintln!(
-            "-- {}; trying for 20 s, Ctrl-C ends",
+            "-- {}; retrying for 20 s, press Ctrl-C to cancel",
             no_leader_reason(&reported)
         );
     }
@@ -122,7 +122,7 @@ pub(crate) async fn report_unreachable_nodes(addresses: &[String], access: &Acce
 fn no_leader_reason(reported: &BTreeMap<String, Result<NodeReport, String>>) -> String {
     let mut told: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (address, result) in reported {
-        let node_report = result.as_ref().err().map_or("runs", String::as_str);
+        let node_report = result.as_ref().err().map_or("running", String::as_str);
         told.entry(node_report).or_default().push(address);
     }
     let told = told.into_iter();
@@ -130,8 +130,8 @@ fn no_leader_reason(reported: &BTreeMap<String, Result<NodeReport, String>>) -> 
         told.map(|(node_report, addresses)| format!("{}: {node_report}", addresses.join(", ")));
     let told = told.collect::<Vec<_>>().join("; ");
     match reported.values().any(Result::is_ok) {
-        true => format!("no node leads yet ({told})"),
-        false => format!("no node answers ({told})"),
+        true => format!("no leader yet ({told})"),
+        false => format!("no node is reachable ({told})"),
     }
 }
 
@@ -289,7 +289,7 @@ fn merge_reports(reported: BTreeMap<String, Result<NodeReport, String>>) -> Clus
             }
             let found = moved.and_then(|address| rest.remove_entry(&address));
             let (address, result) = found.unwrap_or_else(|| {
-                let result = expected.unwrap_or_else(|| Err("it was not asked".to_owned()));
+                let result = expected.unwrap_or_else(|| Err("not contacted".to_owned()));
                 (member.address.clone(), result)
             });
             NodeProbe {
@@ -432,11 +432,11 @@ mod tests {
         };
         assert_eq!(
             reported(vec![("a:1", refused()), ("b:1", refused())]),
-            "no node answers (a:1, b:1: Connection refused)"
+            "no node is reachable (a:1, b:1: Connection refused)"
         );
         assert_eq!(
             reported(vec![("a:1", node_report(None, &[])), ("b:1", refused())]),
-            "no node leads yet (b:1: Connection refused; a:1: runs)"
+            "no leader yet (b:1: Connection refused; a:1: running)"
         );
     }
 }

@@ -12,10 +12,10 @@ use crate::render::{Format, Mode, Renderer};
 /// The output format of a command's report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum ReportFormat {
-    /// A table, for people.
+    /// Human-readable table.
     #[default]
     Table,
-    /// JSON, for programs.
+    /// JSON.
     Json,
 }
 

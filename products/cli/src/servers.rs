@@ -18,8 +18,7 @@ const TOKEN: &str = "FERROLITE_TOKEN";
 /// The servers to ask for the leader.
 #[derive(Debug, Clone, Args)]
 pub struct Servers {
-    /// Nodes of the cluster, as HOST:PORT, or unix:PATH on the node's machine; one that runs is enough, the leader is found from
-    /// there
+    /// Node addresses, as HOST:PORT or unix:PATH; one reachable node is enough to find the leader
     #[arg(
         long = "servers",
         short = 's',
@@ -38,13 +37,13 @@ pub struct Servers {
 /// Whom to believe, and what to show of oneself. By default connections are in clear text.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub struct Access {
-    /// Speak TLS with nodes whose certificates are in this file, or signed by one of them
+    /// Enable TLS and trust the CA or node certificates in this PEM file
     #[arg(long, env = "FERROLITE_TLS_CA", value_name = "FILE")]
     pub tls_ca: Option<PathBuf>,
-    /// The certificate to show to them; its key is --tls-key
+    /// Client certificate for mutual TLS, in PEM format
     #[arg(long, env = "FERROLITE_TLS_CERT", value_name = "FILE", requires_all = ["tls_ca", "tls_key"])]
     pub tls_cert: Option<PathBuf>,
-    /// The certificate's private key
+    /// Private key for --tls-cert, in PEM format
     #[arg(
         long,
         env = "FERROLITE_TLS_KEY",
@@ -52,7 +51,8 @@ pub struct Access {
         requires = "tls_cert"
     )]
     pub tls_key: Option<PathBuf>,
-    /// Log in with the password in FERROLITE_PASSWORD, or one that is asked for. A token in FERROLITE_TOKEN needs no name
+    /// User to authenticate as; the password is read from FERROLITE_PASSWORD or prompted for. Not needed with
+    /// FERROLITE_TOKEN
     #[arg(long, env = "FERROLITE_USER", value_name = "NAME")]
     pub user: Option<String>,
 }
@@ -85,15 +85,15 @@ impl Access {
                 let password = match TYPED.get() {
                     Some(password) => password.clone(),
                     None => {
-                        let typed = read_hidden(&format!("Password of {name}: "))?;
+                        let typed = read_hidden(&format!("Password for {name}: "))?;
                         TYPED.get_or_init(|| typed).clone()
                     }
                 };
                 Ok(builder.user(name, password))
             }
             (Some(name), None, None) => Err(Error::Input {
-                message: format!("there is no password for {name}"),
-                advice: Some(format!("put it into the variable {PASSWORD}")),
+                message: format!("no password was given for {name}"),
+                advice: Some(format!("set the environment variable {PASSWORD}")),
             }),
             (None, ..) => Ok(builder),
         }
@@ -115,13 +115,16 @@ fn parse_server(text: &str) -> Result<String, String> {
 /// Checks that an address names a host and a port.
 pub(crate) fn parse_address(text: &str) -> Result<String, String> {
     let text = text.trim();
-    let wrong =
-        |what: &str| format!("{what}; write HOST:PORT, for instance 127.0.0.1:9001 or [::1]:9001");
+    let wrong = |what: &str| {
+        format!("{what}; expected HOST:PORT, for example 127.0.0.1:9001 or [::1]:9001")
+    };
     if text.contains(char::is_whitespace) {
-        return Err(wrong("several addresses are separated by commas"));
+        return Err(wrong("separate multiple addresses with commas"));
     }
     if let Some((scheme, _)) = text.split_once("://") {
-        return Err(wrong(&format!("there is no {scheme}:// in an address")));
+        return Err(wrong(&format!(
+            "an address must not start with {scheme}://"
+        )));
     }
     let Some((host, port)) = text.rsplit_once(':') else {
         return Err(wrong("the port is missing"));
@@ -130,7 +133,7 @@ pub(crate) fn parse_address(text: &str) -> Result<String, String> {
         return Err(wrong("the host is missing"));
     }
     if host.contains(':') && !(host.starts_with('[') && host.ends_with(']')) {
-        return Err(wrong("an IPv6 address stands in brackets"));
+        return Err(wrong("an IPv6 address must be enclosed in brackets"));
     }
     match port.parse::<u16>() {
         Ok(1..) => Ok(text.to_owned()),
@@ -195,7 +198,7 @@ mod tests {
             assert!(parse_server(good).is_ok(), "{good}");
         }
         for (bad, reason) in [
-            ("a:1 b:1", "separated by commas"),
+            ("a:1 b:1", "with commas"),
             ("http://a:1", "no http://"),
             ("unix:", "port"),
         ] {

@@ -35,15 +35,17 @@ Examples:
   ferrolite status --servers db1:9001,db2:9001,db3:9001
   ferrolite status --format json | jq '.nodes[].answers'
 
-The exit status is 0 if a majority of the voters answers and agrees on the leader. It is 1 otherwise, and when two nodes \
-lead or the nodes belong to different clusters. Without a leader the nodes \
-are listed all the same, as those that answer know them. \"ms\" is how long a node took to answer, \"behind\" how many \
-changes it has still to make, \"free\" what its disk has left.")]
+The column \"ms\" is the node's response time, \"lag\" is the number of committed log entries that it has not yet \
+applied, and \"free\" is its free disk space. Without a leader, the membership is listed as the reachable nodes \
+know it.
+
+The exit status is 0 if a majority of the voters is reachable and agrees on the leader. It is 1 otherwise, and also \
+if there are two leaders or the nodes belong to different clusters.")]
 pub struct StatusArgs {
     /// Where the cluster is.
     #[command(flatten)]
     pub servers: Servers,
-    /// How to write the answer
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub format: ReportFormat,
 }
@@ -121,17 +123,17 @@ fn node_state(answer: &NodeProbe, probe: &ClusterProbe) -> String {
     }
     let leader = probe.leader.as_ref();
     let node_state = match &reported.leader {
-        None => "knows of no leader".to_owned(),
-        Some(named) if answer.id() == Some(named.id) => "leads".to_owned(),
+        None => "no known leader".to_owned(),
+        Some(named) if answer.id() == Some(named.id) => "leader".to_owned(),
         Some(named) if leader.is_some_and(|leader| leader.address == named.address) => {
-            "follows".to_owned()
+            "follower".to_owned()
         }
-        Some(named) => format!("takes {} for the leader", named.address),
+        Some(named) => format!("reports {} as leader", named.address),
     };
     match &answer.member {
-        None => format!("{node_state}, and is no member of the cluster"),
+        None => format!("{node_state}; not a cluster member"),
         Some(member) if member.address != answer.address => {
-            format!("{node_state}; the others look for it at {}", member.address)
+            format!("{node_state}; registered at {}", member.address)
         }
         Some(_) => node_state,
     }
@@ -161,7 +163,7 @@ fn version(answer: &NodeProbe) -> Option<&str> {
 
 fn report(probe: &ClusterProbe) -> Report {
     let mut report = Report::new(&[
-        "id", "address", "role", "says", "ms", "behind", "free", "version",
+        "id", "address", "role", "state", "ms", "lag", "free", "version",
     ]);
     for answer in &probe.answers {
         let reported = answer.result.as_ref().ok();
@@ -196,7 +198,8 @@ fn voters(probe: &ClusterProbe) -> impl Iterator<Item = &NodeProbe> {
 /// Lists the voters that must return if too few respond for a quorum.
 fn missing(probe: &ClusterProbe) -> Option<String> {
     if probe.answers.iter().all(|answer| answer.result.is_err()) {
-        return Some("no node answers. Do they run, does --servers name them, and do both sides speak TLS or neither?"
+        return Some("no node is reachable: check that the nodes are running, that --servers lists them, and that TLS is \
+         enabled on both sides or on neither"
                 .to_owned());
     }
     let needed = voters(probe).count() / 2 + 1;
@@ -208,7 +211,7 @@ fn missing(probe: &ClusterProbe) -> Option<String> {
     }
     let lacking = needed.saturating_sub(answering);
     Some(format!(
-        "{answering} of {} voters answer, and it takes {needed}. {lacking} of these must run again: {}",
+        "{answering} of {} voters are reachable, but a quorum requires {needed}. Restart {lacking} of these: {}",
         voters(probe).count(),
         silent.join(", ")
     ))
@@ -225,7 +228,7 @@ fn full_disks(probe: &ClusterProbe) -> impl Iterator<Item = String> {
     let full = probe.answers.iter().filter(is_full);
     full.map(|answer| {
         format!(
-            "the disk of {} is nearly full: as the leader it takes no writes until there is room",
+            "the disk of {} is nearly full: as leader it rejects writes until disk space is freed",
             answer.address
         )
     })
@@ -241,8 +244,8 @@ async fn sizes(servers: &Servers, time_limit: Duration) -> String {
             let total = progress::bytes(sizes.fold(0, u64::saturating_add));
             format!("{}, {total}", counted(count, "database"))
         }
-        Ok(Err(error)) => format!("the databases are not known: {error}"),
-        Err(_) => "the databases are not known: no answer".to_owned(),
+        Ok(Err(error)) => format!("cannot list the databases: {error}"),
+        Err(_) => "cannot list the databases: no answer".to_owned(),
     }
 }
 
@@ -259,7 +262,8 @@ fn backup(probe: &ClusterProbe) -> Option<String> {
     let backup = backups.clone().find(ships);
     let Some(backup) = backup else {
         let is_wanted = backups.clone().any(Json::is_object);
-        return is_wanted.then(|| "the backup waits for a leader that has one to make".to_owned());
+        return is_wanted
+            .then(|| "backup: waiting for a leader that has one configured".to_owned());
     };
     let text = |name| backup.get(name).and_then(Json::as_str);
     let place = text("place").unwrap_or_default();
@@ -267,14 +271,14 @@ fn backup(probe: &ClusterProbe) -> Option<String> {
     let replication_lag = replication_lag.unwrap_or_default();
     let state = match (text("trouble"), text("last_success")) {
         (Some(column), last) => format!(
-            "the backup to {place} is {replication_lag} s behind, and waits: {column}{}",
-            last.map(|last| format!("; it last worked at {last}"))
+            "the backup to {place} is {replication_lag} s behind, retrying: {column}{}",
+            last.map(|last| format!("; last success at {last}"))
                 .unwrap_or_default()
         ),
         (None, Some(last)) => {
-            format!("backed up to {place}, {replication_lag} s behind; last at {last}")
+            format!("backed up to {place}, {replication_lag} s behind; last success at {last}")
         }
-        (None, None) => format!("the backup to {place} begins"),
+        (None, None) => format!("the backup to {place} is starting"),
     };
     let histories = backup.get("histories").and_then(Json::as_u64);
     let Some(histories) = histories.filter(|histories| *histories > 1) else {
@@ -401,8 +405,9 @@ mod tests {
             .iter()
             .map(|a| node_state(a, &probe))
             .collect();
-        assert_eq!(said, ["knows of no leader", "refused", "refused"]);
-        let advice = "1 of 3 voters answer, and it takes 2. 1 of these must run again: h:2, h:3";
+        assert_eq!(said, ["no known leader", "refused", "refused"]);
+        let advice =
+            "1 of 3 voters are reachable, but a quorum requires 2. Restart 1 of these: h:2, h:3";
         assert_eq!(missing(&probe).as_deref(), Some(advice));
 
         let silent = ClusterProbe {
@@ -442,6 +447,6 @@ mod tests {
         assert_eq!(missing(&probe), None);
         assert_eq!(full_disks(&probe).count(), 1);
         let said = serde_json::to_string(&report(&probe).to_json());
-        assert!(said.is_ok_and(|said| said.contains(r#""behind":5,"free":"4 B""#)));
+        assert!(said.is_ok_and(|said| said.contains(r#""lag":5,"free":"4 B""#)));
     }
 }

@@ -32,9 +32,9 @@ Examples:
   ferrolite user grant app none news
   ferrolite user token app --name backup --days 90
 
-As long as there are no users, everybody may do everything; the first one has to be an administrator.
+Authentication is disabled until the first user is added. The first user must be an administrator.
 
-Passwords are asked for, or read from standard input: a line each.")]
+Passwords are prompted for, or read from standard input, one per line.")]
 pub struct UserArgs {
     /// What to do.
     #[command(subcommand)]
@@ -46,97 +46,97 @@ pub struct UserArgs {
 pub enum UserCommand {
     /// Add a user
     Add {
-        /// The user's name
+        /// User name
         name: String,
-        /// Let the user do everything, and change who the users are
+        /// Grant all permissions, including user management
         #[arg(long)]
         admin: bool,
-        /// Let the user read a database (* for every one)
+        /// Grant read access to a database (* for all)
         #[arg(long, value_name = "DATABASE")]
         read: Vec<String>,
-        /// Let the user read and change a database (* for every one)
+        /// Grant read and write access to a database (* for all)
         #[arg(long, value_name = "DATABASE")]
         write: Vec<String>,
-        /// Ask for no password: the user has a certificate of that name, or tokens
+        /// Set no password; the user authenticates with a client certificate or a token
         #[arg(long)]
         no_password: bool,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Give a user another password; without administering the cluster, yourself
+    /// Change a password; only administrators can change that of another user
     Passwd {
-        /// The user's name
+        /// User name
         name: String,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Say what a user may do with a database
+    /// Set a user's permission on a database
     Grant {
-        /// The user's name, or * for everybody, also those who do not log in
+        /// User name, or * for all clients, including unauthenticated ones
         name: String,
-        /// What the user may do
+        /// Permission level
         #[arg(value_enum)]
         level: LevelName,
-        /// The database, or * for every one
+        /// Database name, or * for all databases
         #[arg(default_value = EVERY)]
         database: String,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// List the users, and what they may do
+    /// List the users and their permissions
     List {
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Remove a user, with all tokens
+    /// Remove a user and the user's tokens
     Remove {
-        /// The user's name
+        /// User name
         name: String,
-        /// Remove also the last user: from then on everybody may do everything
+        /// Allow removing the last user, which disables authentication
         #[arg(long, short = 'y')]
         yes: bool,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Make a token, for a program that logs in as this user; it is shown once
+    /// Create an access token for a user; the token is shown only once
     Token {
-        /// The user's name
+        /// User name
         name: String,
-        /// A name by which you know the token
+        /// Label of the token
         #[arg(long = "name", value_name = "NAME", default_value = "")]
         label: String,
-        /// For how many days it holds; for ever without this
+        /// Validity, in days [default: no expiry]
         #[arg(long)]
         days: Option<u32>,
-        /// Take back the user's tokens of that name instead
+        /// Revoke the user's tokens with the label given by --name
         #[arg(long, conflicts_with = "days")]
         revoke: bool,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Take tokens that somebody else signs (JWTs, as libSQL has them), by that one's public key
+    /// Trust JSON Web Tokens (JWTs, as used by libSQL) that a public key verifies
     Key {
-        /// A name by which you know the key
+        /// Label of the key
         name: String,
-        /// The file with the key, in PEM or URL-safe base64
+        /// Public key file, in PEM or URL-safe base64
         #[arg(required_unless_present = "remove")]
         file: Option<PathBuf>,
-        /// Take no more tokens that are signed with the key of that name
+        /// Remove the key and reject the tokens signed with it
         #[arg(long, conflicts_with = "file")]
         remove: bool,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
         common: Common,
     },
-    /// Take over the users of rqlite's -auth file
+    /// Import users from an rqlite -auth file
     Import {
-        /// The file
+        /// rqlite -auth file
         file: PathBuf,
         /// Where the cluster is, and how to answer.
         #[command(flatten)]
@@ -147,13 +147,13 @@ pub enum UserCommand {
 /// An access level as given on the command line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LevelName {
-    /// Nothing
+    /// No access
     None,
-    /// Read it
+    /// Read the database
     Read,
-    /// Read and change it
+    /// Read and write the database
     Write,
-    /// Also replace and delete it; on every database: administer the cluster
+    /// Also replace and delete the database; on *, administer the cluster
     Admin,
 }
 
@@ -273,8 +273,7 @@ fn unusable(file: &Path, error: &dyn std::fmt::Display) -> Error {
 
 /// Lists the users and their permissions.
 async fn list(client: &Client, exists: bool) -> Result<Report> {
-    const NO_USERS: &str =
-        "there are no users: unless nodes ask for certificates, everybody may do everything";
+    const NO_USERS: &str = "there are no users: every client has full access, unless the nodes require client certificates";
     let mut report = Report::new(&["user", "password", "tokens", "may"]);
     if !exists {
         eprintln!("{NO_USERS}");
@@ -294,7 +293,7 @@ async fn list(client: &Client, exists: bool) -> Result<Report> {
         eprintln!("{NO_USERS}");
     }
     for (key,) in &keys {
-        eprintln!("tokens that {key:?} has signed are taken");
+        eprintln!("tokens signed with {key:?} are accepted");
     }
     for (name, has_password) in users {
         let of = |rows: &[(String, String)]| {

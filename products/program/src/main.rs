@@ -10,12 +10,13 @@ use std::process::ExitCode;
 use clap::{Parser, Subcommand};
 
 const START_HERE: &str = if cfg!(feature = "shell") {
-    "Start here:\n  ferrolite playground                 three nodes on this machine, and an SQL shell\n  ferrolite serve --help               how to run a node\n  ferrolite shell --servers HOST:PORT  SQL on a running cluster"
+    "Start here:\n  ferrolite playground                 run three local nodes and an SQL shell\n  ferrolite serve \
+     --help               show how to run a node\n  ferrolite shell --servers HOST:PORT  run SQL on a cluster"
 } else {
-    "Start here:\n  ferrolite serve --help               how to run a node"
+    "Start here:\n  ferrolite serve --help               show how to run a node"
 };
 
-/// A replicated SQLite: several nodes hold the same SQL databases, and go on when some of them die.
+/// A distributed SQLite with replication and automatic failover.
 #[derive(Debug, Parser)]
 #[command(
     name = "ferrolite",
@@ -33,29 +34,29 @@ struct Program {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run some nodes on this machine, and open an SQL shell on them
+    /// Run a local cluster and open an SQL shell on it
     #[cfg(feature = "shell")]
     Playground(commands::playground::PlaygroundArgs),
     /// Run a node
     Serve(Box<commands::serve::ServeArgs>),
-    /// Show what is in the data directory of a node that does not run
+    /// Show the contents of a stopped node's data directory
     #[cfg(feature = "shell")]
     Inspect(commands::inspect::InspectArgs),
-    /// Check every record and every page in the data directory of a node that does not run, or every object of a backup
+    /// Check a stopped node's data directory, or a backup, for corruption
     #[cfg(feature = "shell")]
     Verify(commands::inspect::VerifyArgs),
-    /// Bring a database back as it was at any moment, from a backup; or load an SQLite file into a cluster
+    /// Restore databases from a backup to a point in time, or import an SQLite file
     #[cfg(feature = "shell")]
     Restore(commands::backup::restore::RestoreArgs),
-    /// Delete the backup of a cluster that is gone
+    /// Delete the backup of a retired cluster
     #[cfg(feature = "shell")]
     Forget(commands::backup::forget::ForgetArgs),
-    /// Found a new cluster on what one node has, when a majority is gone for good
+    /// Create a new cluster from a surviving node after a permanent loss of quorum
     Recover(commands::recover::RecoverArgs),
-    /// Make certificates for nodes and clients
+    /// Create TLS certificates for nodes and clients
     #[cfg(feature = "shell")]
     Certificate(commands::certificate::CertificateArgs),
-    /// Write manual pages and the shells' completions, for packages
+    /// Write manual pages and shell completions, for packaging
     #[cfg(feature = "shell")]
     #[command(hide = true)]
     Manual(commands::manual::ManualArgs),
@@ -73,7 +74,7 @@ fn main() -> ExitCode {
     // Clients, databases and long logs need more than the 1024 file descriptors that shells and systemd allow by
     // default.
     if let Err(error) = ferrolite_node::raise_descriptor_limit() {
-        eprintln!("ferrolite: the limit of open files stays as it is: {error}");
+        eprintln!("ferrolite: cannot raise the open file limit: {error}");
     }
     let runtime = match tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)

@@ -177,7 +177,7 @@ async fn cluster_commands_change_the_members() {
     assert_eq!(run(&["leader"]).await[0]["id"], cluster.leader().await);
 
     let line = cluster.add(4).start(&[]).await;
-    assert!(line.contains("waits to be added"), "{line}");
+    assert!(line.contains("waiting to be added"), "{line}");
     let address = cluster.node(4).address.clone();
     let added = run(&["add", "4", &address]).await;
     assert_eq!(

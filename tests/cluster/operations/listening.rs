@@ -47,7 +47,7 @@ async fn a_cluster_behind_forwarded_ports() {
         let address = &node.address;
         assert!(
             line.starts_with(&format!("ready: node {id} on {address} "))
-                && line.ends_with(&format!(" and listens on {endpoint}")),
+                && line.ends_with(&format!(", listening on {endpoint}")),
             "{line}"
         );
     }
@@ -131,7 +131,7 @@ async fn all_kinds_of_listen_addresses() {
         lines.find(|line| line.starts_with("ready: "))
     };
     let line = tokio::task::spawn_blocking(read).await.unwrap().unwrap();
-    let (_, endpoints) = line.split_once(" and listens on ").unwrap();
+    let (_, endpoints) = line.split_once(", listening on ").unwrap();
     let endpoints: Vec<&str> = endpoints.split(" and ").collect();
     assert_eq!(endpoints.len(), 5, "{line}");
     let of_systemd = format!("unix:{}", path("given.sock").display());
@@ -155,7 +155,7 @@ async fn all_kinds_of_listen_addresses() {
             let printed = finished(&mut status).await;
             let table = text(&printed.stdout);
             assert!(
-                printed.status.success() && table.contains(" leads; "),
+                printed.status.success() && table.contains(" leader; "),
                 "{table}"
             );
             assert_eq!(table.matches("voter").count(), 1, "{table}");

@@ -141,7 +141,7 @@ async fn that_cannot_be_written() {
     fs::write(&file, "not a directory").unwrap();
     let output = finished(serve(1, "127.0.0.1:0", &file).arg("--bootstrap")).await;
     assert_eq!(output.status.code(), Some(2), "a wrong argument");
-    assert_contains(&text(&output.stderr), &["a-file", "has to be a directory"]);
+    assert_contains(&text(&output.stderr), &["a-file", "expected a directory"]);
     assert_eq!(fs::read_to_string(&file).unwrap(), "not a directory");
     let printed = refused(serve(1, "127.0.0.1:0", &file.join("below")).arg("--bootstrap")).await;
     assert_contains(&printed, &["below"]);

@@ -376,7 +376,7 @@ async fn by_a_command() {
     let (status, out, error) = command(&["drop", "shop", "--yes"]).await;
     assert_eq!(
         (status, out.as_str()),
-        (Some(0), "shop is deleted\n"),
+        (Some(0), "shop deleted\n"),
         "{error}"
     );
     assert_eq!(names(&main).await, ["main"]);
@@ -387,7 +387,7 @@ async fn by_a_command() {
     let (status, out, error) = command(&["shell", "main", ".drop main --yes\n.tables"]).await;
     assert_eq!(
         (status, out.as_str()),
-        (Some(0), "main is deleted\n"),
+        (Some(0), "main deleted\n"),
         "{error}"
     );
     gone_from(&mut cluster, 1, "shop").await;

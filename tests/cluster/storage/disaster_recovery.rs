@@ -48,7 +48,7 @@ async fn one_of_three_is_left() {
     );
     assert_eq!(printed.status.code(), Some(1));
     let printed = recover(&directory, &["--voters", "9=127.0.0.1:9", "--yes"]).await;
-    assert!(text(&printed.stderr).contains("which --voters does not name"));
+    assert!(text(&printed.stderr).contains("which is not listed in --voters"));
 
     let voters = format!("{voters},4=127.0.0.1:9004");
     let printed = recover(&directory, &["--voters", &voters, "--yes"]).await;

@@ -327,8 +327,8 @@ impl Outcome {
             Some(Failure::Answer(text)) => Err(Error::input(format!("{what}: {text}"))),
             None if self.interrupted => Ok(()),
             None => Err(Error::Input {
-                message: format!("{what}, because none was answered"),
-                advice: Some("give the phase more time with --duration".to_owned()),
+                message: format!("{what}: no response was received"),
+                advice: Some("increase --duration".to_owned()),
             }),
         }
     }

@@ -57,51 +57,43 @@ Examples:
   ferrolite bench --phases insert,read --clients 16 --duration 30 --html report.html
   ferrolite bench --format json | jq '.phases[] | {phase, clients, operations}'
 
-The phases:
-  insert       one row, committed by itself
-  transaction  BEGIN IMMEDIATE, 1,000 inserts of a row each, COMMIT
-  mixed        four reads of a row by its key to each update of one
-  read         a row by its primary key, with a statement that is prepared once
-  query        the same with the statement sent as text each time, as most drivers do
-  scan         100 rows in the order of the primary key, from a random one on
-  load         --rows rows, in transactions of 1,000 rows and INSERTs of 100; ends when all are there
+Phases:
+  insert       one row per autocommit transaction
+  transaction  BEGIN IMMEDIATE, 1,000 single-row inserts, COMMIT
+  mixed        reads and updates by primary key, four to one
+  read         one row by primary key, with a prepared statement
+  query        one row by primary key, with the SQL text sent each time, as most drivers do
+  scan         100 rows in primary key order, starting at a random key
+  load         --rows rows, 1,000 per transaction and 100 per INSERT; ends when all are loaded
 
-Every client has its own connection, and begins an operation when it has the
-answer to the one before it (a closed loop). A latency is the time from the
-first attempt to success, all retries and pauses included. Clients that wait
-send less: requests that come at a pace of their own would queue, and wait
-longer than shown here.
+The benchmark is a closed loop: each client has its own connection and starts an operation when the previous one \
+has completed. Latency runs from the first attempt to success and includes retries and backoff. An open-loop \
+workload would queue requests and see higher latencies.
 
-An operation that the server refuses in passing (\"database is locked\", not the
-leader), or whose connection breaks before anything can have taken effect, is
-tried again after a pause, and counted under retries. The pauses are those of
-dqlite's Go driver: 200 ms, doubled each time, 1 s at most (the driver makes
-them between attempts to connect, and leaves \"database is locked\" to its
-program), each up to a fifth shorter by chance. Change them with --backoff-ms
-and --backoff-max-ms. Any other failure, a wrong answer, and a write whose
-outcome is unknown are errors. What had no answer when the phase ended is
-unfinished: not in the throughput, but in the latencies, with the time it had
-waited.
+An operation is retried after a transient error (\"database is locked\", not the leader) or if its connection fails \
+before it can have taken effect. The backoff is that of dqlite's Go driver: 200 ms, doubled on each retry up to 1 \
+s, less a random jitter of up to 20%. (That driver applies it to connection attempts only.) Other failures, wrong \
+results and writes with an unknown outcome count as errors. Operations in progress at the end of a phase count as \
+unfinished: they are included in the latencies but not in the throughput.
 
-The protocol is dqlite's and nothing beyond it, so dqlite clusters can be
-measured too. Tables named ferrolite_bench_… are made and, in the end, dropped.
-Ctrl-C ends the run, drops them, and reports what was measured (exit status
-130).")]
+The benchmark uses only the dqlite protocol, so it also runs against dqlite clusters. It creates tables named \
+ferrolite_bench_… and drops them at the end. Ctrl-C stops the run, drops the tables, reports the results so far and \
+exits with status 130.")]
 pub struct BenchArgs {
     /// Where the cluster is.
     #[command(flatten)]
     pub servers: Servers,
-    /// The database to work in; it is created if need be, and stays
+    /// Database to use; created if missing, and kept afterwards
     #[arg(long, short = 'd', value_name = "NAME", default_value = "bench")]
     pub database: String,
-    /// How long each phase lasts with each number of clients
+    /// Duration of each phase at each client count, in seconds
     #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = parse_duration)]
     pub duration: Duration,
-    /// With how many clients at once to run each phase, 1024 at most
+    /// Numbers of concurrent clients to run each phase with, at most 1024
     #[arg(long, value_name = "N,…", value_delimiter = ',', default_value = "1,16,64",
           value_parser = clap::value_parser!(u64).range(1..=MAX_CLIENTS))]
     pub clients: Vec<u64>,
-    /// What to measure, in this order
+    /// Phases to run, in order
     #[arg(
         long,
         value_enum,
@@ -110,27 +102,27 @@ pub struct BenchArgs {
         default_value = "insert,transaction,mixed,read,query,scan,load"
     )]
     pub phases: Vec<Phase>,
-    /// How many rows to read from, and to load
+    /// Number of rows to read from and to load
     #[arg(long, value_name = "N", default_value_t = 100_000,
           value_parser = clap::value_parser!(u64).range(1..=1_000_000_000))]
     pub rows: u64,
-    /// How long the text in each row is, in bytes
+    /// Size of the text in each row, in bytes
     #[arg(long, value_name = "N", default_value_t = 100,
           value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub value_bytes: u64,
-    /// Decides all keys and values: the same seed makes the same run
+    /// Random seed for keys and values
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
-    /// The pause before an operation is tried again; it doubles. 0 tries again at once
+    /// Initial retry backoff, in milliseconds; doubles on each retry. 0 retries immediately
     #[arg(long, value_name = "MS", default_value_t = 200)]
     pub backoff_ms: u64,
-    /// The longest such pause
+    /// Maximum retry backoff, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 1000)]
     pub backoff_max_ms: u64,
-    /// How to write the results
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub format: BenchFormat,
-    /// Also write a report with plots, as one HTML file
+    /// Also write an HTML report with plots to this file
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
 }
@@ -138,11 +130,11 @@ pub struct BenchArgs {
 /// The output format of the results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum BenchFormat {
-    /// A table, for people
+    /// Human-readable table
     #[default]
     #[value(alias = "table")]
     Text,
-    /// JSON, for programs
+    /// JSON
     Json,
 }
 
@@ -268,7 +260,7 @@ fn parse_duration(text: &str) -> Result<Duration, String> {
     let seconds = text.trim().parse::<f64>().ok();
     match seconds.filter(|seconds| (0.1..=86_400.0).contains(seconds)) {
         Some(seconds) => Ok(Duration::from_secs_f64(seconds)),
-        None => Err("write a number of seconds from 0.1 to 86400".to_owned()),
+        None => Err("expected a number of seconds from 0.1 to 86400".to_owned()),
     }
 }
 

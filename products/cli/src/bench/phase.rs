@@ -14,15 +14,15 @@ pub const MIXED_PERIOD: u64 = 5;
 /// A benchmark workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Phase {
-    /// Single-row inserts, each committed by itself
+    /// Single-row inserts in autocommit mode
     Insert,
     /// Explicit transactions of 1,000 single-row inserts
     Transaction,
-    /// Four reads by primary key to each update
+    /// Reads and updates by primary key, four to one
     Mixed,
-    /// Reads by primary key, by a statement that each connection has prepared
+    /// Reads by primary key, with a prepared statement
     Read,
-    /// Reads by primary key, each sent as text, as drivers do for a query that nobody has prepared
+    /// Reads by primary key, with the SQL text sent each time
     Query,
     /// Range scans of 100 rows
     Scan,
@@ -72,7 +72,7 @@ impl Phase {
             Self::Read => "Reads by primary key, prepared",
             Self::Query => "Reads by primary key, as text",
             Self::Scan => "Range scans of 100 rows",
-            Self::Load => "Bulk load, 1,000 rows a transaction",
+            Self::Load => "Bulk load, 1,000 rows per transaction",
         }
     }
 

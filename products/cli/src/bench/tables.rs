@@ -91,7 +91,7 @@ impl Tables {
         let others: Vec<String> = self.client.query(&sql, ()).await.unwrap_or_default();
         if !others.is_empty() {
             eprintln!(
-                "note: another run works in this database, or was killed and left its tables: {}",
+                "note: found tables of another run, which is still active or was killed: {}",
                 others.join(", ")
             );
         }
@@ -103,7 +103,7 @@ impl Tables {
     /// Fails on a permanent error or when the retries time out.
     pub async fn fill_rows(&mut self, setting: &RunSettings) -> Result<()> {
         let line = live::Line::new();
-        line.show("making the table to read from");
+        line.show("creating the table for reads");
         let table = self.make("rows").await?;
         let mut values = Values::new(setting.seed, 0, setting.value_bytes);
         let mut session: Option<Session> = None;
@@ -124,7 +124,7 @@ impl Tables {
                 Ok(loaded) => {
                     self.filled_rows = self.filled_rows.saturating_add(loaded);
                     line.show(&format!(
-                        "filling the table to read from: {} of {} rows",
+                        "filling the table for reads: {} of {} rows",
                         self.filled_rows, setting.rows
                     ));
                     deadline = deadline_of_batch();
@@ -135,10 +135,10 @@ impl Tables {
                     let clear = format!("DELETE FROM {table} WHERE id >= {first}");
                     execute_with_retry(&self.client, &clear)
                         .await
-                        .map_err(Error::client("cannot fill the table to read from"))?;
+                        .map_err(Error::client("cannot fill the table for reads"))?;
                 }
                 Err(error) => {
-                    return Err(Error::client("cannot fill the table to read from")(error));
+                    return Err(Error::client("cannot fill the table for reads")(error));
                 }
             }
         }
@@ -156,7 +156,7 @@ impl Tables {
         let drop = format!("DROP TABLE IF EXISTS {}", self.name("inserts"));
         execute_with_retry(&self.client, &drop)
             .await
-            .map_err(Error::client("cannot drop the table of the phase before"))?;
+            .map_err(Error::client("cannot drop the table of the previous phase"))?;
         self.make("inserts").await.map(|_| ())
     }
 
@@ -168,7 +168,7 @@ impl Tables {
         let sql = format!("CREATE TABLE IF NOT EXISTS {name} (id INTEGER PRIMARY KEY, value TEXT)");
         execute_with_retry(&self.client, &sql)
             .await
-            .map_err(Error::client("cannot make a table"))?;
+            .map_err(Error::client("cannot create a table"))?;
         Ok(name)
     }
 
@@ -189,12 +189,12 @@ impl Tables {
             tokio::select! {
                 dropped = execute_with_retry(&self.client, &sql) => {
                     dropped.map_err(Error::client(format!(
-                        "cannot drop the bench's tables, drop them when the cluster serves again: {}",
+                        "cannot drop the benchmark tables; drop them when the cluster is available again: {}",
                         left()
                     )))?;
                 }
                 () = interrupts.next() => return Err(Error::Input {
-                    message: format!("interrupted before the bench's tables were dropped: {} is left", left()),
+                    message: format!("interrupted before the benchmark tables were dropped: {}", left()),
                     advice: Some("drop them with `ferrolite shell`".to_owned()),
                 }),
             }

@@ -155,7 +155,7 @@ pub async fn run_phase(
         tokio::select! {
             joined = working.join_next() => match joined {
                 Some(Ok(())) => {}
-                Some(Err(error)) => return Err(Error::input(format!("a client of the bench failed: {error}"))),
+                Some(Err(error)) => return Err(Error::input(format!("a benchmark client failed: {error}"))),
                 None => break false,
             },
             _ = refresh.tick() => {
@@ -188,8 +188,8 @@ async fn connect(target: &Target, clients: u64) -> Result<Vec<Session>> {
     }
     let mut sessions = Vec::new();
     while let Some(joined) = connecting.join_next().await {
-        let session = joined
-            .map_err(|error| Error::input(format!("a client of the bench failed: {error}")))?;
+        let session =
+            joined.map_err(|error| Error::input(format!("a benchmark client failed: {error}")))?;
         sessions.push(session.map_err(Error::client(format!("cannot connect {clients} clients")))?);
     }
     Ok(sessions)
@@ -364,7 +364,7 @@ fn expect(what: &str, rows: u64, expected: u64) -> Result<u64, Failure> {
     match rows == expected {
         true => Ok(rows),
         false => Err(Failure::Answer(format!(
-            "{what} met {rows} rows where {expected} are"
+            "{what} matched {rows} rows, expected {expected}"
         ))),
     }
 }

@@ -27,28 +27,29 @@ Examples:
   ferrolite changes shop --from 1234@3fa2c81b.9d04e7aa --format json --tables customer,invoice
   ferrolite changes shop --from first --until-now --format sql > changes.sql
 
-The nodes keep the changes of a database from the first request on. Each change has a position. To resume without a gap, on any
-node, pass the position of the last processed change to --from. A position of another cluster or history is refused.")]
+Change data capture is enabled for a database by the first request for its changes. Each change has a position. To \
+resume without a gap, on any node, pass the position of the last processed change to --from. A position from \
+another cluster or history is rejected.")]
 pub struct ChangesArgs {
-    /// The database's name
+    /// Database name
     #[arg(value_name = "NAME")]
     pub database: String,
-    /// Begin after this position of a change or an export, or with the `first` retained change [default: now]
+    /// Start after this position of a change or an export, or at the `first` retained change [default: now]
     #[arg(long, value_name = "POSITION", value_parser = parse_from)]
     pub from: Option<ChangesFrom>,
-    /// How changes are written
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub format: ChangesFormat,
-    /// Tell only of these tables
+    /// Include only these tables
     #[arg(long, value_name = "TABLE,…", value_delimiter = ',')]
     pub tables: Vec<String>,
-    /// Tell only these columns, and only what changes them; TABLE.COLUMN is that of one table
+    /// Include only these columns, and only changes that affect them; accepts TABLE.COLUMN
     #[arg(long, value_name = "COLUMN,…", value_delimiter = ',')]
     pub columns: Vec<String>,
-    /// End with what is committed by now
+    /// Exit after the changes that are already committed
     #[arg(long)]
     pub until_now: bool,
-    /// Have the nodes no longer keep the changes of this database
+    /// Disable change data capture for the database
     #[arg(long, conflicts_with_all = ["from", "format", "tables", "columns", "until_now"])]
     pub off: bool,
     /// Where the cluster is.
@@ -59,12 +60,12 @@ pub struct ChangesArgs {
 /// The output format of changes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
 pub enum ChangesFormat {
-    /// For people
+    /// Human-readable text
     #[default]
     Text,
-    /// A JSON object on each line
+    /// One JSON object per line
     Json,
-    /// Statements that make the same changes to a copy
+    /// SQL statements that apply the changes to a copy
     Sql,
 }
 
@@ -114,11 +115,10 @@ pub(crate) async fn run_in(args: ChangesArgs, history: Option<History>) -> Resul
 
 async fn end(client: &Client) -> Result<()> {
     let name = client.database();
-    client
-        .end_changes()
-        .await
-        .map_err(Error::client(format!("cannot end the changes of {name}")))?;
-    println!("the changes of {name} are not kept any more");
+    client.end_changes().await.map_err(Error::client(format!(
+        "cannot disable change data capture for {name}"
+    )))?;
+    println!("change data capture is disabled for {name}");
     Ok(())
 }
 

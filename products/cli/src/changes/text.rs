@@ -12,7 +12,7 @@ pub(super) fn line(event: &ChangeEvent) -> String {
     let what = match &event.change {
         Change::Row(row) => of_row(row),
         Change::Definition(definition) => definition.statement.clone(),
-        _ => "more has changed than is told: read the database anew".to_owned(),
+        _ => "too many changes to list: read the database again".to_owned(),
     };
     format!(
         "{}  {time}  {}",

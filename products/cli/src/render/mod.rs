@@ -20,25 +20,25 @@ pub use grid::GridStyle;
 /// How a result is laid out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Mode {
-    /// Columns between lines of `-`, `|` and `+`.
+    /// Table with ASCII borders.
     Table,
-    /// Columns between lines drawn with box characters.
+    /// Table with Unicode borders.
     Box,
-    /// A table as Markdown writes it.
+    /// Markdown table.
     Markdown,
-    /// Columns with nothing but blanks between them.
+    /// Aligned columns without borders.
     Column,
     /// Comma-separated values, quoted where needed (RFC 4180, lines end with a newline).
     Csv,
-    /// An array of objects, one row a line. Blobs are texts of hexadecimal digits.
+    /// Array of objects, one row per line. Blobs are hexadecimal strings.
     Json,
-    /// One `column = value` a line, rows apart by an empty line.
+    /// One `column = value` per line, with an empty line between rows.
     Line,
-    /// Values separated by `|`, the way of sqlite3.
+    /// Values separated by `|`, as in sqlite3.
     List,
     /// Values separated by tabs.
     Tabs,
-    /// Values as SQL writes them, separated by commas.
+    /// SQL literals separated by commas.
     Quote,
     /// INSERT statements.
     Insert,

@@ -22,24 +22,24 @@ const BEFORE_NAMES: [&str; 7] = [
 
 /// The leading words of other shells' commands, and their equivalents in this shell.
 const FOREIGN_COMMANDS: [(&[&str], &str); 9] = [
-    (&["use"], ".use NAME goes to another database"),
-    (&["connect"], ".use NAME goes to another database"),
+    (&["use"], ".use NAME switches to another database"),
+    (&["connect"], ".use NAME switches to another database"),
     (
         &["show"],
-        "there are .tables, .databases, .schema NAME and .indexes",
+        "use .tables, .databases, .schema NAME or .indexes",
     ),
-    (&["describe"], ".schema NAME shows how a table was made"),
-    (&["desc"], ".schema NAME shows how a table was made"),
+    (
+        &["describe"],
+        ".schema NAME shows the definition of a table",
+    ),
+    (&["desc"], ".schema NAME shows the definition of a table"),
     (&["source"], ".read FILE runs a file"),
     (
         &["create", "database"],
-        ".use NAME makes a database that does not exist",
+        ".use NAME creates the database if it does not exist",
     ),
     (&["drop", "database"], ".drop NAME --yes deletes a database"),
-    (
-        &["set"],
-        "settings are PRAGMAs, or commands of the shell: .help",
-    ),
+    (&["set"], "use a PRAGMA or a shell command; see .help"),
 ];
 
 /// Returns a suggestion if the statement is a command of another shell.

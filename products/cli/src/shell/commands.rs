@@ -37,7 +37,7 @@ const ENTRIES: &[Entry] = &[
     entry(
         "cluster",
         "",
-        "List the nodes, their roles and which one leads",
+        "List the nodes, their roles and the leader",
         "",
     ),
     entry("databases", "", "List the cluster's databases", ""),
@@ -45,16 +45,15 @@ const ENTRIES: &[Entry] = &[
         "drop",
         "NAME --yes",
         "Delete the database NAME on all nodes",
-        "There is no way back. Clients that have it open are told so; opened again, it is a new and\n\
-         empty one. For a table there is SQL: DROP TABLE NAME;",
+        "This cannot be undone. Clients that have the database open receive an error; reopening it creates\nan \
+         empty database. To delete a table, use DROP TABLE NAME;",
     ),
     entry(
         "dump",
         "[TABLE]",
-        "Write the database, or one table, as SQL",
-        "With --data-only it is INSERT statements and nothing else.\n\
-         The SQL makes the same schema and data again, read by this shell or by sqlite3.\n\
-         All of it is one consistent state. To a file: .once FILE, then .dump",
+        "Dump the database, or one table, as SQL",
+        "With --data-only, only INSERT statements are written.\nThe output recreates the schema and data in this \
+         shell or in sqlite3.\nThe dump is a consistent snapshot. To write it to a file: .once FILE, then .dump",
     ),
     entry(
         "exit",
@@ -66,7 +65,7 @@ const ENTRIES: &[Entry] = &[
     entry(
         "help",
         "[COMMAND]",
-        "Show this list, or more about one command",
+        "Show this list, or the help for one command",
         "",
     ),
     entry(
@@ -76,21 +75,21 @@ const ENTRIES: &[Entry] = &[
         super::import::options::HELP,
     ),
     entry("indexes", "[TABLE]", "List indexes", ""),
-    entry("leader", "", "Show which node leads", ""),
+    entry("leader", "", "Show the current leader", ""),
     entry(
         "mode",
         "[MODE [TABLE]]",
-        "Set how results look: .help mode lists the modes",
-        "table, box and markdown draw tables; column needs only blanks. In a window that is too narrow for\n\
-         them each value gets a line, as in the mode line. csv, tabs, list, json and html are for other\n\
-         programs; quote writes values as SQL does, and insert INSERT statements for TABLE.",
+        "Set the output mode; .help mode lists the modes",
+        "table, box and markdown draw tables; column aligns with spaces. If the terminal is too narrow,\nthey fall \
+         back to line mode. csv, tabs, list, json and html are for other programs.\nquote writes SQL literals, and \
+         insert writes INSERT statements for TABLE.",
     ),
     entry("nullvalue", "TEXT", "Show TEXT for NULL", ""),
-    entry("open", "NAME", "The same as .use", ""),
+    entry("open", "NAME", "Alias for .use", ""),
     entry(
         "output",
         "[FILE]",
-        "Write results to FILE; without FILE to the screen again",
+        "Write results to FILE, or to standard output again",
         "",
     ),
     entry("quit", "", "Leave the shell", ""),
@@ -110,9 +109,9 @@ const ENTRIES: &[Entry] = &[
     entry(
         "stale",
         "[MS|off]",
-        "Read from any node what may be MS milliseconds old",
-        "Such reads need no leader. MS may be unlimited; off reads from the leader again, and so\n\
-         do writes. A node whose state is older than MS waits until it is not, or says so.",
+        "Allow reads from any node, at most MS ms stale",
+        "Stale reads need no leader. MS may be unlimited; off reads from the leader again. Writes always\ngo to \
+         the leader. A node that lags by more than MS waits to catch up, or returns an error.",
     ),
     entry(
         "tables",
@@ -124,20 +123,16 @@ const ENTRIES: &[Entry] = &[
     entry(
         "use",
         "NAME",
-        "Go to the database NAME, a new one if there is none",
+        "Switch to the database NAME, creating it if needed",
         "",
     ),
-    sqlite3_compat(
-        "backup",
-        "FILE",
-        "Write the database to an SQLite file, which must be new",
-    ),
+    sqlite3_compat("backup", "FILE", "Export the database to a new SQLite file"),
     sqlite3_compat(
         "bail",
         "on|off",
-        "Whether a script ends at its first error; it does",
+        "Stop a script at its first error (default: on)",
     ),
-    sqlite3_compat("cd", "DIRECTORY", "Look for files there"),
+    sqlite3_compat("cd", "DIRECTORY", "Change the working directory"),
     sqlite3_compat(
         "changes",
         "on|off",
@@ -145,94 +140,86 @@ const ENTRIES: &[Entry] = &[
     ),
     sqlite3_compat("echo", "on|off", "Show each statement before it is run"),
     sqlite3_compat("eqp", "on|off", "Show the query plan of each statement"),
-    sqlite3_compat("indices", "[TABLE]", "The same as .indexes"),
-    sqlite3_compat(
-        "once",
-        "FILE",
-        "Write the next result to FILE, and no other",
-    ),
+    sqlite3_compat("indices", "[TABLE]", "Alias for .indexes"),
+    sqlite3_compat("once", "FILE", "Write only the next result to FILE"),
     sqlite3_compat("pager", "on|off", "Show long results page by page"),
     Entry {
-        details: "set NAME VALUE gives the parameter NAME a value, an SQL expression or else a text; NAME is\n\
-                  as in the statement (:name, @name, $name, ?1). unset NAME and clear take them away, list shows them.",
+        details: "set NAME VALUE binds NAME to an SQL expression, or else to a string. Write NAME as in the\nstatement \
+         (:name, @name, $name, ?1). unset NAME and clear remove bindings; list shows them.",
         ..sqlite3_compat(
             "parameter",
             "set …",
-            "Give a parameter of statements a value",
+            "Bind a value to a statement parameter",
         )
     },
-    sqlite3_compat("print", "TEXT…", "Write TEXT"),
-    sqlite3_compat("save", "FILE", "The same as .backup"),
+    sqlite3_compat("print", "TEXT…", "Print TEXT"),
+    sqlite3_compat("save", "FILE", "Alias for .backup"),
     sqlite3_compat(
         "separator",
         "TEXT [END]",
-        "Write TEXT between values, and END after a row",
+        "Set the column separator and the row separator",
     ),
-    sqlite3_compat("timeout", "MS", "Wait so long for other writers"),
-    sqlite3_compat("version", "", "Show the versions of shell and SQL"),
-    sqlite3_compat(
-        "width",
-        "N…",
-        "Set widths of columns; -N aligns to the right",
-    ),
+    sqlite3_compat("timeout", "MS", "Set the busy timeout, in milliseconds"),
+    sqlite3_compat("version", "", "Show the Ferrolite and SQLite versions"),
+    sqlite3_compat("width", "N…", "Set column widths; -N aligns to the right"),
 ];
 
 /// Unsupported sqlite3 commands and their alternatives.
 const UNSUPPORTED: &[(&str, &str)] = &[
-    ("archive", "it is for files; tar does that"),
-    ("auth", "users and their rights are those of ferrolite user"),
-    ("binary", "text is written as it is, and blobs as X'…'"),
-    ("check", "diff compares what .once FILE has written"),
+    ("archive", "use tar to archive files"),
+    ("auth", "use ferrolite user to manage users and permissions"),
+    ("binary", "text is written unchanged, and blobs as X'…'"),
+    (
+        "check",
+        "write results with .once FILE and compare them with diff",
+    ),
     (
         "clone",
         "ferrolite export and ferrolite import copy a database",
     ),
     ("connection", "open another shell"),
-    ("dbconfig", "there are PRAGMA statements"),
+    ("dbconfig", "use PRAGMA statements"),
     (
         "dbinfo",
-        "there are .databases, and PRAGMA page_count and its like",
+        "use .databases, or pragmas such as PRAGMA page_count",
     ),
     ("excel", "try .mode csv and .once FILE.csv"),
-    ("expert", "there is .eqp on, which shows query plans"),
-    ("explain", "EXPLAIN QUERY PLAN is shown as a tree anyway"),
-    ("filectrl", "the files belong to the nodes"),
-    (
-        "fullschema",
-        "there are .schema, and SELECT * FROM sqlite_stat1",
-    ),
-    ("limit", "the nodes have limits of their own"),
-    ("lint", "there is .eqp on, which shows query plans"),
-    ("load", "the nodes load no extensions"),
-    ("log", "the nodes write logs, to their standard error"),
+    ("expert", "use .eqp on to show query plans"),
+    ("explain", "EXPLAIN QUERY PLAN is always shown as a tree"),
+    ("filectrl", "database files are managed by the nodes"),
+    ("fullschema", "use .schema and SELECT * FROM sqlite_stat1"),
+    ("limit", "limits are configured on the nodes"),
+    ("lint", "use .eqp on to show query plans"),
+    ("load", "extensions are not supported"),
+    ("log", "the nodes log to their standard error"),
     ("progress", "Ctrl-C stops a statement"),
     (
         "prompt",
-        "it names the database, and has a * while a transaction is open",
+        "the prompt shows the database name, and a * while a transaction is open",
     ),
     (
         "recover",
-        "ferrolite verify finds damage in a node's directory, and ferrolite recover founds a new cluster on one",
+        "use ferrolite verify to check a data directory, and ferrolite recover to create a new cluster from one",
     ),
     (
         "restore",
         "leave the shell and run ferrolite import FILE --database NAME --replace",
     ),
-    ("scanstats", "there is .eqp on, which shows query plans"),
-    ("selftest", "there is PRAGMA integrity_check"),
-    ("session", "ferrolite changes follows what changes"),
-    (
-        "sha3sum",
-        "ferrolite shell NAME .dump | sha256sum does the same",
-    ),
+    ("scanstats", "use .eqp on to show query plans"),
+    ("selftest", "use PRAGMA integrity_check"),
+    ("session", "use ferrolite changes to stream row changes"),
+    ("sha3sum", "use ferrolite shell NAME .dump | sha256sum"),
     ("shell", "use another terminal, or Ctrl-Z and fg"),
-    ("stats", "there is .timer on, and ferrolite status"),
+    ("stats", "use .timer on or ferrolite status"),
     ("system", "use another terminal, or Ctrl-Z and fg"),
-    ("testcase", "diff compares what .once FILE has written"),
-    ("trace", "there is .echo on"),
-    ("vfsinfo", "the files belong to the nodes"),
-    ("vfslist", "the files belong to the nodes"),
-    ("vfsname", "the files belong to the nodes"),
+    (
+        "testcase",
+        "write results with .once FILE and compare them with diff",
+    ),
+    ("trace", "use .echo on"),
+    ("vfsinfo", "database files are managed by the nodes"),
+    ("vfslist", "database files are managed by the nodes"),
+    ("vfsname", "database files are managed by the nodes"),
 ];
 
 /// The names of all commands, with their dots.
@@ -281,13 +268,13 @@ pub(super) fn usage(entry: &Entry) -> String {
 /// Looks up a command by its name or a unique prefix.
 pub(super) fn lookup(name: &str) -> Result<&'static Entry, String> {
     if name.is_empty() {
-        return Err("a command is missing behind the dot; .help lists all".to_owned());
+        return Err("expected a command after the dot; .help lists the commands".to_owned());
     }
     if let Some(entry) = ENTRIES.iter().find(|entry| entry.name == name) {
         return Ok(entry);
     }
     if let Some((_, instead)) = UNSUPPORTED.iter().find(|(known, _)| *known == name) {
-        return Err(format!(".{name} is not in this shell: {instead}"));
+        return Err(format!(".{name} is not supported: {instead}"));
     }
     let candidates = || ENTRIES.iter().filter(|entry| entry.name.starts_with(name));
     let own: Vec<&Entry> = candidates()
@@ -300,15 +287,16 @@ pub(super) fn lookup(name: &str) -> Result<&'static Entry, String> {
             let start = name.get(..3);
             let mut entries = ENTRIES.iter();
             let near = entries.find(|entry| start.is_some() && entry.name.get(..3) == start);
-            let near = near.map_or(String::new(), |near| format!("is .{} meant? ", near.name));
-            Err(format!("unknown command .{name}; {near}.help lists all"))
+            let near = near.map_or(String::new(), |near| {
+                format!("did you mean .{}? ", near.name)
+            });
+            Err(format!(
+                "unknown command .{name}; {near}.help lists the commands"
+            ))
         }
         _ => {
             let names: Vec<String> = all.iter().map(|entry| format!(".{}", entry.name)).collect();
-            Err(format!(
-                ".{name} is short for several commands: {}",
-                names.join(", ")
-            ))
+            Err(format!(".{name} is ambiguous: {}", names.join(", ")))
         }
     }
 }
@@ -356,7 +344,7 @@ mod tests {
                 .contains("unknown command .frob; .help")
         );
         assert!(name("tabels").unwrap_err().contains("is .tables meant?"));
-        assert!(name("load").unwrap_err().contains("no extensions"));
-        assert!(name("").unwrap_err().contains("missing"));
+        assert!(name("load").unwrap_err().contains("extensions are not"));
+        assert!(name("").unwrap_err().contains("expected a command"));
     }
 }

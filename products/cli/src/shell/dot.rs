@@ -112,7 +112,7 @@ pub enum ParameterCommand {
 pub fn parse(line: &str) -> Result<DotCommand, String> {
     let words = split_words(line.trim().trim_start_matches('.'))?;
     let Some((name, arguments)) = words.split_first() else {
-        return Err("a command is missing behind the dot; .help lists all".to_owned());
+        return Err("expected a command after the dot; .help lists the commands".to_owned());
     };
     let entry = lookup(name)?;
     let (options, arguments) = match entry.name {
@@ -137,9 +137,9 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
     };
     // A name must not look like an option or a pipe command.
     let named = |name: String| match name.as_bytes() {
-        [b'-', _, ..] => Err(format!("there is no option {name}; {}", wrong())),
+        [b'-', _, ..] => Err(format!("unknown option {name}; {}", wrong())),
         [b'|', ..] => Err(format!(
-            "{name}: commands are not run; ferrolite shell NAME 'SELECT …' can write into a pipe, and read from one"
+            "{name}: running commands is not supported; use ferrolite shell NAME 'SELECT …' in a pipeline instead"
         )),
         _ => Ok(name),
     };
@@ -190,12 +190,12 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
         "mode" => match arguments {
             [] => Ok(DotCommand::ShowMode),
             [_, option, ..] if option.starts_with('-') => Err(format!(
-                "there is no option {option}; .width sets how wide columns are"
+                "unknown option {option}; use .width to set column widths"
             )),
             [name, table @ ..] if table.len() < 2 => match Mode::from_name(name) {
                 Some(mode) => Ok(DotCommand::Mode(mode, table.first().cloned())),
                 None => Err(format!(
-                    "unknown mode {name:?}: take one of {}",
+                    "unknown mode {name:?}: expected one of {}",
                     mode_names().join(" ")
                 )),
             },
@@ -306,7 +306,7 @@ fn split_words(line: &str) -> Result<Vec<String>, String> {
         }
     }
     if quote.is_some() {
-        return Err("a quote is not closed".to_owned());
+        return Err("unterminated quote".to_owned());
     }
     words.extend(word);
     // Ignore a trailing semicolon, which users type out of habit.
@@ -362,7 +362,7 @@ mod tests {
             Ok(DotCommand::Stale(Some(unlimited)))
         );
         assert!(parse(".stale soon").unwrap_err().contains("milliseconds"));
-        assert!(parse(".").unwrap_err().contains("missing"));
+        assert!(parse(".").unwrap_err().contains("expected a command"));
         assert!(parse(".mode xml").unwrap_err().contains("markdown"));
         assert!(
             parse(".timer maybe")
@@ -411,10 +411,10 @@ mod tests {
         assert!(parse(".width wide").unwrap_err().contains("usage"));
         // These must not be treated as file or table names.
         for (line, complaint) in [
-            (".once -x", "no option -x"),
-            (".output |less", "not run"),
-            (".read '|cat x'", "not run"),
-            (".dump --preserve-rowids", "no option"),
+            (".once -x", "unknown option -x"),
+            (".output |less", "running commands is not supported"),
+            (".read '|cat x'", "running commands is not supported"),
+            (".dump --preserve-rowids", "unknown option"),
             (".mode box --wrap", ".width"),
         ] {
             assert!(parse(line).unwrap_err().contains(complaint), "{line}");

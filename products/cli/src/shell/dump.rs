@@ -59,7 +59,7 @@ async fn dump_scope(
         return Err(Error::Input {
             message: "a transaction is open".to_owned(),
             advice: Some(
-                "COMMIT or ROLLBACK it first; a dump reads a transaction of its own".to_owned(),
+                "COMMIT or ROLLBACK it first; a dump runs in its own transaction".to_owned(),
             ),
         });
     }
@@ -100,8 +100,8 @@ async fn read_schema(transaction: &mut Transaction<'_>, table: Option<&str>) -> 
         .collect();
     if let (Some(table), true) = (table, entries.is_empty()) {
         return Err(Error::Input {
-            message: format!("no table is named like {table}"),
-            advice: Some(".tables lists all".to_owned()),
+            message: format!("no table matches {table}"),
+            advice: Some(".tables lists the tables".to_owned()),
         });
     }
     Ok(entries)

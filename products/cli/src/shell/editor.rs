@@ -85,7 +85,7 @@ impl Editor {
             let loaded = history::prepare(path).map_err(ReadlineError::from);
             if let Err(error) = loaded.and_then(|()| line_editor.load_history(path)) {
                 warning = Some(format!(
-                    "cannot use the history {}: {error}",
+                    "cannot use the history file {}: {error}",
                     path.display()
                 ));
             }
@@ -120,7 +120,7 @@ impl Editor {
         };
         let gone = || Error::Terminal {
             doing: "cannot read from the terminal",
-            source: io::Error::other("the line editor has ended"),
+            source: io::Error::other("the line editor has stopped"),
         };
         self.requests.send(request).map_err(|_| gone())?;
         typed.await.map_err(|_| gone())?
@@ -201,7 +201,7 @@ fn interpret_input(read: rustyline::Result<String>, is_interrupted: bool) -> Res
         Err(ReadlineError::Interrupted) => Ok(PromptInput::Cancelled),
         Err(ReadlineError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
             // Invalid input must not end the shell, which may be inside a transaction.
-            eprintln!("-- that was not all UTF-8: the input is dropped");
+            eprintln!("-- input discarded: invalid UTF-8");
             Ok(PromptInput::Cancelled)
         }
         Err(error) => Err(terminal_error(error)),
@@ -263,7 +263,9 @@ impl Hinter for SqlHelper {
     fn hint(&self, line: &str, cursor: usize, _: &Context<'_>) -> Option<ContinuationHint> {
         let begins_line = line.ends_with('\n') && cursor == line.len();
         let next = begins_line.then(|| continuation_hint(line)).flatten()?;
-        Some(ContinuationHint(format!("   ...> {next}, Ctrl-C drops it")))
+        Some(ContinuationHint(format!(
+            "   ...> {next}, Ctrl-C discards it"
+        )))
     }
 }
 

@@ -120,7 +120,7 @@ impl Lines {
                     "{} line {}: byte {column} is not UTF-8",
                     self.name, self.number
                 ),
-                advice: Some("convert the file, for instance with iconv -t UTF-8".to_owned()),
+                advice: Some("convert the file, for example with iconv -t UTF-8".to_owned()),
             }
         })?;
         if self.number == 1 && text.starts_with('\u{feff}') {

@@ -67,38 +67,38 @@ Examples:
   ferrolite shell orders .dump > orders.sql
   ferrolite shell orders --stale=500 'SELECT count(*) FROM customer'
 
-In the shell, .help lists its own commands; everything else is SQL and ends with a semicolon. The exit status is 0, 1 \
-after a failed statement, or 130 after Ctrl-C.")]
+In the shell, .help lists the dot commands. All other input is SQL and ends with a semicolon. The exit status is 0 \
+on success, 1 after a failed statement, and 130 after Ctrl-C.")]
 pub struct ShellArgs {
     /// Where the cluster is.
     #[command(flatten)]
     pub servers: Servers,
-    /// The database to open; it is created if it does not exist
+    /// Database to open; created if missing
     #[arg(default_value = DEFAULT_DATABASE, value_parser = parse_database)]
     pub database: String,
     /// SQL or dot commands to run instead of reading them from standard input
     #[arg(value_name = "SQL")]
     pub sql: Vec<String>,
-    /// How results look [default: box on a terminal, else list]
+    /// Output mode [default: box on a terminal, otherwise list]
     #[arg(long, short = 'm', value_enum)]
     pub mode: Option<Mode>,
     /// Show column names in every mode
     #[arg(long, overrides_with = "no_headers")]
     pub headers: bool,
-    /// Show no column names where a mode can do without
+    /// Omit column names in modes where they are optional
     #[arg(long, overrides_with = "headers")]
     pub no_headers: bool,
-    /// What to show for NULL
+    /// Text to show for NULL
     #[arg(long, value_name = "TEXT", default_value = "")]
     pub null_value: String,
     /// Show how long each statement takes
     #[arg(long)]
     pub timer: bool,
-    /// Read from any node, also without a leader, what may be so many milliseconds old [without MS: as old as the node's
-    /// state is]
+    /// Allow stale reads from any node, even without a leader. MS is the maximum staleness, in milliseconds; unlimited
+    /// if omitted
     #[arg(long, value_name = "MS", num_args = 0..=1, require_equals = true, default_missing_value = "unlimited", value_parser = parse_staleness)]
     pub stale: Option<Staleness>,
-    /// Go on with a script after a failed statement; the exit status is 1 all the same
+    /// Continue a script after a failed statement; the exit status is still 1
     #[arg(long)]
     pub continue_on_error: bool,
 }
@@ -109,14 +109,14 @@ fn parse_database(name: &str) -> Result<String, String> {
         name.contains(|c: char| c.is_whitespace() || c == ';') || name.starts_with('.');
     match looks_like_sql {
         true => Err(format!(
-            "the database comes before the SQL: ferrolite shell {DEFAULT_DATABASE} '{name}'"
+            "the database name must precede the SQL: ferrolite shell {DEFAULT_DATABASE} '{name}'"
         )),
         false => Ok(name.to_owned()),
     }
 }
 
 fn parse_staleness(text: &str) -> Result<Staleness, String> {
-    staleness::parse(text)?.ok_or_else(|| "leave --stale out instead".to_owned())
+    staleness::parse(text)?.ok_or_else(|| "omit --stale instead".to_owned())
 }
 
 /// Where a shell's input comes from.

@@ -49,7 +49,7 @@ impl Shell {
             DotCommand::Parameter(command) => self.set_parameter(command).await?,
             DotCommand::ChangeDirectory(path) => {
                 let changed = std::env::set_current_dir(&path);
-                changed.map_err(Error::file("cannot go to", path))?;
+                changed.map_err(Error::file("cannot change directory to", path))?;
             }
             DotCommand::Timeout(ms) => {
                 let sql = format!("PRAGMA busy_timeout = {ms}");
@@ -147,7 +147,7 @@ impl Shell {
                 }
                 if imported.short_rows > 0 {
                     let short = counted(imported.short_rows, "row");
-                    eprintln!("-- {short} had too few fields; the rest is NULL");
+                    eprintln!("-- {short} had too few fields; the missing values are NULL");
                 }
             }
         }
@@ -161,8 +161,8 @@ impl Shell {
         if !yes {
             let size = crate::progress::bytes(found.size_bytes);
             return Err(Error::Input {
-                message: format!("this deletes {name}, {size}, on all nodes, for good"),
-                advice: Some(format!("if that is meant: .drop '{name}' --yes")),
+                message: format!("this permanently deletes {name}, {size}, on all nodes"),
+                advice: Some(format!("to confirm, run: .drop '{name}' --yes")),
             });
         }
         let is_open = name == self.connection.database();
@@ -174,7 +174,7 @@ impl Shell {
             // Reopen the name, so that the shell continues with a new, empty database.
             self.connection.use_database(name).await?;
         }
-        self.output.print(&format!("{name} is deleted\n"))
+        self.output.print(&format!("{name} deleted\n"))
     }
 
     async fn read(&mut self, file: &str) -> Result<Flow> {

@@ -120,11 +120,11 @@ impl Shell {
         if is_file {
             let stem = Path::new(&name).file_stem().unwrap_or_default();
             eprintln!(
-                "-- {name} is a file here, and now also a new database of the cluster. To load the file:"
+                "-- created the new database {name}, but a local file has the same name. To import the file:"
             );
             eprintln!("--   ferrolite import {name} --database {}", stem.display());
         } else {
-            eprintln!("-- this database has the name :memory:, and is kept like any other");
+            eprintln!("-- :memory: is an ordinary database name here; the database is persistent");
         }
     }
 
@@ -175,16 +175,17 @@ impl Shell {
                 PromptInput::Cancelled => continue,
                 PromptInput::Interrupted if self.connection.in_transaction() => {
                     eprintln!(
-                        "-- a transaction is open: end it with COMMIT; or ROLLBACK; (Ctrl-D leaves, and rolls it back)"
+                        "-- a transaction is open: end it with COMMIT; or ROLLBACK; (Ctrl-D rolls it back and \
+                         exits)"
                     );
                     continue;
                 }
                 PromptInput::Interrupted if has_stopped => {
-                    eprintln!("-- Ctrl-D leaves");
+                    eprintln!("-- press Ctrl-D to exit");
                     continue;
                 }
                 PromptInput::Interrupted if !std::mem::replace(&mut was_interrupted, true) => {
-                    eprintln!("-- Ctrl-C again leaves, as does Ctrl-D");
+                    eprintln!("-- press Ctrl-C again or Ctrl-D to exit");
                     continue;
                 }
                 PromptInput::Interrupted | PromptInput::Leave => break,

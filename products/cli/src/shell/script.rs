@@ -207,7 +207,8 @@ impl Shell {
             Error::Statement(source) if source.is_outcome_unknown() => Error::Input {
                 message: source.to_string(),
                 advice: Some(format!(
-                    "this and the following ones, {} in all, took effect together or not at all: look whether they are there",
+                    "the outcome is unknown for this batch of {} statements, which is atomic: check whether it was \
+                     applied",
                     statements.len()
                 )),
             },

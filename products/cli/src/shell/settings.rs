@@ -69,7 +69,9 @@ impl Settings {
             self.mode.name(),
             on_off(self.format(terminal_columns).headers),
             self.null_value,
-            separator.map_or("the mode's own".to_owned(), |text| format!("{text:?}")),
+            separator.map_or("default for the mode".to_owned(), |text| format!(
+                "{text:?}"
+            )),
             widths.collect::<Vec<_>>().join(" "),
             on_off(self.timer),
             on_off(self.changes),

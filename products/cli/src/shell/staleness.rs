@@ -15,7 +15,7 @@ pub fn parse(text: &str) -> Result<Option<Staleness>, String> {
         milliseconds => match milliseconds.parse::<u32>() {
             Ok(bound) => Ok(Some(Duration::from_millis(bound.into()).into())),
             Err(_) => Err(format!(
-                "{text:?} is not a number of milliseconds, and not unlimited or off"
+                "invalid staleness {text:?}: expected a number of milliseconds, unlimited or off"
             )),
         },
     }

@@ -22,30 +22,30 @@ Examples:
   ferrolite import-dqlite /var/lib/app/dqlite --list
   ferrolite import-dqlite /var/lib/app/dqlite --servers db1:9001,db2:9001
 
-Stop the dqlite server first; its directory is only read. If the cluster had several servers, take the directory
-whose last entry is of the highest term, and among those the one with the highest number: --list shows it.
+Stop the dqlite server first. Its directory is not modified. If the cluster had several servers, use the directory \
+whose last log entry has the highest term and then the highest index; --list shows both.
 
-The databases are written to temporary files on the way. TMPDIR says where these are.")]
+The databases are staged in temporary files under TMPDIR.")]
 pub struct ImportDqliteArgs {
-    /// The server's data directory, with files like metadata1 and open-1
+    /// Data directory of the server, which contains files such as metadata1 and open-1
     #[arg(value_name = "DIR")]
     pub directory: PathBuf,
-    /// Import only this database; can be given several times
+    /// Import only this database; may be repeated
     #[arg(long, short = 'd', value_name = "NAME")]
     pub database: Vec<String>,
-    /// Show what is in the directory, and import nothing
+    /// List the contents of the directory without importing
     #[arg(long)]
     pub list: bool,
-    /// Write the databases to SQLite files in a new directory, and import nothing
+    /// Write the databases to SQLite files in a new directory without importing
     #[arg(long, value_name = "NEWDIR", conflicts_with = "list")]
     pub extract: Option<PathBuf>,
-    /// Replace databases of the same names
+    /// Replace existing databases of the same names
     #[arg(long)]
     pub replace: bool,
-    /// Leave out a table, index, view or trigger; can be given several times
+    /// Skip a table, index, view or trigger; may be repeated
     #[arg(long, value_name = "NAME")]
     pub without: Vec<String>,
-    /// Put U+FFFD in the place of bytes that are no text where a text is
+    /// Replace invalid UTF-8 in TEXT values with U+FFFD
     #[arg(long)]
     pub lossy: bool,
     /// Where the cluster is.
@@ -67,7 +67,7 @@ async fn import(args: ImportDqliteArgs) -> Result<()> {
     let directory = run_blocking(move || open(&directory)).await?;
     if let Some(place) = directory.torn_write() {
         eprintln!(
-            "note: {place}: a crash has cut off the last write, which was acknowledged to nobody"
+            "note: {place}: ignoring the last write, which was interrupted by a crash and never acknowledged"
         );
     }
     if args.list {
@@ -101,7 +101,7 @@ fn temporary(parent: &Path) -> Result<TempDir> {
 /// Creates a temporary directory next to `new`, which can be renamed to `new` when it is complete.
 fn temporary_beside(new: &Path) -> Result<TempDir> {
     if new.symlink_metadata().is_ok() {
-        return Err(Error::input(format!("{} exists already", new.display())));
+        return Err(Error::input(format!("{} already exists", new.display())));
     }
     let parent = new.parent().filter(|parent| !parent.as_os_str().is_empty());
     temporary(parent.unwrap_or(Path::new(".")))
@@ -166,16 +166,16 @@ fn open(path: &Path) -> Result<Directory> {
     let folders = folders.flatten().map(|entry| entry.path());
     let mut folders = folders.filter(|folder| matches!(Directory::is_at(folder), Ok(true)));
     Err(Error::Input {
-        message: format!("there are no files of dqlite in {}", path.display()),
+        message: format!("no dqlite files found in {}", path.display()),
         advice: folders
             .next()
-            .map(|folder| format!("there are some in {}", folder.display())),
+            .map(|folder| format!("dqlite files were found in {}", folder.display())),
     })
 }
 
 fn list(directory: &Directory) -> Result<()> {
     match directory.last_entry() {
-        Some(last) => println!("last entry: term {}, number {}", last.term, last.index),
+        Some(last) => println!("last entry: term {}, index {}", last.term, last.index),
         None => println!("last entry: none"),
     }
     for member in directory.members() {
@@ -198,7 +198,8 @@ fn chosen(mut databases: Vec<Database>, names: &[String]) -> Result<Vec<Database
             .collect();
         return Err(Error::Input {
             message: format!("there is no database {missing}"),
-            advice: Some(format!("there is {}", there.join(", "))).filter(|_| !there.is_empty()),
+            advice: Some(format!("the directory contains {}", there.join(", ")))
+                .filter(|_| !there.is_empty()),
         });
     }
     databases.retain(|database| names.is_empty() || names.contains(&database.name));
@@ -233,7 +234,8 @@ fn explain(error: dqlite::Error) -> Error {
         dqlite::Error::Damaged { .. } => Error::Input {
             message: format!("the directory is damaged, and nothing was imported: {error}"),
             advice: Some(
-                "take the directory of another server of that cluster, if there was one".to_owned(),
+                "use the data directory of another server of that cluster, if there is one"
+                    .to_owned(),
             ),
         },
         other => Error::input(other.to_string()),

@@ -25,16 +25,16 @@ Examples:
   ferrolite export shop shop.sqlite --servers db1:9001,db2:9001
   ferrolite export shop /backup/shop.sqlite --force && sqlite3 /backup/shop.sqlite .tables
 
-Writers are not stopped, and the file is one consistent state. It is written under another name, checked, and renamed
-when it is complete: a file of that name is whole and sound. To keep the file up to date, pass the reported position
-to `ferrolite changes --from`.")]
+The export is a consistent snapshot and does not block writers. The file is written under a temporary name, \
+verified and then renamed, so it is never incomplete. To keep the file up to date, pass the reported position to \
+`ferrolite changes --from`.")]
 pub struct ExportArgs {
-    /// The database's name in the cluster
+    /// Database name in the cluster
     #[arg(value_name = "NAME")]
     pub database: String,
-    /// The SQLite file to write
+    /// SQLite file to write
     pub file: PathBuf,
-    /// Replace the file if it exists
+    /// Overwrite the file if it exists
     #[arg(long, short = 'f')]
     pub force: bool,
     /// Where the cluster is.
@@ -49,13 +49,13 @@ Examples:
   ferrolite backup shop /backup/shop.sqlite --force && sqlite3 /backup/shop.sqlite .tables
   ferrolite backup shop shop.sqlite --from-follower --servers db1:9001,db2:9001
 
-Writers are not stopped, and the file is one consistent state with all that was acknowledged before. It is written under
-another name, checked, and renamed when it is complete: a file of that name is whole and sound.")]
+The backup is a consistent snapshot that includes every acknowledged write, and it does not block writers. The file \
+is written under a temporary name, verified and then renamed, so it is never incomplete.")]
 pub struct BackupArgs {
     /// What is written, and where.
     #[command(flatten)]
     pub export: ExportArgs,
-    /// Spare the leader: read the pages from a node that does not lead, if there is one
+    /// Read from a follower, if there is one, to reduce the load on the leader
     #[arg(long)]
     pub from_follower: bool,
 }
@@ -93,10 +93,10 @@ async fn export(args: ExportArgs, from_follower: bool) -> Result<()> {
     let checked = tokio::task::spawn_blocking(move || ferrolite_pager::validate::file(&path));
     let checked = checked
         .await
-        .map_err(|error| Error::input(format!("checking the file failed: {error}")))?;
+        .map_err(|error| Error::input(format!("cannot verify the file: {error}")))?;
     checked.map_err(|error| Error::Input {
         message: format!("the database {} is damaged: {error}", args.database),
-        advice: Some("keep older backups; PRAGMA integrity_check lists what is wrong".to_owned()),
+        advice: Some("keep your older backups; PRAGMA integrity_check lists the errors".to_owned()),
     })?;
     target.finish(args.force)?;
     let position = position.map(|position| format!(", position {position}"));
@@ -119,8 +119,8 @@ async fn refuse_unknown(client: &Client, database: &str) -> Result<()> {
     Err(Error::Input {
         message: format!("the cluster has no database {database}"),
         advice: Some(match names.as_slice() {
-            [] => "it has none at all".to_owned(),
-            names => format!("it has {}", names.join(", ")),
+            [] => "the cluster has no databases".to_owned(),
+            names => format!("its databases are {}", names.join(", ")),
         }),
     })
 }
@@ -177,8 +177,8 @@ impl PartialFile {
                 return Err(Error::Input {
                     message: format!("{} exists", Path::new(&beside).display()),
                     advice: Some(format!(
-                        "SQLite would apply it to the new file and damage that: remove it, or export to a name other \
-                         than {}",
+                        "SQLite would apply it to the new file and corrupt it: remove it, or export to a name \
+                         other than {}",
                         target.display()
                     )),
                 });
@@ -186,7 +186,7 @@ impl PartialFile {
         }
         let name = target
             .file_name()
-            .ok_or_else(|| Error::input(format!("{} is no file name", target.display())))?;
+            .ok_or_else(|| Error::input(format!("{} is not a file name", target.display())))?;
         let mut unfinished = std::ffi::OsString::from(".");
         unfinished.push(name);
         unfinished.push(format!(".{}.unfinished", std::process::id()));
@@ -323,7 +323,7 @@ mod tests {
         fs::write(directory.path().join("a.db-wal"), "old").unwrap();
         assert!(
             PartialFile::create(&target, true)
-                .is_err_and(|e| e.advice().unwrap().contains("damage"))
+                .is_err_and(|e| e.advice().unwrap().contains("corrupt"))
         );
     }
 }

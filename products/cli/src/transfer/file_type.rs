@@ -55,7 +55,7 @@ const COMPRESSED: &[(&[u8], &str)] = &[
     (b"\x04\x22\x4d\x18", "unlz4"),
 ];
 const PARQUET: &str = "a Parquet file";
-const POSTGRES: &str = "a dump of PostgreSQL in its own format";
+const POSTGRES: &str = "a PostgreSQL custom-format dump";
 const ACCESS: &str = "an Access database";
 const WORD: &str = "a Word document";
 const SLIDES: &str = "a presentation";
@@ -149,7 +149,7 @@ impl FileType {
             ),
             Self::Text => (
                 "is a text file, not an SQLite database",
-                format!("if it has a table, as CSV files do: .import {quoted} TABLE, in ferrolite shell NAME"),
+                format!("if it is a CSV or TSV file, run .import {quoted} TABLE in ferrolite shell NAME"),
             ),
             Self::Dump => (
                 "is SQL",
@@ -160,13 +160,13 @@ impl FileType {
             ),
             Self::ForeignDump(product) => {
                 return Error::Input {
-                    message: format!("{file} is a dump of {product}, whose SQL is not SQLite's"),
+                    message: format!("{file} is a dump of {product}, whose SQL dialect is not supported"),
                     advice: Some(format!("write each table as a CSV file, and {into_shell}")),
                 };
             }
             Self::Json => (
                 "is JSON",
-                format!("make a CSV file of it, for instance with jq's @csv, and {into_shell}"),
+                format!("convert it to CSV, for example with jq's @csv, and {into_shell}"),
             ),
             Self::Markup => (
                 "is HTML or XML",
@@ -175,7 +175,7 @@ impl FileType {
             Self::Workbook(program) => {
                 return Error::Input {
                     message: format!("{file} is a workbook of {program}"),
-                    advice: Some(format!("save the sheet as CSV UTF-8 there, and {into_shell}")),
+                    advice: Some(format!("save the sheet as CSV UTF-8, and {into_shell}")),
                 };
             }
             Self::Compressed(command) => {
@@ -185,17 +185,17 @@ impl FileType {
                 };
                 (
                     "is compressed",
-                    format!("{command} {quoted}, then {again} with what comes out"),
+                    format!("{command} {quoted}, then {again} with the decompressed file"),
                 )
             }
             Self::Other(kind) => {
                 let way = match kind {
                     PARQUET => Some(format!(
-                        "write it as CSV, for instance with DuckDB's COPY {} TO 'FILE.csv'",
+                        "convert it to CSV, for example with DuckDB's COPY {} TO 'FILE.csv'",
                         literal::text(&file.to_string())
                     )),
                     POSTGRES => Some("write each table as CSV with psql's \\copy".to_owned()),
-                    ACCESS => Some("export each table as a text file in UTF-8 there".to_owned()),
+                    ACCESS => Some("export each table from Access as a UTF-8 text file".to_owned()),
                     _ => None,
                 };
                 return Error::Input {
@@ -208,7 +208,7 @@ impl FileType {
                     ExpectedType::Database => "is not an SQLite database, or it is encrypted",
                     ExpectedType::Table => "is not text",
                 },
-                "if it is an encrypted database, decrypt it first, for instance with SQLCipher's sqlcipher_export"
+                "if it is an encrypted database, decrypt it first, for example with SQLCipher's sqlcipher_export"
                     .to_owned(),
             ),
         };

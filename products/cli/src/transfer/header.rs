@@ -101,11 +101,11 @@ impl HeaderError {
         let (message, advice) = match self {
             Self::Empty => (
                 format!("{file} is empty"),
-                "there is nothing to import; a database is made when it is first used",
+                "there is nothing to import; a database is created on first use",
             ),
             Self::NotADatabase => (
                 format!("{file} is not an SQLite database"),
-                "if it is an encrypted one, decrypt it first, for instance with SQLCipher's sqlcipher_export",
+                "if it is an encrypted database, decrypt it first, for example with SQLCipher's sqlcipher_export",
             ),
             Self::PageSize(size) => (
                 format!(
@@ -114,11 +114,11 @@ impl HeaderError {
                 "restore it from a copy",
             ),
             Self::NewerFormat => (
-                format!("{file} is in a newer format than this program knows"),
-                "update this program, or write the file again with an older SQLite: VACUUM INTO 'copy.sqlite'",
+                format!("{file} is in a newer format than this program supports"),
+                "upgrade Ferrolite, or rewrite the file with an older SQLite: VACUUM INTO 'copy.sqlite'",
             ),
             Self::Truncated { pages, file_pages } => (
-                format!("{file} is cut short: it should have {pages} pages and has {file_pages}"),
+                format!("{file} is truncated: it should have {pages} pages and has {file_pages}"),
                 "copy it again, while no program has it open",
             ),
             Self::TooLarge => (
@@ -198,7 +198,7 @@ fn refuse_leftover(path: &Path, suffix: &str, statement: &str) -> Result<()> {
         }),
         Ok(None) => Ok(()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(Error::file("cannot look at", beside)(error)),
+        Err(error) => Err(Error::file("cannot access", beside)(error)),
     }
 }
 

@@ -25,24 +25,24 @@ Examples:
   ferrolite import shop.sqlite --database shop --servers db1:9001,db2:9001
   ferrolite restore /backup/shop.sqlite --database shop --replace
 
-The file must be complete: if a shop.sqlite-wal lies beside it, close the programs that use the database
-and run: sqlite3 shop.sqlite 'PRAGMA wal_checkpoint(TRUNCATE)'
+The file must be checkpointed. If shop.sqlite-wal exists, close the programs that use the database and run: sqlite3 \
+shop.sqlite 'PRAGMA wal_checkpoint(TRUNCATE)'
 
-The cluster makes another file of one that it cannot have as it is, and says so if it cannot. Then --without
-and --lossy may help.")]
+The cluster converts a file that it cannot use unchanged. If the conversion fails, the error gives the reason, and \
+--without or --lossy may help.")]
 pub struct ImportArgs {
-    /// The SQLite file
+    /// SQLite file to import
     pub file: PathBuf,
-    /// The database's name in the cluster
+    /// Database name in the cluster
     #[arg(long, short = 'd', value_name = "NAME")]
     pub database: String,
-    /// Replace a database of that name
+    /// Replace an existing database of the same name
     #[arg(long)]
     pub replace: bool,
-    /// Leave out a table, index, view or trigger; can be given several times
+    /// Skip a table, index, view or trigger; may be repeated
     #[arg(long, value_name = "NAME")]
     pub without: Vec<String>,
-    /// Put U+FFFD in the place of bytes that are no text where a text is
+    /// Replace invalid UTF-8 in TEXT values with U+FFFD
     #[arg(long)]
     pub lossy: bool,
     /// Where the cluster is.
@@ -107,7 +107,7 @@ pub(super) async fn refuse_existing<'n>(
     let exists = |name: &&str| has_tables.clone().any(|database| database.name == *name);
     match databases.into_iter().find(exists) {
         Some(name) if !options.replace => Err(Error::Input {
-            message: format!("the cluster has a database {name} already"),
+            message: format!("the database {name} already exists"),
             advice: Some("choose another name, or replace it with --replace".to_owned()),
         }),
         _ => Ok(()),
@@ -194,7 +194,7 @@ impl AsyncRead for StableFile<'_> {
             let unchanged = matches!(header::open(self.path), Ok((_, now)) if now == self.header);
             if !unchanged {
                 return Poll::Ready(Err(io::Error::other(
-                    "the file was changed while it was read; nothing was imported",
+                    "the file changed while it was being read; nothing was imported",
                 )));
             }
         }
@@ -248,6 +248,10 @@ mod tests {
         std::fs::write(&path, database(1)).unwrap();
         assert_eq!(read(&path, None).await.unwrap(), database(1));
         let error = read(&path, Some(&database(2))).await.unwrap_err();
-        assert!(error.to_string().contains("changed while it was read"));
+        assert!(
+            error
+                .to_string()
+                .contains("changed while it was being read")
+        );
     }
 }

@@ -42,7 +42,7 @@ fn failed(error: ferrolite_client::Error) -> Error {
 fn no_user(name: &str) -> Error {
     Error::Input {
         message: format!("there is no user named {name}"),
-        advice: Some("see who there is with: ferrolite user list".to_owned()),
+        advice: Some("list the users with: ferrolite user list".to_owned()),
     }
 }
 
@@ -55,7 +55,7 @@ pub(super) async fn change_password(
     let changed = client.execute(CHANGE_PASSWORD, params![hash, name]).await;
     match changed.map_err(failed)?.rows_affected {
         0 => Err(no_user(name)),
-        _ => Ok(Summary::done(format!("{name} has a new password"))),
+        _ => Ok(Summary::done(format!("password changed for {name}"))),
     }
 }
 
@@ -89,9 +89,9 @@ impl UserEditor {
              WHERE allowed.database = '*' AND allowed.level = 'admin'";
         if known > 0 && self.count(administrators, vec![]).await? == 0 {
             return Err(Error::Input {
-                message: "nothing was changed: nobody would administer the cluster".to_owned(),
+                message: "nothing was changed: the cluster would have no administrator".to_owned(),
                 advice: Some(
-                    "make an administrator first, with: ferrolite user add NAME --admin".to_owned(),
+                    "add an administrator first, with: ferrolite user add NAME --admin".to_owned(),
                 ),
             });
         }
@@ -109,14 +109,15 @@ impl UserEditor {
     async fn add(&mut self, name: &str, hash: Option<String>) -> Result<()> {
         // HTTP basic authentication ends the user name at the first colon.
         if name.is_empty() || name == EVERY || name.contains([':', '\0']) {
-            return Err(Error::input(format!("a user cannot be named {name:?}")));
+            return Err(Error::input(format!("invalid user name {name:?}")));
         }
         let known = "SELECT count(*) FROM user WHERE name = ?";
         if self.count(known, vec![name.into()]).await? > 0 {
             return Err(Error::Input {
-                message: format!("there is a user named {name} already"),
+                message: format!("the user {name} already exists"),
                 advice: Some(format!(
-                    "for another password: ferrolite user passwd {name}; for other rights: ferrolite user grant {name} LEVEL DATABASE"
+                    "to change the password: ferrolite user passwd {name}; to change permissions: ferrolite user \
+                     grant {name} LEVEL DATABASE"
                 )),
             });
         }
@@ -160,7 +161,7 @@ impl UserEditor {
                 if admin {
                     self.allow(&name, EVERY, Level::Admin).await?;
                 }
-                Ok(Summary::done(format!("{name} is a user")))
+                Ok(Summary::done(format!("user {name} added")))
             }
             UserCommand::Grant {
                 name,
@@ -181,9 +182,9 @@ impl UserEditor {
                 if users == 1 && !yes {
                     return Err(Error::Input {
                         message: format!(
-                            "{name} is the last user: without users everybody may do everything"
+                            "{name} is the last user: removing it disables authentication"
                         ),
-                        advice: Some("say --yes if that is what you want".to_owned()),
+                        advice: Some("pass --yes to confirm".to_owned()),
                     });
                 }
                 for forget in [
@@ -195,7 +196,7 @@ impl UserEditor {
                 ] {
                     self.run(forget, vec![name.as_str().into()]).await?;
                 }
-                Ok(Summary::done(format!("{name} is removed")))
+                Ok(Summary::done(format!("user {name} removed")))
             }
             UserCommand::Token {
                 name,
@@ -210,14 +211,14 @@ impl UserEditor {
                 let Some(key) = prepared.key else {
                     return match known {
                         0 => Err(Error::input(format!("there is no key named {name}"))),
-                        _ => Ok(Summary::done(format!("the key {name} is removed"))),
+                        _ => Ok(Summary::done(format!("key {name} removed"))),
                     };
                 };
                 let add = "INSERT INTO public_key (name, bytes) VALUES (?, ?)";
                 let bytes = Value::from(key.as_bytes().to_vec());
                 self.run(add, vec![name.as_str().into(), bytes]).await?;
                 Ok(Summary::done(format!(
-                    "tokens signed with {name} are taken"
+                    "tokens signed with {name} are accepted"
                 )))
             }
             UserCommand::Import { .. } => self.take(prepared.taken).await,
@@ -239,14 +240,11 @@ impl UserEditor {
             let gone = self.run(forget, vec![user.into(), name.into()]).await?;
             return match gone {
                 0 => Err(Error::input(format!("{user} has no token named {name:?}"))),
-                _ => Ok(Summary::done(format!(
-                    "{gone} tokens of {user} are taken back"
-                ))),
+                _ => Ok(Summary::done(format!("{gone} tokens of {user} revoked"))),
             };
         }
-        let token = Token::random().map_err(|error| {
-            Error::input(format!("the system gives no random numbers: {error}"))
-        })?;
+        let token = Token::random()
+            .map_err(|error| Error::input(format!("cannot generate random numbers: {error}")))?;
         let until = days.map(|days| {
             let until = SystemTime::now() + DAY * days;
             let since = until.duration_since(SystemTime::UNIX_EPOCH);
@@ -259,7 +257,7 @@ impl UserEditor {
         let row = vec![hash.into(), user.into(), name.into(), until.into()];
         self.run(add, row).await?;
         Ok(Summary {
-            done: format!("{user} has a new token"),
+            done: format!("token created for {user}"),
             token: Some(token.as_str().to_owned()),
             notes: Vec::new(),
         })
@@ -267,7 +265,7 @@ impl UserEditor {
 
     /// Imports users from rqlite.
     async fn take(&mut self, taken: Vec<rqlite::Taken>) -> Result<Summary> {
-        let mut summary = Summary::done(format!("{} users were taken over", taken.len()));
+        let mut summary = Summary::done(format!("{} users imported", taken.len()));
         for user in taken {
             if user.name != EVERY {
                 let hash = match user.password {

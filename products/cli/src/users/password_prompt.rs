@@ -71,9 +71,11 @@ fn take_line(keys: impl Iterator<Item = io::Result<u8>>) -> io::Result<Option<St
 
 /// Prompts twice on a terminal, where a typing error would be invisible.
 fn type_twice(name: &str) -> Result<String> {
-    let typed = read_hidden(&format!("New password of {name}: "))?;
-    if std::io::stdin().is_terminal() && typed != read_hidden("Once more: ")? {
-        return Err(Error::input("these are two passwords: nothing was changed"));
+    let typed = read_hidden(&format!("New password for {name}: "))?;
+    if std::io::stdin().is_terminal() && typed != read_hidden("Repeat the password: ")? {
+        return Err(Error::input(
+            "the passwords do not match: nothing was changed",
+        ));
     }
     Ok(typed)
 }

@@ -156,7 +156,7 @@ async fn a_write_without_an_answer_is_not_repeated() {
     let script = "INSERT INTO t1 VALUES (1); INSERT INTO t2 VALUES (1); INSERT INTO t3 VALUES (1);";
     let error = shell::run(options(&first, &[script])).await.unwrap_err();
     assert!(error.to_string().contains("unknown"), "{error}");
-    assert!(error.advice().unwrap().contains("look whether"), "{error}");
+    assert!(error.advice().unwrap().contains("check whether"), "{error}");
     assert_eq!(statements(&second), [""; 0]);
 }
 

@@ -143,7 +143,10 @@ async fn an_unknown_outcome_is_about_all_rows_that_went_together() {
         error.to_string().starts_with("SQL line 1: the outcome"),
         "{error}"
     );
-    assert!(error.advice().unwrap().contains("19 in all"), "{error:?}");
+    assert!(
+        error.advice().unwrap().contains("batch of 19 statements"),
+        "{error:?}"
+    );
 }
 
 /// A dump creates a view before its triggers, and `--data-only` omits the schema.

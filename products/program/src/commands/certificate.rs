@@ -24,32 +24,32 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 #[command(after_help = "\
 Examples:
   ferrolite certificate tls --node db-1.example.com,10.0.0.1 --node db-2.example.com,10.0.0.2 --client app
-  # one more, from the same authority
+  # add a node certificate from the same certificate authority (CA)
   ferrolite certificate tls --node db-3.example.com,10.0.0.3
-  # a new one before the old one expires
+  # renew a certificate before it expires
   ferrolite certificate tls --client app --renew
-  # one for all, as go-dqlite's SimpleTLSConfig wants it
+  # create one shared certificate, as go-dqlite's SimpleTLSConfig requires
   ferrolite certificate tls --shared cluster.example.com
 
-Each node and client gets a directory with all that it needs: cert.pem, key.pem and ca.pem. The authority's own key,
-ca-key.pem, is needed here alone: who has it can join the cluster. Files that exist are kept, unless --renew says otherwise.")]
+Each node and client gets a directory with cert.pem, key.pem and ca.pem. Only this command needs the CA's private \
+key, ca-key.pem. Keep it secret: it grants access to the cluster. Existing files are kept unless --renew is given.")]
 pub(crate) struct CertificateArgs {
-    /// Where the certificates go
+    /// Output directory
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// A node, by all names and IP addresses under which others reach it (may be given several times)
+    /// Create a node certificate for all of these host names and IP addresses; may be repeated
     #[arg(long = "node", value_name = "HOST,…", value_parser = names)]
     nodes: Vec<Names>,
-    /// A client, by its name (may be given several times)
+    /// Create a client certificate with this name; may be repeated
     #[arg(long = "client", value_name = "NAME", value_parser = names)]
     clients: Vec<Names>,
-    /// One certificate for all nodes and clients, without an authority
+    /// Create one self-signed certificate for all nodes and clients, without a CA
     #[arg(long, value_name = "HOST,…", value_parser = names, conflicts_with_all = ["nodes", "clients"])]
     shared: Option<Names>,
-    /// For how many days the certificates of nodes and clients are valid
+    /// Validity of node and client certificates, in days
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=i64::from(AUTHORITY_DAYS)))]
     days: u32,
-    /// Replace the certificates of these nodes and clients
+    /// Replace the existing certificates of the given nodes and clients
     #[arg(long)]
     renew: bool,
 }
@@ -61,7 +61,7 @@ struct Names(Vec<String>);
 fn names(text: &str) -> std::result::Result<Names, String> {
     let names: Vec<String> = text.split(',').map(|name| name.trim().to_owned()).collect();
     if names.iter().any(String::is_empty) {
-        return Err("expected names with commas between them".to_owned());
+        return Err("expected a comma-separated list of names".to_owned());
     }
     Ok(Names(names))
 }
@@ -106,7 +106,7 @@ fn authority(directory: &Path) -> Result<(Authority, String)> {
         write(&key, &issued.key, 0o600, false)?;
         write(&certificate, &issued.certificate, 0o644, false)?;
         println!(
-            "{}: a new authority, for {AUTHORITY_DAYS} days",
+            "{}: new certificate authority, valid for {AUTHORITY_DAYS} days",
             certificate.display()
         );
         return Ok((authority, issued.certificate));
@@ -133,7 +133,7 @@ fn write_holder_files(
     let (certificate, key) = (directory.join(CERTIFICATE), directory.join(KEY));
     if !args.renew && certificate.exists() {
         let days = Details::of_pem(&read(&certificate)?)?.days_left(SystemTime::now());
-        println!("{}: kept, {days} days are left", directory.display());
+        println!("{}: kept, expires in {days} days", directory.display());
         return Ok(());
     }
     // Issue first, so that an invalid name is rejected before it is used as a directory name.
@@ -142,7 +142,7 @@ fn write_holder_files(
     write(&key, &issued.key, 0o600, args.renew)?;
     write(&certificate, &issued.certificate, 0o644, args.renew)?;
     write(&directory.join(AUTHORITY), &trusted, 0o644, true)?;
-    println!("{}: for {} days", directory.display(), args.days);
+    println!("{}: valid for {} days", directory.display(), args.days);
     Ok(())
 }
 

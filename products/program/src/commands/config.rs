@@ -114,7 +114,7 @@ fn value_in(text: &str) -> Result<&str, &'static str> {
             .ok_or("the value's closing quote is missing")?;
         let rest = rest.trim_start();
         if !rest.is_empty() && !rest.starts_with('#') {
-            return Err("something follows the value's closing quote");
+            return Err("unexpected text after the closing quote");
         }
         value
     } else if text.starts_with('#') {
@@ -128,9 +128,7 @@ fn value_in(text: &str) -> Result<&str, &'static str> {
             .trim_end()
     };
     if value.is_empty() {
-        return Err(
-            "there is no value; put a # before the line if the setting is to stay as it is",
-        );
+        return Err("the value is missing; comment the line out with # to use the default");
     }
     Ok(value)
 }
@@ -161,7 +159,7 @@ fn arguments(
             && !is_list
         {
             return Err(wrong(format!(
-                "{} was set in line {} already",
+                "{} is already set in line {}",
                 setting.name, earlier.line
             )));
         }
@@ -171,7 +169,7 @@ fn arguments(
             (ArgAction::SetTrue, "true") => {}
             (ArgAction::SetTrue, "false") => continue,
             (ArgAction::SetTrue, _) => {
-                return Err(wrong(format!("{} is either true or false", setting.name)));
+                return Err(wrong(format!("{} must be true or false", setting.name)));
             }
             (_, value) => {
                 argument.push('=');
@@ -218,7 +216,7 @@ fn excludes(serve: &Command, one: &Arg, other: &Arg) -> bool {
 
 /// Returns the error for an unknown setting, with a list of the valid ones.
 fn unknown(serve: &Command, name: &str) -> String {
-    let mut text = format!("there is no setting {name:?}; there are");
+    let mut text = format!("unknown setting {name:?}; valid settings are");
     let names = serve.get_arguments().filter_map(Arg::get_long);
     for (place, name) in names.filter(|name| *name != CONFIG).enumerate() {
         let _ = write!(text, "{}{name}", if place == 0 { " " } else { ", " });
@@ -329,20 +327,20 @@ mod tests {
         for (file, reason) in [
             (
                 "id = 1\nadress = x",
-                " line 2: there is no setting \"adress\"; there are id, data-dir, bootstrap, join",
+                " line 2: unknown setting \"adress\"; valid settings are id, data-dir, bootstrap, join",
             ),
-            ("config = other", " line 1: there is no setting \"config\""),
+            ("config = other", " line 1: unknown setting \"config\""),
             ("\nid 1", " line 2: expected NAME = VALUE"),
-            ("id =  # later", " line 1: there is no value"),
+            ("id =  # later", " line 1: the value is missing"),
             (
                 "data-dir = \"x",
                 " line 1: the value's closing quote is missing",
             ),
-            ("data-dir = \"x\" y", " line 1: something follows"),
-            ("id = 1\nid = 2", " line 2: id was set in line 1 already"),
+            ("data-dir = \"x\" y", " line 1: unexpected text after"),
+            ("id = 1\nid = 2", " line 2: id is already set in line 1"),
             (
                 "bootstrap = yes",
-                " line 1: bootstrap is either true or false",
+                " line 1: bootstrap must be true or false",
             ),
         ] {
             let said = together(file, &[]).unwrap_err();

@@ -19,33 +19,34 @@ Examples:
   ferrolite inspect /var/lib/ferrolite
   ferrolite inspect /var/lib/ferrolite --format json | jq .log.last
 
-The node must not run. Nothing is changed. Pages and records are not checked: see ferrolite verify.")]
+The node must be stopped. The directory is not modified. To check pages and log records, use ferrolite verify.")]
 pub(crate) struct InspectArgs {
-    /// The data directory
+    /// Data directory
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// How to write the answer
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: ReportFormat,
 }
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
-Example:
-  ferrolite verify /var/lib/ferrolite && echo sound
+Examples:
+  ferrolite verify /var/lib/ferrolite && echo ok
   ferrolite verify s3://backups/shop
 
-The node must not run. Nothing is changed. Every record of the log and every page of every database is read and held
-against its checksum, and the structure of every database is checked. Of a backup every object is read, and it is said
-which moments can be restored. The exit status is 0 if all is as it was written, 1 if something is damaged, 2 if it
-cannot be looked at.")]
+For a data directory, the node must be stopped. The command verifies the checksum of every log record and database \
+page, and the structure of every database. For a backup, it reads every object and reports the restorable time \
+ranges. Nothing is modified.
+
+The exit status is 0 if no damage is found, 1 if damage is found, and 2 if the check cannot be run.")]
 pub(crate) struct VerifyArgs {
-    /// The data directory, or a backup: s3://BUCKET/PATH, file:///PATH, a directory, or the file with its settings
+    /// Data directory, or backup location: s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file
     #[arg(value_name = "DIR|BACKUP")]
     directory: PathBuf,
     #[command(flatten)]
     selector: BackupSelector,
-    /// How to write the answer
+    /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: ReportFormat,
 }
@@ -94,26 +95,26 @@ fn write_table(table: &Report, out: &mut dyn Write) -> io::Result<()> {
 fn describe(found: &Inspection, out: &mut dyn Write) -> io::Result<()> {
     match found.node {
         Some((id, incarnation)) => writeln!(out, "node {id}, incarnation {incarnation:016x}")?,
-        None => writeln!(out, "node unknown: the file that says it is damaged")?,
+        None => writeln!(out, "node unknown: the identity file is damaged")?,
     }
     match &found.hard_state {
         Some(state) if state.cluster != 0 => {
             let vote = state
                 .vote
-                .map_or("for nobody".to_owned(), |id| format!("for node {id}"));
+                .map_or("for no node".to_owned(), |id| format!("for node {id}"));
             writeln!(
                 out,
                 "cluster {:032x}, term {}, voted {vote}, committed at least up to {}",
                 state.cluster, state.term, state.commit
             )?;
         }
-        Some(_) => writeln!(out, "belongs to no cluster yet")?,
+        Some(_) => writeln!(out, "not a member of a cluster yet")?,
         None => writeln!(out, "votes unknown")?,
     }
     if let Some((index, members)) = &found.members {
         writeln!(
             out,
-            "members from entry {index} on, if the log says nothing later:"
+            "members as of entry {index} (later log entries may change them):"
         )?;
         for member in members.members() {
             writeln!(
@@ -156,9 +157,9 @@ fn describe(found: &Inspection, out: &mut dyn Write) -> io::Result<()> {
     match found.files.mark {
         Some((done, target)) if done < target => writeln!(
             out,
-            "\ndatabases: everything up to entry {done}; pages up to {target} were being written"
+            "\ndatabases: checkpointed up to entry {done}; a checkpoint up to {target} was in progress"
         )?,
-        Some((done, _)) => writeln!(out, "\ndatabases: everything up to entry {done}")?,
+        Some((done, _)) => writeln!(out, "\ndatabases: checkpointed up to entry {done}")?,
         None => writeln!(out, "\ndatabases:")?,
     }
     let mut table = Report::new(&[
@@ -186,7 +187,7 @@ fn describe(found: &Inspection, out: &mut dyn Write) -> io::Result<()> {
         ferrolite_pager::verify::Incoming::Nothing => {}
         ferrolite_pager::verify::Incoming::Partial { bytes: amount } => writeln!(
             out,
-            "\na snapshot was being received ({}); the next start throws it away",
+            "\na snapshot was being received ({}); the next start discards it",
             bytes(*amount)
         )?,
         _ => writeln!(out, "\na snapshot is complete; the next start installs it")?,
@@ -331,7 +332,7 @@ fn summarise(verified: &Verified, out: &mut dyn Write) -> io::Result<()> {
         files.pages,
         files.databases,
         match verified.damaged {
-            0 => "all is as it was written".to_owned(),
+            0 => "no damage found".to_owned(),
             1 => "1 place is damaged".to_owned(),
             many => format!("{many} places are damaged"),
         }
@@ -339,7 +340,7 @@ fn summarise(verified: &Verified, out: &mut dyn Write) -> io::Result<()> {
     if verified.torn_bytes > 0 {
         writeln!(
             out,
-            "{} of a write that a crash cut short are at the log's end; nobody was told that it was done",
+            "{} at the end of the log are from a write that was interrupted by a crash and never acknowledged",
             bytes(verified.torn_bytes)
         )?;
     }
@@ -349,14 +350,15 @@ fn summarise(verified: &Verified, out: &mut dyn Write) -> io::Result<()> {
     if files.unsettled_pages > 0 {
         writeln!(
             out,
-            "{} pages are of a checkpoint that a crash cut short; the next start writes them again",
+            "{} pages belong to a checkpoint that was interrupted by a crash; the next start rewrites them",
             files.unsettled_pages
         )?;
     }
     if verified.damaged > 0 {
         writeln!(
             out,
-            "What other nodes have is fetched again when the node runs; see \"Damage\" in docs/operations.md."
+            "When the node starts, it repairs damaged data from other nodes that have a copy; see \
+             docs/troubleshooting.md."
         )?;
     }
     Ok(())

@@ -14,7 +14,7 @@ const PROGRAM: &str = "ferrolite";
 
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ManualArgs {
-    /// Where `man/` and `completions/` are made
+    /// Directory in which to create `man/` and `completions/`
     directory: PathBuf,
 }
 

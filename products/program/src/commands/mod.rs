@@ -35,7 +35,7 @@ pub(crate) fn address(text: &str) -> Result<String, String> {
 /// Validates a directory argument. The directory need not exist yet.
 pub(crate) fn directory() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(|path| match path.is_file() {
-        true => Err("this is a file, and has to be a directory"),
+        true => Err("expected a directory, but this is a file"),
         false => Ok(path),
     })
 }

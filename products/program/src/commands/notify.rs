@@ -17,7 +17,7 @@ fn notify(state: &str, status: &str) {
         return;
     };
     if let Err(error) = send_datagram(&socket, &message(state, status)) {
-        log::warn!(error:%; "systemd cannot be told how the node fares");
+        log::warn!(error:%; "cannot send the node's status to systemd");
     }
 }
 

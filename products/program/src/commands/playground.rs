@@ -36,16 +36,16 @@ Examples:
   echo 'SELECT sqlite_version();' | ferrolite playground
   ferrolite playground --data-dir ./play
 
-With --data-dir the data are kept: the same command opens them again. SQL on standard input is run, and the exit \
-status says whether it succeeded.")]
+With --data-dir, the data is kept and the same command reopens it. SQL on standard input is executed, and the exit \
+status reports whether it succeeded.")]
 pub(crate) struct PlaygroundArgs {
-    /// How many nodes
+    /// Number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
     nodes: u64,
-    /// Where to keep the data; without it everything is gone at the end
+    /// Data directory [default: a temporary directory that is deleted on exit]
     #[arg(long, value_name = "DIR", value_parser = super::directory())]
     data_dir: Option<PathBuf>,
-    /// What the nodes say on standard error: error, warn, info, debug or trace
+    /// Log level of the nodes: error, warn, info, debug or trace
     #[arg(
         long,
         value_name = "LEVEL",
@@ -81,7 +81,7 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
         Some(directory) => (directory.clone(), None),
         None => {
             let made = Temporary::new(&std::env::temp_dir());
-            let made = made.map_err(unable("making a temporary directory"))?;
+            let made = made.map_err(unable("creating a temporary directory"))?;
             (made.directory.path().to_owned(), Some(made))
         }
     };
@@ -92,8 +92,8 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
         println!(
             "{} after {:.1} s:",
             match nodes.len() {
-                1 => "1 node serves".to_owned(),
-                count => format!("{count} nodes serve"),
+                1 => "1 node ready".to_owned(),
+                count => format!("{count} nodes ready"),
             },
             begun.elapsed().as_secs_f64()
         );
@@ -101,10 +101,10 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
             println!("  node {} on {}", node.id(), node.address());
         }
         let place = match &temporary {
-            Some(_) => "gone at the end (--data-dir DIR keeps it)".to_owned(),
+            Some(_) => "deleted on exit (use --data-dir DIR to keep it)".to_owned(),
             None => format!("in {}", directory.display()),
         };
-        println!("The data is {place}. From another terminal:");
+        println!("The data is {place}. To connect from another terminal:");
         println!("  ferrolite shell --servers {}\n", addresses.join(","));
     }
     let status = tokio::select! {
@@ -215,7 +215,7 @@ async fn start(count: u64, directory: &Path) -> Result<Vec<Node>, Error> {
         let addresses: Vec<&str> = nodes.iter().map(Node::address).collect();
         std::fs::write(directory.join(ADDRESSES), addresses.join("\n")).map_err(|source| {
             Error::Io {
-                what: "keeping the addresses".to_owned(),
+                what: "saving the node addresses".to_owned(),
                 source,
             }
         })?;

@@ -13,24 +13,24 @@ use ferrolite_node::recovery::{self, Member, Role};
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  # of the voters 1, 2 and 3 only the machine of 2 is left. How far does its log reach?
+  # only node 2 of the voters 1, 2 and 3 survives; check its last log entry
   ferrolite inspect /var/lib/ferrolite
-  # found a new cluster on it, start it, and then two more with empty directories
+  # create a new cluster from it, start it, then start two nodes with empty directories
   ferrolite recover /var/lib/ferrolite --voters 2=10.0.0.2:9001,4=10.0.0.4:9001,5=10.0.0.5:9001
   ferrolite serve --id 2 --address 10.0.0.2:9001 --data-dir /var/lib/ferrolite
   ferrolite serve --id 4 --address 10.0.0.4:9001 --data-dir /var/lib/ferrolite --join 10.0.0.2:9001
   ferrolite serve --id 5 --address 10.0.0.5:9001 --data-dir /var/lib/ferrolite --join 10.0.0.2:9001
 
-Use it only when too many voters are gone for good: what only they held is lost. If several nodes are left,
-recover the one whose log reaches farthest (the highest term, then the highest index), and empty the
-directories of the others before they join. The node must not run.
+Use this command only after a permanent loss of quorum: writes that only the lost nodes held are lost. The node \
+must be stopped. If several nodes survive, recover the one with the most recent log (highest term, then highest \
+index), and empty the data directories of the others before they join.
 
-With --copies the directory is everybody's: copy it to all voters, and start each on its copy.")]
+With --copies, copy the recovered directory to every voter and start each voter on its copy.")]
 pub(crate) struct RecoverArgs {
-    /// The data directory of the node that is left
+    /// Data directory of the surviving node
     #[arg(value_name = "DIR")]
     directory: PathBuf,
-    /// The voters of the new cluster: this directory's node, and those that will join it with empty directories
+    /// Voters of the new cluster: this directory's node and the nodes that will join with empty directories
     #[arg(
         long,
         value_name = "ID=HOST:PORT,…",
@@ -39,10 +39,10 @@ pub(crate) struct RecoverArgs {
         value_parser = voter
     )]
     voters: Vec<(u64, String)>,
-    /// Let the voters start on copies of the directory, whichever node it belonged to
+    /// Prepare the directory so that every voter can start on a copy of it
     #[arg(long)]
     copies: bool,
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     yes: bool,
 }
@@ -84,14 +84,14 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
         .windows(2)
         .any(|pair| pair.first().map(|v| v.0) == pair.last().map(|v| v.0))
     {
-        return Err(Error::Options("--voters names a node twice".to_owned()));
+        return Err(Error::Options("--voters lists a node twice".to_owned()));
     }
     if args.copies {
         return leave(args, id, &others);
     }
     let Some(at) = others.iter().position(|(voter, _)| *voter == id) else {
         return Err(Error::Options(format!(
-            "{directory} belongs to node {id}, which --voters does not name"
+            "{directory} belongs to node {id}, which is not listed in --voters"
         )));
     };
     let (_, address) = others.remove(at);
@@ -107,7 +107,7 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
     println!("Start it:");
     println!("  ferrolite serve --id {id} --address {address} --data-dir {directory}");
     if !others.is_empty() {
-        println!("then the others, each with an empty directory:");
+        println!("Then start the other nodes, each with an empty directory:");
     }
     for (other, its_address) in &others {
         println!(
@@ -134,7 +134,8 @@ fn leave(args: &RecoverArgs, id: u64, voters: &[(u64, String)]) -> Result<bool, 
     let members: Vec<Member> = voters.iter().map(member).collect();
     recovery::reconfigure(&args.directory, &members)?;
     println!(
-        "{} waits for its voters. Copy it to all of them, and start each on its copy. The first one founds the new cluster:",
+        "{} is ready. Copy it to every voter and start each voter on its copy. The first voter bootstraps the new \
+         cluster:",
         args.directory.display()
     );
     for (id, address) in voters {
@@ -145,18 +146,19 @@ fn leave(args: &RecoverArgs, id: u64, voters: &[(u64, String)]) -> Result<bool, 
 
 fn confirmed(directory: &std::path::Path, id: u64) -> Result<bool, Error> {
     let io = |source| Error::Io {
-        what: "asking whether to go on".to_owned(),
+        what: "reading the confirmation".to_owned(),
         source,
     };
     if !std::io::stdin().is_terminal() {
         return Err(Error::Options(
-            "standard input is no terminal to ask on: say --yes if a majority is gone for good"
+            "confirmation is required, but standard input is not a terminal: pass --yes if the quorum is \
+             permanently lost"
                 .to_owned(),
         ));
     }
     print!(
-        "Node {id} in {} leaves its cluster for a new one. What only the lost nodes held is lost, and no node\n\
-         of the old cluster can come back but with an empty directory. Type \"recover\" to go on: ",
+        "Node {id} in {} will leave its cluster and form a new one. Writes that only the lost nodes held are \
+         lost.\nNodes of the old cluster can rejoin only with an empty directory. Type \"recover\" to confirm: ",
         directory.display()
     );
     std::io::stdout().flush().map_err(io)?;

@@ -17,56 +17,55 @@ use crate::sys;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  # any node of a cluster of three; the nodes may start in any order
+  # a node of a three-node cluster; the nodes may start in any order
   ferrolite serve --id 1 --address db1:9001 --data-dir /var/lib/ferrolite --bootstrap --join db1:9001,db2:9001,db3:9001
   # the first node of a cluster that grows one node at a time
   ferrolite serve --id 1 --address 10.0.0.1:9001 --data-dir /var/lib/ferrolite --bootstrap
-  # another one
+  # a node that joins it
   ferrolite serve --id 2 --address 10.0.0.2:9001 --data-dir /var/lib/ferrolite --join 10.0.0.1:9001
-  # one that others reach through a forwarded port
+  # a node behind a forwarded port
   ferrolite serve --id 2 --address example.com:19001 --listen 0.0.0.0:9001 --data-dir /var/lib/ferrolite
-  # one that waits until a client adds it
+  # a node that waits for ferrolite cluster add
   ferrolite serve --id 3 --address 10.0.0.3:9001 --data-dir /var/lib/ferrolite
 
-Started again on the same directory a node needs neither --bootstrap nor --join. If all nodes have new addresses, start \
-one of them with --join and those of the others: that is how they find each other.
+A node that restarts on the same data directory needs neither --bootstrap nor --join. If the addresses of all nodes \
+have changed, start one node with --join and the new addresses of the others.
 
-SIGTERM and Ctrl-C hand leadership over, write everything into the database files, and end with status 0.")]
+On SIGTERM or Ctrl-C, the node transfers leadership, checkpoints its databases and exits with status 0.")]
 pub(crate) struct ServeArgs {
-    /// Take flags from this file: `name = value` lines, with the names below without their dashes. Those of the command line
-    /// count more
+    /// Settings file of `name = value` lines, named like these options without the leading dashes. Command-line options
+    /// take precedence
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// The node's number: not 0, and no other node's
+    /// Node ID: a positive integer that is unique in the cluster
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     id: u64,
-    /// The address by which clients and other nodes reach this one; port 0 lets the system choose
+    /// Address at which clients and other nodes reach this node; port 0 selects a free port
     #[arg(long, value_name = "HOST:PORT", value_parser = super::address)]
     address: String,
-    /// Listen here instead of on the node's address, which then is only a name by which others find it: for NAT, containers and
-    /// tunnels. May be given several times. @NAME is an abstract Unix socket; unix:PATH one in the file system, to which its owner
-    /// and group may connect (mode 0660); systemd takes the sockets that systemd has opened for this service
+    /// Listen address, if different from --address (for NAT, containers and tunnels); may be repeated. unix:PATH is a
+    /// Unix socket with mode 0660, @NAME is an abstract Unix socket, and systemd selects socket activation
     #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME|systemd", value_parser = listen_address)]
     listen: Vec<String>,
-    /// Listen here for HTTP, beside the ports above, where it is spoken as well. May be given several times
+    /// Additional listen address for HTTP, which the main addresses also serve; may be repeated
     #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME", value_parser = listen_address)]
     http: Vec<String>,
-    /// The node's certificate, as PEM (`ferrolite certificate` makes one). With --tls-key and --tls-ca the node speaks TLS, and no clear
-    /// text but on unix:PATH. The files are read again when they change
+    /// Node certificate, in PEM format (see `ferrolite certificate`). Enables TLS and rejects plaintext connections
+    /// except on unix:PATH. The TLS files are reloaded when they change
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
     tls_cert: Option<PathBuf>,
-    /// The certificate's private key
+    /// Private key for --tls-cert, in PEM format
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_key: Option<PathBuf>,
-    /// The certificates that the node believes: an authority's, or the nodes' and clients' own
+    /// Trusted certificates, in PEM format: a CA certificate, or those of the nodes and clients
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_ca: Option<PathBuf>,
-    /// Take clear text as well, and speak it with nodes that have no certificates yet: while a running cluster changes over, node by
-    /// node. Then start each again without this
+    /// Also accept plaintext connections, and use plaintext with nodes that have no certificate yet. Use only while
+    /// enabling TLS with a rolling restart
     #[arg(long, requires = "tls_cert")]
     tls_optional: bool,
-    /// Certificate names that identify nodes; other certificates are clients. Default: every trusted server certificate whose name
-    /// is not a user's
+    /// Certificate names that identify nodes; other certificates are clients [default: every trusted server certificate
+    /// whose name is not a user name]
     #[arg(
         long,
         value_name = "NAME,…",
@@ -74,10 +73,11 @@ pub(crate) struct ServeArgs {
         requires = "tls_cert"
     )]
     tls_node_names: Vec<String>,
-    /// Revoked certificates, as PEM. The file is reloaded when it changes
+    /// Revoked certificates, in PEM format. The file is reloaded when it changes
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     tls_revoked: Option<PathBuf>,
-    /// Accepted value of a JSON Web Token's `aud` claim. May be repeated. Default: tokens that name an audience are rejected
+    /// Accepted value of a JSON Web Token's `aud` claim; may be repeated [default: tokens that name an audience are
+    /// rejected]
     #[arg(long, value_name = "AUDIENCE")]
     jwt_audience: Vec<String>,
     /// Origins whose web pages may use the HTTP APIs, such as https://app.example
@@ -87,118 +87,114 @@ pub(crate) struct ServeArgs {
     /// Host names under which browsers may reach this node, in addition to IP addresses, localhost and the members' names
     #[arg(long, value_name = "HOST,…", value_delimiter = ',')]
     allow_host: Vec<String>,
-    /// Where the node keeps its data; made if it is not there
+    /// Data directory; created if missing
     #[arg(long, value_name = "DIR", value_parser = super::directory())]
     data_dir: PathBuf,
-    /// Create a new cluster if the data directory has none. With --join, only if all of those servers answer that they have none
-    /// either; of several such nodes, the one with the lowest id creates it
+    /// Create a new cluster if the data directory has none. With --join, only if all listed nodes report that they have
+    /// none either; the bootstrapping node with the lowest ID creates it
     #[arg(long)]
     bootstrap: bool,
-    /// Join the cluster that any of these servers belongs to. Where it has users and nodes have no certificates, FERROLITE_USER and
-    /// FERROLITE_PASSWORD, or FERROLITE_TOKEN, name one who administers it
+    /// Join the cluster of any of these nodes. If the cluster has users and no node certificates, set an
+    /// administrator's FERROLITE_USER and FERROLITE_PASSWORD, or FERROLITE_TOKEN
     #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = super::address)]
     join: Vec<String>,
-    /// One-way latency between the nodes, in milliseconds. Heartbeats come every 10 latencies, an election
-    /// begins after 40 to 80 without one
+    /// One-way network latency between nodes, in milliseconds. The heartbeat interval is 10 times this value, and the
+    /// election timeout 40 to 80 times
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     latency_ms: u64,
-    /// A number that nodes share which may fail together
+    /// Failure domain; use the same number for nodes that may fail together
     #[arg(long, value_name = "N", default_value_t = 0)]
     failure_domain: u64,
-    /// The wish not to lead: the lightest node does
+    /// Election weight; the node with the lowest weight is preferred as leader
     #[arg(long, value_name = "N", default_value_t = 0)]
     weight: u32,
-    /// How many nodes vote, as far as there are so many: an odd number, the same on all nodes
+    /// Target number of voters; use the same odd number on all nodes
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
     voters: u8,
-    /// How many more have all data, so that one can take a voter's place at once
+    /// Target number of standbys, which replicate all data and can replace a voter immediately
     #[arg(long, value_name = "N", default_value_t = 3)]
     standbys: u8,
-    /// Leave roles to clients, such as programs with go-dqlite's app: while this node leads, none changes by itself
+    /// Disable automatic role management while this node is the leader, for clients that assign roles, such as
+    /// go-dqlite's app package
     #[arg(long, conflicts_with_all = ["voters", "standbys"])]
     no_role_management: bool,
-    /// How long a writer waits for its turn before it gets SQLITE_BUSY, in milliseconds
+    /// Time that a writer waits for the write lock before SQLITE_BUSY, in milliseconds
     #[arg(long, value_name = "N", default_value_t = 5000)]
     busy_timeout_ms: u64,
-    /// How long a client may leave a transaction open without sending anything, in milliseconds; then its connection is
-    /// closed and the transaction rolled back. 0: for ever
+    /// Idle timeout of an open transaction, in milliseconds; on expiry the connection is closed and the transaction
+    /// rolled back. 0 disables it
     #[arg(long, value_name = "N", default_value_t = 60_000)]
     idle_transaction_ms: u64,
-    /// How long a client that has the writer's turn may say nothing while others wait for it, in milliseconds; then its
-    /// connection is closed and the transaction rolled back. 0: only --idle-transaction-ms counts
+    /// Idle timeout of a transaction that blocks other writers, in milliseconds; on expiry the connection is closed and
+    /// the transaction rolled back. 0 disables it
     #[arg(long, value_name = "N", default_value_t = 10_000)]
     idle_writer_ms: u64,
-    /// Ask a quorum of the nodes for every round of reads, instead of relying on their clocks for a fraction of an election
-    /// timeout
+    /// Confirm reads with a quorum instead of using a clock-based leader lease
     #[arg(long)]
     no_read_lease: bool,
-    /// A database that is open for stale reads on a node that follows is closed when nobody has read it for so long, in
-    /// milliseconds
+    /// Idle time after which a follower closes a database opened for stale reads, in milliseconds
     #[arg(long, value_name = "N", default_value_t = 30_000)]
     stale_idle_ms: u64,
-    /// So much memory may the sessions of all clients together use for pages that they have read, in MiB, beyond a few pages
-    /// for each
+    /// Page cache size shared by all sessions, in MiB; each session also keeps a few pages of its own
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
     cache_mib: u64,
-    /// Databases to keep open; beyond this the least recently used are closed. Default: 409, fewer with little memory or few file
-    /// descriptors
+    /// Maximum number of open databases; the least recently used are closed first [default: 409, fewer with little
+    /// memory or few file descriptors]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     max_open_databases: Option<u16>,
-    /// The most pages that one transaction may change, in MiB
+    /// Maximum size of the pages that one transaction changes, in MiB
     #[arg(long, value_name = "N", default_value_t = 512, value_parser = clap::value_parser!(u64).range(1..=65_536))]
     max_transaction_mib: u64,
-    /// Largest string or blob, in MiB. Default: 1/16 of the node's memory, from 16 MiB to 1 GB
+    /// Maximum size of a string or blob, in MiB [default: 1/16 of the node's memory, from 16 MiB to 1 GB]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=954))]
     max_value_mib: Option<u64>,
-    /// Memory of one statement, in MiB. Default: 1/3 of the node's memory, at least 96
+    /// Maximum memory of one statement, in MiB [default: 1/3 of the node's memory, at least 96]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(8..=1 << 30))]
     max_statement_mib: Option<u64>,
-    /// Temporary files of all statements together, in MiB. Default: half of the node's memory or four times the database,
-    /// whichever is more
+    /// Maximum total size of the temporary files of all statements, in MiB [default: half of the node's memory or four
+    /// times the database size, whichever is larger]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1 << 30))]
     max_temporary_mib: Option<u64>,
-    /// Run time of one statement, in milliseconds. 0: unlimited
+    /// Statement timeout, in milliseconds. 0 disables it
     #[arg(long, value_name = "N", default_value_t = 0)]
     max_statement_ms: u64,
     /// Set all internal size thresholds very low, for tests
     #[arg(long, hide = true, env = "FERROLITE_TINY_THRESHOLDS")]
     tiny_thresholds: bool,
-    /// So much log to keep on disk for nodes that were away, in MiB; an eighth of it may gather before it is written into
-    /// the database files
+    /// Log retention for lagging nodes, in MiB; a checkpoint is due after one eighth of this size
     #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=65_536))]
     log_mib: u64,
-    /// So much log may be kept only because a reader has its snapshot open for long, in MiB; then the reader has to begin
-    /// again
+    /// Maximum log size retained for a long-running reader, in MiB; beyond it the reader must restart its transaction
     #[arg(long, value_name = "N", default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
     reader_log_mib: u64,
-    /// So much may the changes take that are kept for those who follow a database, in MiB; then the oldest go
+    /// Change retention for change data capture, in MiB; the oldest changes are deleted first
     #[arg(long, value_name = "N", default_value_t = 1024, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
     changes_mib: u64,
-    /// So long are they kept, in hours
+    /// Change retention for change data capture, in hours
     #[arg(long, value_name = "N", default_value_t = 168, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     changes_hours: u64,
-    /// Post what changes, as rqlite does it: to this URL, to standard output, or as its CDC file says. All nodes should have the same
+    /// Destination of rqlite-compatible change events: a webhook URL, stdout, or an rqlite CDC settings file. Use the
+    /// same value on all nodes
     #[arg(long, value_name = "URL|stdout|FILE")]
     cdc_config: Option<String>,
-    /// So much of the disk stays free, in MiB: with less, writes are refused until there is room. Never more than a
-    /// quarter of the file system
+    /// Disk space to keep free, in MiB, capped at a quarter of the file system; below it writes are rejected
     #[arg(long, value_name = "N", default_value_t = 32)]
     min_free_mib: u64,
-    /// Back the cluster up whenever this node leads: to s3://BUCKET/PATH, file:///PATH or a directory, or as a file with settings says,
-    /// for which one of rqlite will do. All nodes should have the same
+    /// Continuous backup location: s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file (rqlite's
+    /// format is accepted). The leader writes the backup; use the same value on all nodes
     #[arg(long, value_name = "PLACE|FILE")]
     backup: Option<String>,
-    /// For so long may a write be missing in the backup, in milliseconds; 10000 if nothing else says so
+    /// Maximum delay before a write is backed up, in milliseconds [default: 10000, unless the backup settings file sets
+    /// it]
     #[arg(long, value_name = "N", requires = "backup", value_parser = clap::value_parser!(u64).range(100..=86_400_000))]
     backup_delay_ms: Option<u64>,
-    /// Encrypt the backup with the key in this file
+    /// Key file for backup encryption
     #[arg(long, value_name = "FILE", requires = "backup")]
     backup_key: Option<PathBuf>,
-    /// Remove from the backup what is older than this, for example 30d or 12h, and is not needed for anything newer
+    /// Backup retention period, such as 30d or 12h; older objects are deleted unless newer restore points need them
     #[arg(long, value_name = "TIME", requires = "backup", value_parser = backup::duration)]
     keep: Option<Duration>,
-    /// What to say on standard error: error, warn, info, debug or trace; by module, for example
-    /// info,ferrolite_node::peers=debug
+    /// Log level: error, warn, info, debug or trace; may be set per module, as in info,ferrolite_node::peers=debug
     #[arg(
         long,
         value_name = "LEVEL",
@@ -295,8 +291,8 @@ fn listeners_of(listen_addresses: &[String]) -> Result<Vec<Listener>, Error> {
         let given = Listener::systemd()?;
         if given.is_empty() {
             return Err(Error::Options(
-                "systemd has opened no socket for this process: start the .socket unit that belongs to the service, or leave out \
-                 --listen systemd"
+                "systemd passed no socket to this process: start the service's .socket unit, or omit --listen \
+                 systemd"
                     .to_owned(),
             ));
         }
@@ -333,7 +329,7 @@ fn with_login(builder: NodeBuilder) -> NodeBuilder {
 
 async fn serve(args: ServeArgs) -> Result<(), Error> {
     if let Some(file) = &args.config {
-        log::info!(file:% = file.display(); "settings were read");
+        log::info!(file:% = file.display(); "loaded the settings file");
     }
     let signals = |source| Error::Io {
         what: "waiting for signals".to_owned(),
@@ -345,7 +341,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     // close.
     let mut hangup = sys::hangup_signal().map_err(signals)?;
     let no_temporary = |source| Error::Io {
-        what: "making a place for temporary files".to_owned(),
+        what: "creating a directory for temporary files".to_owned(),
         source,
     };
     sys::restrict_umask();
@@ -377,7 +373,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     if let Some(temporary) = &temporary
         && let Err(error) = temporary.remove_leftovers()
     {
-        log::warn!(error:%; "temporary files of an earlier run stay");
+        log::warn!(error:%; "cannot remove the temporary files of an earlier run");
     }
     let state = state_of(&node, &listen_addresses);
     say_ready(&state).map_err(|source| Error::Io {
@@ -387,7 +383,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     notify::ready(&state);
     let reloading = async {
         while hangup.recv().await.is_some() {
-            log::info!("SIGHUP: certificates are read again, if the node has some");
+            log::info!("SIGHUP: reloading TLS certificates, if configured");
             node.reload_certificates();
         }
         std::future::pending::<()>().await;
@@ -398,7 +394,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         _ = interrupt.recv() => log::info!("interrupted: stopping"),
         reason = node.failed() => log::error!(reason:%; "stopping after a failure"),
     }
-    notify::stopping("hands leadership over, and writes the database files");
+    notify::stopping("transferring leadership and checkpointing the databases");
     // A second signal skips the graceful shutdown. The next start recovers.
     tokio::select! {
         stopped = node.shutdown() => stopped,
@@ -410,13 +406,15 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
 /// Describes the node's state once it accepts connections.
 fn state_of(node: &Node, listen_addresses: &[String]) -> String {
     let mut state = match node.leader() {
-        Some((id, _)) if id == node.id() => "leads".to_owned(),
-        Some((id, address)) if node.is_member() => format!("follows node {id} at {address}"),
-        None if node.is_member() => "waits for a leader".to_owned(),
-        _ => "waits to be added to a cluster".to_owned(),
+        Some((id, _)) if id == node.id() => "is the leader".to_owned(),
+        Some((id, address)) if node.is_member() => {
+            format!("is a follower of node {id} at {address}")
+        }
+        None if node.is_member() => "is waiting for a leader".to_owned(),
+        _ => "is waiting to be added to a cluster".to_owned(),
     };
     if !listen_addresses.is_empty() {
-        state = format!("{state}, and listens on {}", listen_addresses.join(" and "));
+        state = format!("{state}, listening on {}", listen_addresses.join(" and "));
     }
     format!("node {} on {} {state}", node.id(), node.address())
 }

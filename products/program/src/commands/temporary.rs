@@ -35,11 +35,11 @@ impl Temporary {
         let own = tempfile::Builder::new().tempdir_in(&all)?;
         tempfile::env::override_temp_dir(own.path()).map_err(|other| {
             let other = other.display();
-            io::Error::other(format!("{other} is used for temporary files already"))
+            io::Error::other(format!("{other} is already used for temporary files"))
         })?;
         let (system, all_of_them) = (system.display(), all.display());
         log::info!(
-            "temporary files go to {all_of_them}, since {system} takes none: {}",
+            "using {all_of_them} for temporary files because {system} is not writable: {}",
             why.kind()
         );
         Ok(Some(Temporary { all, own }))

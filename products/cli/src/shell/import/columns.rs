@@ -195,14 +195,14 @@ impl ColumnStats {
         let odd = self.odd.as_ref()?;
         if let Some(remedies) = self.remedies() {
             return Some(format!(
-                "{name} is a text column, so that {odd} stays as it is; for numbers: {remedies}"
+                "{name} is a text column to preserve {odd}; to import numbers, use {remedies}"
             ));
         }
         let few = self.numbers() > 1 && self.texts <= (self.numbers() / 10).max(1);
         (few && self.codes == 0).then(|| {
             let shown = odd.shown();
             format!(
-                "{name} is a text column, because of {odd}; if that means nothing: --null {shown}"
+                "{name} is a text column because of {odd}; if that marks a missing value, use --null {shown}"
             )
         })
     }
@@ -211,15 +211,16 @@ impl ColumnStats {
     pub fn note_existing(&self, name: &str) -> Option<String> {
         let Some(text) = &self.text else {
             return self.empty.map(|line| {
-                format!("{name} is for numbers, and stores an empty text for the missing one in line {line}; for NULL: --null ''")
+                format!("{name} is numeric, but the missing value in line {line} is stored as an empty string; to store \
+                 NULL, use --null ''")
             });
         };
         let remedy = match self.remedies() {
-            Some(remedies) => format!("for numbers: {remedies}"),
-            None => format!("if that means nothing: --null {}", text.shown()),
+            Some(remedies) => format!("to import numbers, use {remedies}"),
+            None => format!("if that marks a missing value, use --null {}", text.shown()),
         };
         Some(format!(
-            "{name} is for numbers, and {text} is stored as text; {remedy}"
+            "{name} is numeric, but {text} is stored as text; {remedy}"
         ))
     }
 
@@ -227,7 +228,8 @@ impl ColumnStats {
     pub fn doubt(&self, name: &str) -> Option<String> {
         let grouped = self.grouped.as_ref()?;
         (self.with_comma.numbers == self.all()).then(|| {
-            format!("{name}: the point in {grouped} is taken for a decimal sign; if it separates thousands: --decimal ,")
+            format!("{name}: the point in {grouped} is read as a decimal separator; if it separates thousands, use \
+             --decimal ,")
         })
     }
 }
@@ -266,13 +268,13 @@ mod tests {
                 &["1.10", "2.5"],
                 None,
                 "TEXT",
-                Some("\"1.10\" in line 2 stays as it is; for numbers: --decimal ."),
+                Some("preserve \"1.10\" in line 2; to import numbers, use --decimal ."),
             ),
             (
                 &["7", "12,5"],
                 None,
                 "TEXT",
-                Some("\"12,5\" in line 3 stays as it is; for numbers: --decimal ,"),
+                Some("preserve \"12,5\" in line 3; to import numbers, use --decimal ,"),
             ),
             (
                 &["7", "2,000"],
@@ -284,7 +286,9 @@ mod tests {
                 &["1", "2", "n/a"],
                 None,
                 "TEXT",
-                Some("because of \"n/a\" in line 4; if that means nothing: --null \"n/a\""),
+                Some(
+                    "because of \"n/a\" in line 4; if that marks a missing value, use --null \"n/a\"",
+                ),
             ),
             (&["7", "12,5"], Some(b','), "REAL", None),
             (&["1,10", "2,50"], Some(b','), "REAL", None),
@@ -314,17 +318,17 @@ mod tests {
             with_gap
                 .note_existing("c")
                 .unwrap()
-                .ends_with("in line 9; for NULL: --null ''")
+                .ends_with("in line 9 is stored as an empty string; to store NULL, use --null ''")
         );
         assert!(
-            existing(&["1", "2,5"])
-                .unwrap()
-                .ends_with("\"2,5\" in line 3 is stored as text; for numbers: --decimal ,")
+            existing(&["1", "2,5"]).unwrap().ends_with(
+                "\"2,5\" in line 3 is stored as text; to import numbers, use --decimal ,"
+            )
         );
         assert!(
             existing(&["1", "-"])
                 .unwrap()
-                .ends_with("if that means nothing: --null \"-\"")
+                .ends_with("if that marks a missing value, use --null \"-\"")
         );
         assert!(values(&["1,5"]).have_commas() && !values(&["1,5", "x"]).have_commas());
         assert!(

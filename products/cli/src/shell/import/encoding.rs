@@ -78,8 +78,8 @@ impl Encoding {
         table.map(Self::Bytes).ok_or_else(|| {
             let names: Vec<&str> = TABLES.iter().map(|table| table.name).collect();
             format!(
-                "unknown encoding {name}: there are utf-8, utf-16le, utf-16be, {}; for others convert the file: \
-                 iconv -f {name} -t UTF-8 FILE > NEWFILE",
+                "unknown encoding {name}: expected utf-8, utf-16le, utf-16be, {}; for other encodings, convert the \
+                 file: iconv -f {name} -t UTF-8 FILE > NEWFILE",
                 names.join(", ")
             )
         })

@@ -110,10 +110,7 @@ pub fn new_head(
     let widths: Vec<usize> = sample.iter().map(|record| record.width).collect();
     let usual = separator::most_frequent(&widths);
     let Some(first) = sample.first() else {
-        return Err(Error::input(format!(
-            "{} has no line with the names of the columns",
-            source.name
-        )));
+        return Err(Error::input(format!("{} has no header row", source.name)));
     };
     // Programs that write a row index leave its column name empty.
     let is_index = |record: &SampleRecord| {
@@ -138,8 +135,8 @@ pub fn new_head(
                     ),
                 ),
                 advice: Some(format!(
-                    "if the names are further down, leave out what is above them, for instance --skip {}; or take that line \
-                     as it is, and have the others called column2 and so on: --skip {}",
+                    "if the header row is further down, skip the lines above it, for example with --skip {}; to \
+                     use this line and name the other columns column2 and so on, use --skip {}",
                     first.line,
                     first.line.saturating_sub(1)
                 )),
@@ -154,13 +151,13 @@ pub fn new_head(
     let mut notes = Vec::new();
     if head.line > first.line {
         notes.push(format!(
-            "the names of the columns are in line {}, and what is above them is left out; --skip 0 begins at the top",
+            "the header row is line {}, and the lines above it are skipped; use --skip 0 to start at the first line",
             head.line
         ));
     } else if (head.has_numbers() || usual == 1) && sample.len() > 1 {
         let names = head.used().join(", ");
         notes.push(format!(
-            "line {} has the names of the columns: {}; if it is a row, create the table first",
+            "line {} is used as the header row: {}; if it is data, create the table first",
             head.line,
             cell::truncate(names.into(), 60)
         ));
@@ -211,7 +208,7 @@ fn column_names(given: &[String], count: usize, notes: &mut Vec<String>) -> Vec<
     if !changed.is_empty() {
         changed.truncate(MAX_NOTES);
         notes.push(format!(
-            "columns without a name of their own are called {}",
+            "columns without a unique name are named {}",
             changed.join(", ")
         ));
     }
@@ -231,7 +228,8 @@ fn plain(name: &str) -> String {
 /// Returns advice for a line that may be either a header or a data row.
 pub fn order_advice(line: u64) -> String {
     format!(
-        "write the table's names there; or leave the line out and take values in their order: --skip {line}; or, if it is a row: --skip {}",
+        "use the table's column names in the header row; or skip the line and import values by position with \
+         --skip {line}; or, if the line is data, use --skip {}",
         line.saturating_sub(1)
     )
 }
@@ -277,14 +275,11 @@ pub fn existing_head(
         once.dedup();
         if once.len() == columns.len() {
             let how = match columns == in_order {
-                true => "is left out".to_owned(),
-                false => format!("says where values go: {}", columns.join(", ")),
+                true => "is skipped".to_owned(),
+                false => format!("maps the values to the columns {}", columns.join(", ")),
             };
             return Ok(HeaderRow {
-                notes: vec![format!(
-                    "line {} has names of columns, and {how}",
-                    record.line
-                )],
+                notes: vec![format!("line {} is a header row and {how}", record.line)],
                 first_line: record.next_line,
                 unnamed: None,
                 columns,
@@ -305,7 +300,8 @@ pub fn existing_head(
             advice: Some(match first.width <= existing.len() {
                 true => order_advice(first.line),
                 false => format!(
-                    "add it, ALTER TABLE {} ADD COLUMN {}, or take it out of the file; if the line is a row: --skip {}",
+                    "add the column with ALTER TABLE {} ADD COLUMN {}, or remove it from the file; if the line is \
+                     data, use --skip {}",
                     literal::identifier(&options.table),
                     literal::identifier(name),
                     first.line.saturating_sub(1)

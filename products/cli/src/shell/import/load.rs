@@ -153,7 +153,7 @@ async fn transaction(
     }
     if !has_more && rows != prepared.plan.rows {
         return Err(Failure::Other(Error::input(
-            "the file was changed while it was read",
+            "the file changed while it was being read",
         )));
     }
     transaction.commit().await?;

@@ -172,7 +172,7 @@ fn partial_import_note(rows: u64, table: &str) -> String {
     match rows {
         0 => format!("nothing was imported into {table}"),
         _ => format!(
-            "{} before that are in {table} already",
+            "{table} already contains the {} before the error",
             counted(rows, "row")
         ),
     }
@@ -196,7 +196,7 @@ fn explain(failure: Failure, rows: u64, options: &ImportOptions) -> Error {
         Failure::Client(source) if source.is_outcome_unknown() => (
             format!("{file}: {source}"),
             format!(
-                "{partial_import_note}; whether those after them are too, is not known: count the rows"
+                "{partial_import_note}; the outcome for the following rows is unknown: count the rows"
             ),
         ),
         Failure::Client(source) => (format!("{file}: {source}"), partial_import_note),

@@ -4,18 +4,18 @@ use super::encoding::Encoding;
 
 /// The details that `.help import` prints after its first line.
 pub const HELP: &str = "\
-A table that does not exist is created with the names in the file's first line. A column gets
-a number's type if every value in it comes back as it is written, else TEXT. If the table exists
-and the file begins with names of its columns, values go where these say. All of a file of up to
-64 MiB is imported, or nothing.
-Separator, encoding and titles above the table are recognised. Options before FILE:
-  --skip N         leave out the first N lines, and take the next one as it is
-  --separator C    the character between fields; \\t for a tab, none if there is none
-  --encoding NAME  for instance utf-16le, windows-1252, iso-8859-2, cp850
-  --decimal C      numbers are written with this decimal sign, a comma or a point
-  --null TEXT      store NULL where a field is TEXT
-  --keep-blanks    keep blanks around values that have no quotes
-  --no-quotes      quotes are characters like others";
+If the table does not exist, it is created with the column names in the file's header row. A column
+is numeric if all its values convert without loss, otherwise TEXT. If the table exists and the file
+has a header row, values are mapped to columns by name. A file of up to 64 MiB is imported
+atomically.
+The separator, the encoding and title lines above the header row are detected. Options before FILE:
+  --skip N         skip the first N lines and do not search for the header row
+  --separator C    field separator; \\t for a tab, none for a single column
+  --encoding NAME  for example utf-16le, windows-1252, iso-8859-2, cp850
+  --decimal C      decimal separator: a comma or a point
+  --null TEXT      store NULL for fields equal to TEXT
+  --keep-blanks    keep spaces around unquoted values
+  --no-quotes      treat quotes as ordinary characters";
 
 const USAGE: &str = "usage: .import [OPTIONS] FILE TABLE; .help import lists the options";
 
@@ -51,7 +51,11 @@ pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
     let mut names = Vec::new();
     let mut words = arguments.iter();
     while let Some(word) = words.next() {
-        let mut value = || words.next().ok_or_else(|| format!("{word} needs a value"));
+        let mut value = || {
+            words
+                .next()
+                .ok_or_else(|| format!("{word} requires a value"))
+        };
         // sqlite3 accepts one dash or two.
         let name = word.strip_prefix('-');
         match name.map(|name| name.strip_prefix('-').unwrap_or(name)) {
@@ -70,7 +74,7 @@ pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
                 options.decimal = match value()?.as_str() {
                     "," => Some(b','),
                     "." => Some(b'.'),
-                    other => return Err(format!("--decimal {other}: neither a comma nor a point")),
+                    other => return Err(format!("--decimal {other}: expected a comma or a point")),
                 }
             }
             Some("null") => options.null_text = Some(value()?.clone()),
@@ -100,7 +104,9 @@ pub fn separator(text: &str) -> Result<u8, String> {
     match text.as_bytes() {
         b"\\t" | b"tab" => Ok(b'\t'),
         b"none" => Ok(super::separator::NONE),
-        [b'"' | b'\r' | b'\n'] => Err("quotes and line ends cannot separate fields".to_owned()),
+        [b'"' | b'\r' | b'\n'] => {
+            Err("the separator must not be a quote or a line break".to_owned())
+        }
         [byte] if byte.is_ascii() => Ok(*byte),
         _ => Err(format!("--separator {text}: not a single ASCII character")),
     }
@@ -137,7 +143,7 @@ mod tests {
         for (line, complaint) in [
             ("f.csv", "usage"),
             ("--skip x f t", "not a number"),
-            ("--skip", "needs a value"),
+            ("--skip", "requires a value"),
             ("--what f t", "unknown option --what"),
             ("--separator ab f t", "single ASCII"),
             ("--encoding ebcdic f t", "iconv"),

@@ -135,7 +135,8 @@ pub fn make(
         if let Some((name, _)) = named {
             return Err(Error::Input {
                 message: format!(
-                    "{} line {row}: this seems to be a line with names, and {} has others: {name} is for numbers",
+                    "{} line {row}: this looks like a header row, but {} has different column names, and {name} is \
+                     numeric",
                     source.name, options.table
                 ),
                 advice: Some(header_row::order_advice(row)),
@@ -263,7 +264,7 @@ impl Plan {
         }
         if let Some(line) = first_trimmed {
             self.notes.push(format!(
-                "blanks around values are left out, first in line {line}; --keep-blanks keeps them"
+                "spaces around values are trimmed, first in line {line}; use --keep-blanks to keep them"
             ));
         }
         let sums: Vec<bool> = values
@@ -272,7 +273,7 @@ impl Plan {
             .collect();
         if count > 2 && last_may_be_sums && !sums.is_empty() && sums.iter().all(|is_sum| *is_sum) {
             self.notes.push(format!(
-                "line {last_line}, the last row, has the sums of those above it, and is imported like them"
+                "line {last_line}, the last row, looks like a totals row and is imported as data"
             ));
         }
         (self.rows, self.short_rows) = (count, short);
@@ -346,7 +347,7 @@ impl Rows<'_> {
                     counted(number(columns.len()), "column"),
                 ),
                 advice: Some(format!(
-                    "a value that has the separator in it needs quotes around it; fields are separated by {}, else say --separator",
+                    "quote values that contain the separator; if fields are not separated by {}, use --separator",
                     separator::name(self.plan.format.separator)
                 )),
             });
@@ -446,7 +447,7 @@ mod tests {
             (
                 "id, name, score\n1, Ana, 12.5\n2, \"B, C\", \n",
                 "",
-                "blanks around values",
+                "spaces around values",
             ),
             ("id ,name ,score \n1,Ana,12.5\n2,\"B, C\",\n", "", ""),
             ("id,name,score,\n1,Ana,12.5,\n2,\"B, C\",,\n", "", ""),
@@ -568,7 +569,7 @@ mod tests {
             ("a,b\nx,1\ny,\nz,\n", false),
         ] {
             let notes = planned(text, "", &[]).unwrap().0.notes.join("\n");
-            assert_eq!(notes.contains("has the sums"), expected, "{text}: {notes}");
+            assert_eq!(notes.contains("totals row"), expected, "{text}: {notes}");
         }
     }
 
@@ -588,14 +589,14 @@ mod tests {
                 "a,b\n1,\"2\n",
                 "",
                 &[],
-                "f.csv line 2: field 2 begins with a quote",
+                "f.csv line 2: field 2 has an unterminated quote",
                 "--no-quotes",
             ),
             (
                 "a,b\n1,2\0\n",
                 "",
                 &[],
-                "f.csv line 2, column b: the value has a NUL",
+                "f.csv line 2, column b: the value contains a NUL",
                 "tr -d",
             ),
             (
@@ -616,7 +617,7 @@ mod tests {
                 "x,name\n5,1\n6,2\n",
                 "",
                 &["a", "b"],
-                "line 1: this seems to be a line with names",
+                "line 1: this looks like a header row",
                 "--skip 1",
             ),
             (
@@ -624,9 +625,9 @@ mod tests {
                 "",
                 &["a", "b"],
                 "t has no column \"name\"",
-                "in their order: --skip 1",
+                "by position with --skip 1",
             ),
-            ("\n\n", "", &[], "no line with the names", ""),
+            ("\n\n", "", &[], "no header row", ""),
             (
                 "a,b,c,d\n1,2,3,4\n",
                 "",

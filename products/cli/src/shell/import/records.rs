@@ -209,7 +209,7 @@ impl<R: BufRead> Records<R> {
                         return Err(self.quote_error(
                             self.line,
                             field,
-                            "goes on behind its closing quote",
+                            "has unexpected text after its closing quote",
                         ));
                     }
                     (State::Start, b' ' | b'\t') => {
@@ -233,11 +233,7 @@ impl<R: BufRead> Records<R> {
         }
         if state == State::Quoted {
             let field = record.fields.len().saturating_add(1);
-            return Err(self.quote_error(
-                opened,
-                field,
-                "begins with a quote that is never closed",
-            ));
+            return Err(self.quote_error(opened, field, "has an unterminated quote"));
         }
         if began {
             end_field(record, self.format, start, state);
@@ -249,7 +245,7 @@ impl<R: BufRead> Records<R> {
         Error::Input {
             message: format!("{} line {line}: field {field} {what}", self.file),
             advice: Some(
-                "inside of quotes a quote is written twice; if quotes have no meaning in this file: --no-quotes"
+                "write a quote inside a quoted field twice; to treat quotes as ordinary characters, use --no-quotes"
                     .to_owned(),
             ),
         }
@@ -335,7 +331,7 @@ mod tests {
         for (text, complaint) in [
             (
                 "a,b\n1,\"x\n2,y\n",
-                "f.csv line 2: field 2 begins with a quote that is never closed",
+                "f.csv line 2: field 2 has an unterminated quote",
             ),
             (
                 "a\n\n\"6\" pipe\"\n",

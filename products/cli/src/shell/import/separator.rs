@@ -93,7 +93,7 @@ pub fn choose(
             if let Some(separator) = USUAL.iter().find(|byte| start.contains(byte)) {
                 let option = option(*separator);
                 notes.push(format!(
-                    "each line is one value, separators in it or not; else say {option}"
+                    "each line is imported as one value; to split lines into fields, use {option}"
                 ));
             }
             Ok(NONE)
@@ -114,11 +114,11 @@ pub fn choose(
             }
             Err(Error::Input {
                 message: format!(
-                    "{}: it is not clear what separates the fields; it could be {}",
+                    "{}: cannot detect the field separator; it could be {}",
                     file,
                     names.join(" or ")
                 ),
-                advice: Some(format!("say {}", options.join(" or "))),
+                advice: Some(format!("use {}", options.join(" or "))),
             })
         }
     }

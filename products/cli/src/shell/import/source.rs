@@ -39,8 +39,9 @@ impl Source {
         let unable = || Error::file("cannot read", given);
         let mut file = match File::open(given) {
             Err(_) if options.file.starts_with('|') => return Err(Error::Input {
-                message: format!("{}: commands are not run", options.file),
-                advice: Some("pipe what they write into the shell: COMMAND | ferrolite shell NAME '.import /dev/stdin TABLE'".to_owned()),
+                message: format!("{}: running commands is not supported", options.file),
+                advice: Some("pipe the command's output into the shell: COMMAND | ferrolite shell NAME '.import /dev/stdin \
+                 TABLE'".to_owned()),
             }),
             opened => opened.map_err(unable())?,
         };
@@ -55,7 +56,7 @@ impl Source {
                     io::copy(&mut file, &mut copy)?;
                     Ok(copy)
                 });
-                let copy = copied.map_err(Error::file("cannot keep the content of", given))?;
+                let copy = copied.map_err(Error::file("cannot buffer the contents of", given))?;
                 (copy.path().to_owned(), Some(copy))
             }
         };
@@ -129,16 +130,18 @@ impl Source {
         let place = format!("{} line {line}, column {column}", self.name);
         let (message, advice) = match (text, Encoding::guess(field)) {
             (Ok(_), _) => (
-                format!("{place}: the value has a NUL character in it"),
-                "remove them: tr -d '\\000' < FILE > NEWFILE".to_owned(),
+                format!("{place}: the value contains a NUL character"),
+                "remove NUL characters with: tr -d '\\000' < FILE > NEWFILE".to_owned(),
             ),
             (Err(_), Some((guess, text))) if self.encoding == Encoding::Utf8 => (
                 format!("{place}: the value is not UTF-8"),
-                format!("if it should be {text:?}: --encoding {guess}; .help import names others"),
+                format!(
+                    "if it should read {text:?}, use --encoding {guess}; .help import lists other encodings"
+                ),
             ),
             (Err(_), _) => (
                 format!("{place}: the value is not {}", self.encoding.name()),
-                "name the right encoding with --encoding".to_owned(),
+                "specify the file's encoding with --encoding".to_owned(),
             ),
         };
         Some(Error::Input {

@@ -16,23 +16,23 @@ use super::{BackupSelector, describe, failed};
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  # which clusters have a backup there
+  # list the clusters that have a backup in this location
   ferrolite restore s3://backups/shop --list
-  # that of a cluster which is gone, and was restored as another
+  # delete the backup of a retired cluster
   ferrolite forget s3://backups/shop --cluster 9265f1d4339a4eda6550b26d99404083
 
-A cluster that still runs begins its backup anew; the moments before that are lost all the same.")]
+If the cluster is still running, it starts a new backup. All earlier restore points are lost.")]
 pub(crate) struct ForgetArgs {
-    /// Where the backup is: s3://BUCKET/PATH, file:///PATH, a directory, or the file with its settings
+    /// Backup location: s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file
     #[arg(value_name = "BACKUP")]
     place: String,
-    /// The cluster whose backup is to be deleted
-    #[arg(long, value_name = "NUMBER", value_parser = super::number)]
+    /// ID of the cluster whose backup to delete
+    #[arg(long, value_name = "ID", value_parser = super::number)]
     cluster: Cluster,
-    /// The history to delete; required if the cluster has several
+    /// History to delete; required if the cluster has several
     #[arg(long, value_name = "ID")]
     history: Option<History>,
-    /// Delete it without asking
+    /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     yes: bool,
 }
@@ -67,13 +67,13 @@ pub(crate) async fn run(args: ForgetArgs) -> Result<()> {
     }
     let forgetting = async { backup.forget_history(archive).await.map_err(failed) };
     let objects = interrupts.or_interrupt(forgetting).await?;
-    println!("the backup of the {title} is deleted: {objects} objects");
+    println!("deleted the backup of the {title}: {objects} objects");
     Ok(())
 }
 
 fn question(title: &str, archive: &Archive) -> String {
     format!(
-        "{title}, {}: {}\nAll of it will be deleted permanently. Type the number of the cluster to continue: ",
+        "{title}, {}: {}\nThe backup will be permanently deleted. Type the cluster ID to confirm: ",
         super::size(archive),
         describe(&archive.spans())
     )
@@ -81,13 +81,13 @@ fn question(title: &str, archive: &Archive) -> String {
 
 fn ask(question: &str, cluster: &str) -> Result<bool> {
     let failed = |source| Error::Terminal {
-        doing: "cannot ask whether to go on",
+        doing: "cannot read the confirmation",
         source,
     };
     if !io::stdin().is_terminal() {
         return Err(Error::Input {
-            message: "nothing was deleted: standard input is no terminal to ask on".to_owned(),
-            advice: Some("say --yes to delete it without being asked".to_owned()),
+            message: "nothing was deleted: confirmation is required, but standard input is not a terminal".to_owned(),
+            advice: Some("pass --yes to delete it without confirmation".to_owned()),
         });
     }
     print!("{question}");

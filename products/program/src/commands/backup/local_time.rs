@@ -16,7 +16,7 @@ pub(crate) fn read(text: &str) -> Result<Time, String> {
         return Time::from_str(text).map_err(|error| error.to_string());
     }
     let expected =
-        "expected a time like '2026-12-17 14:03:05', which is local, or '2026-12-17 14:03:05Z'";
+        "expected a time such as '2026-12-17 14:03:05' (local time) or '2026-12-17 14:03:05Z'";
     let local: DateTime = text.parse().map_err(|_| expected.to_owned())?;
     let moment = local
         .to_zoned_datetime(TimeZone::system())

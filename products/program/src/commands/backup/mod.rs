@@ -17,7 +17,7 @@ pub(crate) use self::selector::BackupSelector;
 
 /// Parses a cluster id.
 pub(crate) fn number(text: &str) -> Result<Cluster, String> {
-    let wrong = "a cluster's number has 32 digits, 0 to 9 and a to f; restore --list shows it";
+    let wrong = "expected a cluster ID of 32 hexadecimal digits; restore --list shows the IDs";
     text.parse().map_err(|_| wrong.to_owned())
 }
 
@@ -41,7 +41,7 @@ pub(crate) fn is_backup(text: &str) -> bool {
 
 /// Converts an error from reading a backup, with advice if the encryption key is needed.
 pub(crate) fn read_error(error: &ferrolite_node::Error) -> Error {
-    let advice = "name the file with the key: --key FILE".to_owned();
+    let advice = "pass the encryption key with --key FILE".to_owned();
     Error::Input {
         message: error.to_string(),
         advice: error.is_locked().then_some(advice),
@@ -72,7 +72,7 @@ pub(crate) fn describe(spans: &[Span]) -> String {
         )
     });
     let lines: Vec<String> = lines.collect();
-    format!("any moment can be restored from\n{}", lines.join("\n"))
+    format!("restorable time ranges:\n{}", lines.join("\n"))
 }
 
 /// Returns the size of a cluster's backup in the bucket.

@@ -23,56 +23,58 @@ const USERS: &str = "ferrolite.users";
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
-  # what there is
+  # list the restorable time ranges
   ferrolite restore s3://backups/shop --list
-  # a database as it was before 14:03:05, into a file
+  # restore a database to a point in time, into a file
   ferrolite restore s3://backups/shop --database app --at '2026-12-17 14:03:05' app.sqlite
-  # as it was last, back into a cluster
+  # restore its latest state into a cluster
   ferrolite restore s3://backups/shop --database app --into app --replace --servers db1:9001
-  # all databases, into files of a new directory, or into a cluster
+  # restore all databases into a new directory, or into a cluster
   ferrolite restore s3://backups/shop restored
   ferrolite restore s3://backups/shop --into --servers db1:9001
-  # an SQLite file into a cluster: the same as ferrolite import
+  # load an SQLite file into a cluster, like ferrolite import
   ferrolite restore shop.sqlite --database shop --replace
 
-It takes no running node to read a backup. The keys of a bucket come from where the tools of its maker find them: see docs/backup.md.")]
+Reading a backup does not require a running node. Object store credentials come from the provider's standard \
+sources: see docs/object-stores.md.")]
 pub(crate) struct RestoreArgs {
-    /// The backup: s3://BUCKET/PATH, file:///PATH, a directory, or the file with its settings. Or an SQLite file
+    /// Backup location (s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file), or an SQLite file
     #[arg(value_name = "BACKUP|FILE")]
     source: String,
-    /// The SQLite file to write the database to; for all databases a directory, which gets a file for each
+    /// SQLite file to write, or a directory when restoring all databases
     #[arg(value_name = "TO")]
     file: Option<PathBuf>,
-    /// The database's name; without it all databases of a backup are restored
+    /// Database to restore [default: all databases in the backup]
     #[arg(long, short = 'd', value_name = "NAME")]
     database: Option<String>,
-    /// As it was after the last transaction before this moment: '2026-12-17 14:03:05', which is local time, or with a zone
+    /// Restore to the last transaction before this time, such as '2026-12-17 14:03:05'; local time unless a zone is
+    /// given
     #[arg(long, value_name = "TIME", value_parser = local_time::read)]
     at: Option<Time>,
-    /// As it was after this entry of the log
+    /// Restore to this log index
     #[arg(long, value_name = "INDEX", conflicts_with = "at")]
     at_index: Option<u64>,
-    /// As it was last; so it is without --at as well
+    /// Restore the latest state; this is the default
     #[arg(long, conflicts_with_all = ["at", "at_index"])]
     last: bool,
-    /// Show which moments there are, and restore nothing
+    /// List the restorable time ranges without restoring
     #[arg(long, conflicts_with_all = ["at", "at_index", "last", "file", "into"])]
     list: bool,
-    /// How to write the list
+    /// Output format of --list
     #[arg(long, value_enum, default_value_t, requires = "list")]
     format: ReportFormat,
-    /// Load it into the cluster at --servers, under this name or its own
+    /// Restore into the cluster at --servers, optionally under another name
     #[arg(long, value_name = "NAME", num_args = 0..=1, conflicts_with = "file")]
     into: Option<Option<String>>,
     #[command(flatten)]
     selector: BackupSelector,
-    /// Replace a file, or a database of the cluster, that has the name
+    /// Replace an existing file or database of the same name
     #[arg(long)]
     replace: bool,
-    /// Leave out a table, index, view or trigger on the way into a cluster; can be given several times
+    /// Skip a table, index, view or trigger when restoring into a cluster; may be repeated
     #[arg(long, value_name = "NAME")]
     without: Vec<String>,
-    /// Put U+FFFD in the place of bytes that are no text where a text is, on the way into a cluster
+    /// Replace invalid UTF-8 in TEXT values with U+FFFD when restoring into a cluster
     #[arg(long)]
     lossy: bool,
     /// Where the cluster is.
@@ -110,8 +112,8 @@ pub(crate) async fn run(args: RestoreArgs) -> Result<()> {
     let is_file = args.file.is_none() && args.into.is_none();
     if is_file && !is_backup(&args.source) && !Path::new(&args.source).is_dir() {
         let database = args.database.clone().ok_or_else(|| Error::Input {
-            message: format!("which database is {} to be?", args.source),
-            advice: Some("say its name with --database".to_owned()),
+            message: format!("no database name was given for {}", args.source),
+            advice: Some("specify the name with --database".to_owned()),
         })?;
         return import::run(args.import(args.source.clone().into(), database)).await;
     }
@@ -209,27 +211,28 @@ impl<'a> Destination<'a> {
         };
         match (&args.file, &args.into, &args.database) {
             (Some(file), _, Some(_)) if !args.replace && file.exists() => Err(wrong(
-                &format!("{} exists already", file.display()),
+                &format!("{} already exists", file.display()),
                 "choose another name, or replace it with --replace".to_owned(),
             )),
             (Some(file), _, Some(_)) => Ok(Self::File(file)),
             (Some(file), _, None) if file.is_file() => Err(wrong(
-                &format!("{} is a file, and may have only one database", file.display()),
-                "say which one with --database, or name a directory for all".to_owned(),
+                &format!("{} is a file and can hold only one database", file.display()),
+                "select a database with --database, or specify a directory to restore all".to_owned(),
             )),
             (Some(directory), _, None) => Ok(Self::Directory(directory)),
             (None, Some(Some(_)), None) => Err(wrong(
-                "all databases cannot have one name",
-                "say which one with --database, or nothing after --into".to_owned(),
+                "cannot restore all databases under one name",
+                "select a database with --database, or use --into without a name".to_owned(),
             )),
             (None, Some(name), _) => Ok(Self::Cluster(name.as_deref())),
             (None, None, Some(name)) => Err(wrong(
-                "where is the database to go?",
-                format!("name a file at the end, such as {name}.sqlite, or say --into for a cluster"),
+                "no destination was given for the database",
+                format!("specify a file, such as {name}.sqlite, or use --into to restore into a cluster"),
             )),
             (None, None, None) => Err(wrong(
-                "where are the databases to go?",
-                "name a directory at the end, or say --into for a cluster; --list shows which moments there are"
+                "no destination was given for the databases",
+                "specify a directory, or use --into to restore into a cluster; --list shows the restorable time \
+                 ranges"
                     .to_owned(),
             )),
         }
@@ -276,7 +279,7 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     let staging = to.staging()?;
     let on_event = &mut |event: Event<'_>| {
         if let Event::Lost(error) = event {
-            eprintln!("-- {error}; looking for another way");
+            eprintln!("-- {error}; trying other backup objects");
             if let Some(object) = error.lost() {
                 left.lose(&object);
             }
@@ -331,7 +334,7 @@ fn targets(
     replaces: bool,
 ) -> Result<Vec<PathBuf>> {
     ferrolite_cli::private::create_dir_all(directory).map_err(|source| Error::File {
-        doing: "cannot make",
+        doing: "cannot create",
         path: directory.to_owned(),
         source,
     })?;
@@ -340,8 +343,8 @@ fn targets(
         let target = directory.join(file.file_name().unwrap_or_default());
         if target.exists() && !replaces {
             return Err(Error::Input {
-                message: format!("{} exists already", target.display()),
-                advice: Some("name another directory, or replace it with --replace".to_owned()),
+                message: format!("{} already exists", target.display()),
+                advice: Some("choose another directory, or replace it with --replace".to_owned()),
             });
         }
         Ok(target)
@@ -353,13 +356,15 @@ fn targets(
 fn full(to: Destination<'_>, staging: &Path, error: &ferrolite_node::Error) -> Error {
     let place = staging.parent().unwrap_or(staging).display();
     let elsewhere = match to {
-        Destination::Cluster(_) => "name a directory with more of it in the variable TMPDIR",
-        Destination::File(_) | Destination::Directory(_) => "name a place with more of it",
+        Destination::Cluster(_) => "set TMPDIR to a directory with more free space",
+        Destination::File(_) | Destination::Directory(_) => {
+            "choose a destination with more free space"
+        }
     };
     Error::Input {
-        message: format!("there is not enough room in {place}: {error}"),
+        message: format!("not enough disk space in {place}: {error}"),
         advice: Some(format!(
-            "a restore takes as much room as the databases have: {elsewhere}"
+            "a restore requires as much disk space as the databases occupy: {elsewhere}"
         )),
     }
 }
@@ -384,7 +389,7 @@ fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
     if matches!(error, ferrolite_node::Error::NotInBackup(_)) {
         message.extend(left.defects().iter().map(ToString::to_string));
         let last = spans.last().map(|span| span.to.index);
-        advice.extend(last.map(|last| format!("  --at-index {last} takes the last of them")));
+        advice.extend(last.map(|last| format!("  --at-index {last} selects the last of them")));
     }
     Error::Input {
         message: message.join("\n  "),
@@ -394,13 +399,13 @@ fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
 
 fn unknown(database: Option<&str>, rebuilt: &Rebuilt) -> Error {
     let known = match rebuilt.known.is_empty() {
-        true => "there was none around then".to_owned(),
-        false => format!("around then there were: {}", rebuilt.known.join(", ")),
+        true => "no databases existed at that time".to_owned(),
+        false => format!("databases at that time: {}", rebuilt.known.join(", ")),
     };
     Error::Input {
         message: match database {
-            Some(database) => format!("there was no database {database} at that moment"),
-            None => "there was no database at that moment".to_owned(),
+            Some(database) => format!("the database {database} did not exist at that time"),
+            None => "no database existed at that time".to_owned(),
         },
         advice: Some(known),
     }
@@ -411,13 +416,13 @@ fn describe_restored(found: &Database, rebuilt: &Rebuilt) -> String {
     let name = &found.name;
     match (found.commit, rebuilt.last) {
         (Some((index, time)), _) => format!(
-            "{name} as it was after the transaction of {} (log index {index})",
+            "{name} as of the transaction at {} (log index {index})",
             local_time::local(time)
         ),
         (None, Some((index, time))) => format!(
-            "{name} as it was at {} (log index {index}); it had not changed for a while",
+            "{name} as of {} (log index {index}); its last change was earlier",
             local_time::local(time)
         ),
-        (None, None) => format!("{name} as the last snapshot has it"),
+        (None, None) => format!("{name} as of the last snapshot"),
     }
 }

@@ -11,13 +11,13 @@ use super::{failed, local_time, number};
 /// Which backup in a location is meant.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct BackupSelector {
-    /// The cluster, if the location has backups of several
-    #[arg(long, value_name = "NUMBER", value_parser = number)]
+    /// Cluster ID, if the location has backups of several clusters
+    #[arg(long, value_name = "ID", value_parser = number)]
     pub(super) cluster: Option<Cluster>,
-    /// The history, if the cluster was cloned or restored from a disk image; restore --list shows the ids
+    /// History ID, if the cluster was cloned or restored from a disk image; restore --list shows the IDs
     #[arg(long, value_name = "ID")]
     pub(super) history: Option<History>,
-    /// The file with the key of an encrypted backup
+    /// Key file of an encrypted backup
     #[arg(long, value_name = "FILE")]
     pub(super) key: Option<PathBuf>,
 }

@@ -97,7 +97,7 @@ impl Report {
             Some(index) => format!(
                 "it mixes two histories, so states from log index {index} on may not be restorable"
             ),
-            None if self.damage.is_empty() => format!("all is as it was written; {moments}"),
+            None if self.damage.is_empty() => format!("no damage found; {moments}"),
             None => format!("parts of it are damaged or missing; {moments}"),
         };
         writeln!(
