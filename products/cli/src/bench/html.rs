@@ -48,7 +48,7 @@ pub fn page(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> S
     }
     page.push_str("</style>\n</head>\n<body>\n<h1>ferrolite bench</h1>\n");
     if interrupted {
-        page.push_str("<p class=\"bad\">The run was interrupted: the last phase is cut short, and others are missing.</p>\n");
+        page.push_str("<p class=\"bad\">The run was interrupted: the last phase is incomplete, and later phases did not run.</p>\n");
     }
     settings(&mut page, setting);
     table(&mut page, outcomes);
@@ -65,11 +65,10 @@ pub fn page(setting: &RunSettings, outcomes: &[Outcome], interrupted: bool) -> S
         }
     }
     page.push_str(
-        "<h2>How to read this</h2>\n<p>Each client has a connection of its own and begins an operation when it has the answer to the \
-         one before it (a closed loop). A latency is the time from the first attempt to success, with all retries and pauses; what \
-         had no answer when the phase ended counts as unfinished, and with the time it had waited. Clients that wait send less, so \
-         requests that come at a pace of their own would queue and wait longer than shown here. In the plots of latency, \
-         a line that passes 99 % at 5 ms says that 99 of 100 operations took no longer than that.</p>\n</body>\n</html>\n",
+        "<h2>Method</h2>\n<p>The benchmark is a closed loop: each client has its own connection and starts an \
+         operation when the previous one has completed. Latency runs from the first attempt to success and includes \
+         retries and backoff. Operations in progress at the end of a phase count as unfinished, and their elapsed \
+         time is included in the latencies. An open-loop workload would queue requests and see higher latencies.</p>\n</body>\n</html>\n",
     );
     page
 }
@@ -98,7 +97,7 @@ fn escape(text: &str) -> String {
 
 fn settings(page: &mut String, setting: &RunSettings) {
     let facts = [
-        ("Begun", utc(setting.begun_unix_s)),
+        ("Started", utc(setting.begun_unix_s)),
         ("Servers", setting.servers.join(", ")),
         ("Initial leader", setting.leader.clone()),
         ("Database", setting.database.clone()),

@@ -399,7 +399,7 @@ fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
 
 fn unknown(database: Option<&str>, rebuilt: &Rebuilt) -> Error {
     let known = match rebuilt.known.is_empty() {
-        true => "no databases existed at that time".to_owned(),
+        true => "databases at that time: none".to_owned(),
         false => format!("databases at that time: {}", rebuilt.known.join(", ")),
     };
     Error::Input {
