@@ -1,11 +1,11 @@
 # promtool test rules products/monitoring/alerts-test.yaml
 #
-# Each alert fires on what it is about, and a cluster that is well is silent.
+# Each alert fires on its condition, and none fires for a healthy cluster.
 rule_files: [alerts.yaml]
 evaluation_interval: 1m
 
 tests:
-  - name: a cluster that is well, with load, a change of leader and a short election
+  - name: healthy cluster with load, a leader change and a short election
     interval: 1m
     input_series:
       - {series: 'up{job="ferrolite", instance="a"}', values: '1x1500'}
@@ -39,7 +39,7 @@ tests:
       - {expr: 'count(ALERTS)', eval_time: 33m, exp_samples: []}
       - {expr: 'count(ALERTS{alertstate="firing"})', eval_time: 23h, exp_samples: []}
 
-  - name: nobody leads
+  - name: no leader
     interval: 1m
     input_series:
       - {series: 'ferrolite_has_leader{job="ferrolite", instance="a"}', values: '0x10'}
@@ -50,8 +50,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: ferrolite}
             exp_annotations:
-              summary: "No node hears of a leader: nothing can be written"
-              description: "Start the nodes that do not run. If a majority of the voters runs, see in their logs why they do not hear each other."
+              summary: "The cluster has no leader and cannot accept writes"
+              description: "Start the nodes that are down. If a majority of the voters is up, check their logs for connection errors."
     promql_expr_test:
       - expr: 'count by (alertname, instance) (ALERTS{alertstate="firing"})'
         eval_time: 5m
@@ -59,7 +59,7 @@ tests:
           - {labels: '{alertname="FerroliteNoLeader"}', value: 1}
           - {labels: '{alertname="FerroliteNodeDown", instance="b"}', value: 1}
 
-  - name: everything else that can be wrong
+  - name: all other alerts
     interval: 1m
     input_series:
       - {series: 'ferrolite_has_leader{job="ferrolite", instance="a"}', values: '1x1500'}

@@ -1,6 +1,6 @@
-# Alert rules for Prometheus 2 and 3. docs/monitoring.md says how to load them, and what to do about each.
+# Alert rules for Prometheus 2 and 3. docs/monitoring.md describes the setup and the response to each alert.
 #
-# They find the nodes by the job's name, `ferrolite`. With several clusters give each a label `cluster` in the scrape configuration.
+# The rules expect the job name `ferrolite`. With several clusters, give each a `cluster` label in the scrape configuration.
 groups:
   - name: ferrolite
     rules:
@@ -9,79 +9,79 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} does not answer"
-          description: "The cluster goes on while a majority of its voters runs. See whether the process runs and what it logged last; it catches up by itself."
+          summary: "Node {{ $labels.instance }} is unreachable"
+          description: "The cluster stays available while a majority of its voters is up. Check the process and its log. After a restart, the node catches up automatically."
 
       - alert: FerroliteNoLeader
         expr: max by (job, cluster) (ferrolite_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "No node hears of a leader: nothing can be written"
-          description: "Start the nodes that do not run. If a majority of the voters runs, see in their logs why they do not hear each other."
+          summary: "The cluster has no leader and cannot accept writes"
+          description: "Start the nodes that are down. If a majority of the voters is up, check their logs for connection errors."
 
       - alert: FerroliteNodeWithoutLeader
         expr: ferrolite_has_leader == 0 and on (job, cluster) max by (job, cluster) (ferrolite_has_leader) == 1
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} hears of no leader, and others do"
-          description: "See whether it and the leader reach each other, in both directions, and what its log says of messages that are refused."
+          summary: "Node {{ $labels.instance }} has no leader while other nodes do"
+          description: "Check the network between this node and the leader in both directions, and check the node's log for rejected messages."
 
       - alert: FerroliteLeaderChanges
         expr: max by (job, cluster) (increase(ferrolite_leader_changes_total[15m])) > 4
         labels: {severity: warning}
         annotations:
           summary: "The leader changed {{ $value | printf \"%.0f\" }} times in 15 minutes"
-          description: "A leader that is not heard in time is replaced. Look at the sync times of the log and the round trips between nodes."
+          description: "Late heartbeats cause elections. Check log sync latency and the round-trip time between nodes."
 
       - alert: FerroliteNodeBehind
         expr: ferrolite_proposals_committed - ferrolite_proposals_applied > 10000
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.instance }} has been {{ $value | humanize }} entries behind for ten minutes"
-          description: "Its disk is too slow for what is written, or busy with something else."
+          summary: "Node {{ $labels.instance }} has {{ $value | humanize }} committed entries that are not applied"
+          description: "Its disk is too slow for the write load, or is busy with other work."
 
       - alert: FerroliteReplicaBehind
         expr: ferrolite_replica_lag_entries > 100000
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Node {{ $labels.node }} has been {{ $value | humanize }} entries behind the leader for ten minutes"
-          description: "If the distance shrinks it only needs time. If it grows, that node's disk or the network to it is too slow; if the node is gone for good, remove it."
+          summary: "Node {{ $labels.node }} is {{ $value | humanize }} entries behind the leader"
+          description: "If the lag is shrinking, no action is needed. If it is growing, check the node's disk and network. If the node is permanently lost, replace it."
 
       - alert: FerroliteDiskFull
         expr: ferrolite_disk_free_bytes < ferrolite_disk_reserve_bytes
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B left"
-          description: "The node takes no more writes when less than --min-free-mib is left; as leader it hands over to one that has room. Make room, or delete rows: DELETE, DROP and VACUUM go on."
+          summary: "Node {{ $labels.instance }} has only {{ $value | humanize1024 }}B of free disk space"
+          description: "Below --min-free-mib the node rejects writes, and a leader transfers leadership to a voter that has space. Free disk space or delete rows: DELETE, DROP and VACUUM still work."
 
       - alert: FerroliteDiskFillsUp
         expr: predict_linear(ferrolite_disk_free_bytes[6h], 24 * 3600) < 0 and ferrolite_disk_free_bytes >= ferrolite_disk_reserve_bytes
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full within a day, as it has gone for six hours"
-          description: "{{ $value | humanize1024 }}B would be left then. Make room, or find out what grows: the dashboard shows each database and the log."
+          summary: "The disk of {{ $labels.instance }} is predicted to fill within 24 hours"
+          description: "The six-hour trend extrapolates to {{ $value | humanize1024 }}B of free space. Add disk space, or find the growing database or log on the dashboard."
 
       - alert: FerroliteSlowLogSync
         expr: histogram_quantile(0.99, rate(ferrolite_log_sync_duration_seconds_bucket[5m])) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One in a hundred syncs of the log takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          description: "Writes wait for the faster half of the nodes, and a leader as slow as this loses its place. See what else uses that disk; below 10 ms is good."
+          summary: "p99 log sync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: "Every write waits for a log sync on a majority of the voters, and slow syncs can cause elections. Check for other load on the disk. Latency should be below 10 ms."
 
       - alert: FerroliteSlowNetwork
         expr: ferrolite_peer_round_trip_seconds > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The way from {{ $labels.instance }} to node {{ $labels.to }} and back takes {{ $value | humanizeDuration }}"
-          description: "Every write makes that way to a majority. Look at the network between the two, and at the load of both machines."
+          summary: "Round-trip time from {{ $labels.instance }} to node {{ $labels.to }} is {{ $value | humanizeDuration }}"
+          description: "Every write needs a round trip to a majority of the voters. Check the network between the two nodes and the load on both machines."
 
       - alert: FerroliteStatementsFail
         expr: |
@@ -90,55 +90,55 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of all statements fail"
-          description: "Clients know why: their messages are explained in the operations manual. The status page shows who keeps the writer's turn."
+          summary: "{{ $value | humanizePercentage }} of statements are failing"
+          description: "Look up the clients' errors in docs/troubleshooting.md. The status page shows which transaction holds the write lock."
 
       - alert: FerroliteDamagedPages
         expr: ferrolite_damaged_pages_total - ferrolite_repaired_pages_total > 0
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} damaged pages on {{ $labels.instance }} are not mended"
-          description: "No other node had them to mend it with. Look after the disk, and restore the database from a backup."
+          summary: "{{ $value }} corrupt pages on {{ $labels.instance }} have not been repaired"
+          description: "No other node has supplied an intact copy. Check the disk and restore the database from a backup."
 
       - alert: FerroliteDiskRots
         expr: increase(ferrolite_damaged_pages_total[1d]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} found pages that have changed on its disk"
-          description: "They are fetched from other nodes. The disk is likely to fail: replace it."
+          summary: "Node {{ $labels.instance }} found corrupt pages in the last 24 hours"
+          description: "The node repairs corrupt pages from other nodes. The disk may be failing; replace it."
 
       - alert: FerroliteCertificateExpires
         expr: ferrolite_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "The certificate of {{ $labels.instance }} is valid for {{ $value | humanizeDuration }}"
-          description: "Renew it with `ferrolite certificate --renew`. Without it clients and other nodes refuse to connect."
+          summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "Clients and other nodes reject an expired certificate. Renew it with `ferrolite certificate DIR --node HOST --renew` and install it on the node."
 
       - alert: FerroliteBackupOld
-        # A node that is started anew has forgotten its last one.
+        # A restart resets the metric, so look back seven days.
         expr: time() - max by (job, cluster) (max_over_time(ferrolite_backup_last_success_timestamp_seconds[7d])) > 26 * 3600
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The last backup is {{ $value | humanizeDuration }} old"
-          description: "Nobody has got a whole copy of a database since. Look at the job that makes the backups; set the bound to a little more than the time between them."
+          summary: "The last full copy of a database is {{ $value | humanizeDuration }} old"
+          description: "Check the job that exports the databases. Set this rule's threshold slightly above the job's interval."
 
       - alert: FerroliteBackupBehind
         expr: ferrolite_backup_behind_seconds > 60
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The backup lacks the last {{ $value | humanizeDuration }}"
-          description: "`ferrolite status` says why. Writes go on, and the backup catches up by itself once its bucket takes them."
+          summary: "The continuous backup is {{ $value | humanizeDuration }} behind"
+          description: "`ferrolite status` shows the error. Writes continue, and the backup catches up automatically once uploads succeed."
 
       - alert: FerroliteBackupForked
         expr: delta(ferrolite_backup_histories[1h]) > 0 and ferrolite_backup_histories > 1
         labels: {severity: warning}
         annotations:
           summary: "The backup has several histories of this cluster"
-          description: "The cluster was cloned or restored from a disk image. `ferrolite restore --list` shows the histories; give a clone its own backup location."
+          description: "The cluster was cloned or restored from a disk image. `ferrolite restore LOCATION --list` shows the histories. Give each clone its own backup location."
 
       - alert: FerroliteWebhookBehind
         expr: ferrolite_webhook_lag_seconds > 60
@@ -146,27 +146,27 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Webhook delivery is {{ $value | humanizeDuration }} behind"
-          description: "`ferrolite status` shows the error. Delivery resumes by itself once the receiver accepts requests."
+          description: "`ferrolite status` shows the error. Delivery resumes automatically once the receiver accepts requests."
 
       - alert: FerroliteWebhookGap
         expr: increase(ferrolite_webhook_gaps_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "Webhook delivery has skipped changes"
-          description: "`ferrolite status` shows which. Resynchronize the receiver from an export."
+          description: "`ferrolite status` shows the gap. Resynchronize the receiver from an export."
 
       - alert: FerroliteFewDescriptors
         expr: process_open_fds{job="ferrolite"} / process_max_fds > 0.75
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
-          description: "Clients are turned away soon. Close connections that are not used, or raise `ulimit -n` (`LimitNOFILE=` of systemd)."
+          summary: "Node {{ $labels.instance }} is using {{ $value | humanizePercentage }} of its file descriptors"
+          description: "Near the limit, the node rejects new clients. Close unused connections, or raise the limit (`ulimit -n`, or `LimitNOFILE=` in systemd)."
 
       - alert: FerroliteVersionsDiffer
         expr: count by (job, cluster) (count by (job, cluster, version) (ferrolite_build_info)) > 1
         for: 1d
         labels: {severity: warning}
         annotations:
-          summary: "Nodes have run different versions for a day"
-          description: "Upgrades go one node at a time. Finish this one."
+          summary: "Nodes have been running different versions for 24 hours"
+          description: "Finish the rolling upgrade; see docs/upgrades.md."
