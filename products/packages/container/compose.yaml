@@ -1,19 +1,19 @@
-# Three nodes on one machine, to try a cluster with:
+# A three-node cluster on one machine, for evaluation:
 #
 #   docker compose -f products/packages/container/compose.yaml up --build --detach
 #   docker compose -f products/packages/container/compose.yaml exec node1 ferrolite shell --servers node1:9001,node2:9001,node3:9001
 #
-# Programs outside of the containers reach them at 127.0.0.1:9001 to 9003 by HTTP. For dqlite's clients they have to run beside the nodes,
-# in the network that this makes: they are told the nodes' names.
+# HTTP clients on the host connect to 127.0.0.1, ports 9001 to 9003. dqlite clients must run in the Compose network, because the nodes
+# advertise their container names.
 name: ferrolite
 
-# A node with an empty volume joins the cluster. Node 1 creates one only if all three answer that they have none.
+# A node with an empty volume joins the cluster. Node 1 creates one only if all three nodes report that they have none.
 x-peers: &peers "--join=node1:9001,node2:9001,node3:9001"
 
 x-node: &node
   image: ferrolite
   restart: unless-stopped
-  # Time to hand leadership over and to write the database files.
+  # Allows time to transfer leadership and write the database files.
   stop_grace_period: 1m
   healthcheck:
     test: [CMD, ferrolite, status, --servers, "node1:9001,node2:9001,node3:9001"]

@@ -1,9 +1,9 @@
-# Three nodes, each with a disk of its own. Put the image where your cluster finds it, name it below, and:
+# A three-node cluster with one volume per node. Push the image to your registry, set `image` below, then run:
 #
 #   kubectl apply -f ferrolite.yaml
 #   kubectl exec -it ferrolite-1 -- ferrolite shell --servers ferrolite-1.ferrolite:9001
 #
-# Programs in the cluster find a node that can answer at ferrolite-client:9001. It takes Kubernetes 1.28 or later.
+# Applications reach a ready node at ferrolite-client:9001. Requires Kubernetes 1.28 or later.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -11,12 +11,12 @@ metadata:
   labels:
     app.kubernetes.io/name: ferrolite
 data:
-  # A pod with an empty disk joins the cluster. Pod 1 creates one only if all three answer that they have none.
+  # A pod with an empty volume joins the cluster. Pod 1 creates one only if all three pods report that they have none.
   ferrolite.conf: |
     bootstrap = true
     join = ferrolite-1.ferrolite:9001,ferrolite-2.ferrolite:9001,ferrolite-3.ferrolite:9001
 ---
-# The nodes' names. They have to resolve before a node is ready: without the others none ever is.
+# DNS names of the nodes. They must resolve before the pods are ready, because a node needs its peers to become ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -63,10 +63,10 @@ metadata:
 spec:
   serviceName: ferrolite
   replicas: 3
-  # Nodes are numbered from 1.
+  # Node IDs start at 1.
   ordinals:
     start: 1
-  # All at once: they wait for each other. Updates go one by one all the same.
+  # Start all pods together, because they wait for each other. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   selector:
     matchLabels: *labels
@@ -74,7 +74,7 @@ spec:
     metadata:
       labels: *labels
     spec:
-      # Time to hand leadership over and to write the database files.
+      # Allows time to transfer leadership and write the database files.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -125,7 +125,7 @@ spec:
               port: ferrolite
             periodSeconds: 5
             timeoutSeconds: 3
-          # Recovery and a first copy of all data may take long; nobody restarts the node for that.
+          # Allows up to an hour for crash recovery or the initial copy of the data.
           startupProbe:
             httpGet:
               path: /livez
@@ -148,7 +148,7 @@ spec:
             requests:
               cpu: 250m
               memory: 256Mi
-            # The node derives the limits of statements from this.
+            # The node derives its per-statement memory limits from this value.
             limits:
               memory: 1Gi
           volumeMounts:
@@ -159,7 +159,7 @@ spec:
             - name: temporary
               mountPath: /tmp
       volumes:
-        # For large sorts, and for `ferrolite restore --into` inside of a pod.
+        # For large sorts, and for `ferrolite restore --into` inside a pod.
         - name: temporary
           emptyDir:
             sizeLimit: 10Gi
