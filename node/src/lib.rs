@@ -137,3 +137,13 @@ pub use {WarningRecorder as RemembersWarnings, WebhookConfig as Posts};
 #[cfg(doctest)]
 #[doc = include_str!("../../README.md")]
 mod readme {}
+
+/// Compiles the examples of `docs/clients.md` as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/clients.md")]
+mod clients_page {}
+
+/// Compiles the examples of `docs/embedding.md` as doctests.
+#[cfg(doctest)]
+#[doc = include_str!("../../docs/embedding.md")]
+mod embedding_page {}

@@ -186,11 +186,11 @@ fn valgrind_finds_nothing() {
     }
 }
 
-/// The example in the README compiles and runs.
+/// The example in `docs/c-library.md` compiles and runs.
 #[test]
 fn the_documented_program_runs() {
     let fixture = Fixture::new();
-    let page = fs::read_to_string(own("../../README.md")).unwrap();
+    let page = fs::read_to_string(own("../../docs/c-library.md")).unwrap();
     let code = page.split("```c\n").nth(1).unwrap();
     let code = code.split("```").next().unwrap();
     assert!(code.lines().count() <= 40);
@@ -210,7 +210,7 @@ fn the_documented_program_runs() {
         .read_line(&mut printed)
         .unwrap();
     assert!(
-        printed.starts_with("clients find the node at 127.0.0.1:"),
+        printed.starts_with("listening on 127.0.0.1:"),
         "{printed}"
     );
     // `timeout` forwards the signal to the program.
