@@ -38,6 +38,8 @@ pub(super) struct Files {
     pub(super) log_reset_after: Option<Index>,
     /// Configurations by the index of their entry, ascending; those before the log's boundary are dropped.
     pub(super) configurations: Vec<(Index, Configuration)>,
+    /// The highest entry that the log writer has been asked to drop.
+    pub(super) purge_requested: Index,
     /// Snapshots that are being sent, by their id.
     pub(super) sending: BTreeMap<u64, Sending>,
 }
@@ -55,6 +57,7 @@ impl Files {
             examined_at: 0,
             log_reset_after: None,
             configurations,
+            purge_requested: 0,
             sending: BTreeMap::new(),
         }
     }

@@ -85,11 +85,13 @@ impl Replica {
         if limit < self.node.store.log.first_index() && !erases {
             return;
         }
+        // An earlier request with a higher limit may still be pending, and its configurations must stay in the file.
+        let requested = limit.max(self.files.purge_requested);
         let known: Vec<_> = self
             .files
             .configurations
             .iter()
-            .filter(|(index, _)| *index <= limit)
+            .filter(|(index, _)| *index <= requested)
             .cloned()
             .collect();
         if let Err(error) = membership::keep(self.node.store.directory(), &known) {
@@ -103,6 +105,7 @@ impl Replica {
             limit < keep && limit <= self.node.store.mark.done(),
             "what the files lack stays in the log"
         );
+        self.files.purge_requested = requested;
         let first = limit.saturating_add(1);
         if erases {
             self.pending_purge.begun();
