@@ -30,15 +30,15 @@ pub enum DecodeError {
 impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Truncated => f.write_str("the bytes end too early"),
-            Self::TrailingBytes => f.write_str("bytes are left over at the end"),
+            Self::Truncated => f.write_str("unexpected end of data"),
+            Self::TrailingBytes => f.write_str("unexpected trailing bytes"),
             Self::Version { found, known } => {
                 write!(
                     f,
-                    "format version {found} is not one this program reads (it reads up to {known})"
+                    "format version {found} is not supported (the newest supported version is {known})"
                 )
             }
-            Self::Invalid(field) => write!(f, "the field `{field}` holds an impossible value"),
+            Self::Invalid(field) => write!(f, "the field `{field}` has an invalid value"),
         }
     }
 }

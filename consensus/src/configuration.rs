@@ -116,8 +116,8 @@ impl fmt::Display for ConfigurationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoVoter => f.write_str("a configuration needs at least one voter"),
-            Self::DuplicateId(id) => write!(f, "two members have the number {id}"),
-            Self::ZeroId => f.write_str("a member cannot have the number 0"),
+            Self::DuplicateId(id) => write!(f, "two members have the id {id}"),
+            Self::ZeroId => f.write_str("a member id cannot be 0"),
             Self::TooManyMembers => write!(f, "more than {} members", Configuration::MAX_MEMBERS),
             Self::AddressTooLong(id) => {
                 write!(
@@ -126,7 +126,7 @@ impl fmt::Display for ConfigurationError {
                     Configuration::MAX_ADDRESS_BYTES
                 )
             }
-            Self::OutgoingNotVoter(id) => write!(f, "outgoing member {id} is no voter"),
+            Self::OutgoingNotVoter(id) => write!(f, "outgoing member {id} is not a voter"),
         }
     }
 }

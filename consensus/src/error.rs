@@ -102,14 +102,14 @@ impl fmt::Display for Error {
                 write!(f, "the recovered consensus state is inconsistent: {text}")
             }
             Self::NotLeader { leader: Some(id) } => {
-                write!(f, "this node is not the leader; node {id} is")
+                write!(f, "this node is not the leader; the leader is node {id}")
             }
             Self::NotLeader { leader: None } => {
-                f.write_str("this node is not the leader, and knows of none")
+                f.write_str("this node is not the leader, and no leader is known")
             }
-            Self::Full => f.write_str("too much is waiting to be committed"),
+            Self::Full => f.write_str("too many uncommitted entries are pending"),
             Self::TooLarge { limit_bytes } => {
-                write!(f, "an entry holds at most {limit_bytes} bytes")
+                write!(f, "the entry exceeds the limit of {limit_bytes} bytes")
             }
             Self::Transferring => f.write_str("leadership is being transferred"),
             Self::NotReady => f.write_str("the leader has not committed an entry of its term yet"),
@@ -121,7 +121,7 @@ impl fmt::Display for Error {
             } => {
                 write!(
                     f,
-                    "node {id} has not caught up: it holds the log up to {matched} and needs {needed}"
+                    "node {id} has not caught up: its log ends at index {matched} and must reach {needed}"
                 )
             }
             Self::UnknownMember(id) => write!(f, "node {id} is not a member"),

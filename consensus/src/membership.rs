@@ -272,16 +272,18 @@ impl Raft {
         match change {
             Change::Add(member) => {
                 if position_of(members, member.id).is_some() {
-                    return Err(Error::InvalidChange("the member exists already"));
+                    return Err(Error::InvalidChange("the member already exists"));
                 }
                 if self.configurations.current().member(member.id).is_some() {
                     // An outgoing voter that is added again would have two incarnations in the joint configuration.
                     return Err(Error::InvalidChange(
-                        "a member is removed by one change and added by another",
+                        "removing and adding a member require separate changes",
                     ));
                 }
                 if member.role == Role::Voter {
-                    return Err(Error::InvalidChange("a voter is added as a standby first"));
+                    return Err(Error::InvalidChange(
+                        "a new voter must be added as a standby first",
+                    ));
                 }
                 members.push(member.clone());
             }
@@ -300,7 +302,9 @@ impl Raft {
                 if self.configurations.current().is_voter(*id) {
                     // A voter's votes and acknowledgements belong to its data directory. As an outgoing voter it would
                     // also have two incarnations.
-                    return Err(Error::InvalidChange("a voter keeps its data directory"));
+                    return Err(Error::InvalidChange(
+                        "a voter's data directory cannot be replaced",
+                    ));
                 }
                 if let Some(member) = members.get_mut(at) {
                     member.incarnation = *incarnation;
@@ -313,7 +317,7 @@ impl Raft {
                 };
                 match (member.role, *role) {
                     (Role::Spare, Role::Voter) => {
-                        return Err(Error::InvalidChange("a spare becomes a standby first"));
+                        return Err(Error::InvalidChange("a spare must become a standby first"));
                     }
                     (Role::Standby, Role::Voter) => member.incarnation = self.promotable(*id)?,
                     _ => {}

@@ -104,7 +104,7 @@ impl Options {
     /// Returns [`Error::InvalidOptions`] with a description of the first problem.
     pub fn validate(&self) -> Result<(), Error> {
         let rules = [
-            (self.id != 0, "the node's number is zero"),
+            (self.id != 0, "the node id is zero"),
             (self.incarnation != 0, "the incarnation is zero"),
             (self.heartbeat_ms > 0, "heartbeat_ms is zero"),
             (

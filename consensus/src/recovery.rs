@@ -149,10 +149,7 @@ impl Recovered {
         });
         let in_log = |index: Index| index > self.boundary.index && index <= self.last_index;
         let rules = [
-            (
-                first.is_some(),
-                "the log's boundary is the greatest index there is",
-            ),
+            (first.is_some(), "the log's boundary is the maximum index"),
             (
                 self.last_index >= self.boundary.index,
                 "the last index lies before the log's boundary",
@@ -196,15 +193,15 @@ impl Recovered {
                     in_log(first)
                         || self.has_lost_tail() && Some(first) == self.last_index.checked_add(1)
                 }),
-                "the damage lies outside the log",
+                "the corrupt range lies outside the log",
             ),
             (
                 self.applied >= self.boundary.index,
-                "the log starts after what is applied",
+                "the log starts after the applied index",
             ),
             (
                 self.applied <= self.last_index || self.hard_state.claim.is_some(),
-                "more is applied than the log holds",
+                "the applied index is past the end of the log",
             ),
         ];
         match rules.iter().find(|(holds, _)| !holds) {
@@ -286,7 +283,7 @@ pub fn force_members(
         ),
         (
             members.voter_ids().len() == 1,
-            "only the survivor has a vote",
+            "the survivor must be the only voter",
         ),
     ];
     if let Some((_, text)) = rules.iter().find(|(holds, _)| !holds) {

@@ -38,12 +38,12 @@ impl fmt::Display for CorruptPage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "page {} of {} is rotten: its checksum has to be {:08x} ",
+            "page {} of {} is corrupt: expected checksum {:08x}, ",
             self.page_no, self.path, self.expected
         )?;
         match self.found {
-            Some(found) => write!(f, "and is {found:08x}"),
-            None => write!(f, "and it cannot be read"),
+            Some(found) => write!(f, "found {found:08x}"),
+            None => write!(f, "but the page cannot be read"),
         }
     }
 }

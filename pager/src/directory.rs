@@ -227,7 +227,7 @@ impl Directory {
         match sys::create_private_directory(&self.path) {
             Ok(()) => sync_parent(&self.path),
             Err(e) if e.kind() == io::ErrorKind::AlreadyExists => Ok(()),
-            Err(e) => Err(Error::io("make directory", &self.path, e)),
+            Err(e) => Err(Error::io("create directory", &self.path, e)),
         }
     }
 

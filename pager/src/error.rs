@@ -33,7 +33,7 @@ pub enum Error {
     Rot(#[from] CorruptPage),
     /// The page offered for a repair is not the page that was lost.
     #[error(
-        "page {page_no} of {path}, which entry {known} or one before it wrote, is not the one of entry {given} that was given"
+        "page {page_no} of {path}, written by entry {known} or earlier, does not match the supplied page from entry {given}"
     )]
     OtherPage {
         /// The database file.
@@ -46,7 +46,7 @@ pub enum Error {
         given: u64,
     },
     /// A database name cannot be converted to a file name.
-    #[error("{name:?} cannot name a database: {reason}")]
+    #[error("{name:?} is not a valid database name: {reason}")]
     Name {
         /// The name of the database.
         name: String,
@@ -78,7 +78,7 @@ pub enum Error {
         reason: &'static str,
     },
     /// A snapshot chunk arrived out of order.
-    #[error("snapshot chunk at byte {offset} is not the next one, which begins at {expected}")]
+    #[error("snapshot chunk at byte {offset} is out of order: expected byte {expected}")]
     OutOfOrder {
         /// The byte offset of the chunk.
         offset: u64,
@@ -86,7 +86,7 @@ pub enum Error {
         expected: u64,
     },
     /// A snapshot was finished before all of it was received.
-    #[error("snapshot is incomplete: {received} bytes came{}", total.map(|t| format!(" of {t}")).unwrap_or_default())]
+    #[error("snapshot is incomplete: received {received} bytes{}", total.map(|t| format!(" of {t}")).unwrap_or_default())]
     Incomplete {
         /// The number of bytes received.
         received: u64,
@@ -94,20 +94,20 @@ pub enum Error {
         total: Option<u64>,
     },
     /// The directory contains a complete snapshot, which must be installed first.
-    #[error("{path}: a complete snapshot waits there and has to be installed first")]
+    #[error("{path}: a complete snapshot is pending and must be installed first")]
     InstallPending {
         /// The directory.
         path: String,
     },
     /// A complete snapshot was cleared before it was applied.
-    #[error("{path}: the snapshot there was not applied yet")]
+    #[error("{path}: the snapshot has not been applied yet")]
     NotApplied {
         /// The directory.
         path: String,
     },
     /// The file was written by a newer release.
     #[error(
-        "{path}: format version {found} is newer than this program's {supported}; use the program that wrote it"
+        "{path}: format version {found} is newer than the supported version {supported}; use the release that wrote it"
     )]
     NewerFormat {
         /// The file, or the stream.
@@ -134,7 +134,7 @@ pub enum Error {
         reason: String,
     },
     /// The file is an SQLite database with structural corruption.
-    #[error("{path} is damaged ({problems} problems), at first in {problem}")]
+    #[error("{path} is damaged ({problems} problems), starting with {problem}")]
     Unsound {
         /// The file.
         path: String,

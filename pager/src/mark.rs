@@ -78,7 +78,7 @@ impl Value {
 fn invalid_mark() -> Error {
     Error::Damaged {
         path: KIND.name.to_owned(),
-        reason: "the indexes in it make no sense",
+        reason: "its indexes are inconsistent",
     }
 }
 

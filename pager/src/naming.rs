@@ -47,7 +47,7 @@ pub fn file_name(database: &str) -> Result<String, Error> {
         return refuse("it is empty");
     }
     if database.contains('\0') {
-        return refuse("it holds a NUL");
+        return refuse("it contains a NUL character");
     }
     let mut file = String::with_capacity(database.len() + SUFFIX.len());
     let (dot, rest) = database

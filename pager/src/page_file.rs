@@ -226,9 +226,9 @@ impl PageFile {
         self.check()?;
         self.latch_all("sync", self.file.sync())?;
         if let Some(checked) = &self.checked
-            && let Some(checksums) = self.latch("write sums", checked.flush())?
+            && let Some(checksums) = self.latch("write checksums", checked.flush())?
         {
-            self.latch_all("sync sums", checksums.sync())?;
+            self.latch_all("sync checksums", checksums.sync())?;
         }
         // A write on which this caller relies may have failed in the meantime.
         self.check()
@@ -245,7 +245,7 @@ impl PageFile {
             .checked
             .as_ref()
             .map_or(Ok(()), Checked::write_checksums);
-        self.latch("write sums", flushed)
+        self.latch("write checksums", flushed)
     }
 
     /// Makes the next [`sync`](Self::sync) cover what was written and [flushed](Self::flush) before the file was reopened.
@@ -366,7 +366,7 @@ fn split(path: &Path) -> Result<(Directory, &str), Error> {
         .file_name()
         .and_then(|name| name.to_str())
         .ok_or(Error::Refused {
-            reason: "the path names no file, or one that is no UTF-8",
+            reason: "the path has no file name, or the name is not UTF-8",
         })?;
     let parent = path
         .parent()

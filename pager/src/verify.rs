@@ -175,10 +175,7 @@ impl fmt::Display for Damage {
                 found: Some(found),
                 index,
             } => {
-                write!(
-                    f,
-                    ": its checksum is {found:08x} and has to be {expected:08x}"
-                )?;
+                write!(f, ": its checksum is {found:08x}, expected {expected:08x}")?;
                 written_by(f, *index)
             }
             DamageKind::Rot {
@@ -186,11 +183,11 @@ impl fmt::Display for Damage {
             } => {
                 write!(
                     f,
-                    ": the file ends before it; its checksum has to be {expected:08x}"
+                    ": the file ends before it; expected checksum {expected:08x}"
                 )?;
                 written_by(f, *index)
             }
-            DamageKind::Sums => write!(f, ": the checksums of pages that stand there are damaged"),
+            DamageKind::Sums => write!(f, ": the page checksums stored there are damaged"),
             DamageKind::Structure(reason) | DamageKind::Unreadable(reason) => {
                 write!(f, ": {reason}")
             }
@@ -202,7 +199,7 @@ fn written_by(f: &mut fmt::Formatter<'_>, index: u64) -> fmt::Result {
     if index == UNKNOWN_INDEX {
         return Ok(());
     }
-    write!(f, ", as entry {index} or one before it wrote it")
+    write!(f, ", as written by entry {index} or earlier")
 }
 
 /// Summarizes the data directory `dir`. Reads only file sizes, checksums and database headers, and skips corrupt ones.

@@ -259,7 +259,10 @@ impl Database {
         };
         let shrunk = view.while_open(shrink).map_err(|_| Error::Closed)?;
         shrunk.map_err(|error| {
-            Error::statement(code::IOERR, format!("cutting the database file: {error}"))
+            Error::statement(
+                code::IOERR,
+                format!("truncating the database file: {error}"),
+            )
         })
     }
 

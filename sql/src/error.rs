@@ -105,14 +105,15 @@ pub enum Error {
     #[error("interrupted")]
     Interrupted,
     /// The statement needs more instructions than its [allowance](crate::Session::set_allowance). It has had no effect.
-    #[error("interrupted: the statement exceeded its allowance of instructions")]
+    #[error("interrupted: the statement exceeded its instruction limit")]
     AllowanceExceeded,
     /// The statement exceeded one of its [limits](crate::Limits).
     #[error(transparent)]
     Limit(#[from] Exceeded),
     /// The session's snapshot has expired because it retained too much of the log. Its transaction is rolled back.
     #[error(
-        "database is locked: the snapshot of this transaction is too old, since so much was written that the node does not keep it any longer; begin again"
+        "database is locked: the snapshot of this transaction is too old and was discarded after many later \
+         writes; retry the transaction"
     )]
     SnapshotTooOld,
     /// The database was closed because this node is no longer the leader. The session cannot be used any more.

@@ -44,7 +44,7 @@ impl Database {
         single(&session, "SELECT count(*) FROM sqlite_schema")?;
         let pages = single(&session, "PRAGMA page_count")?;
         let pages = u32::try_from(pages)
-            .map_err(|_| Error::statement(code::CORRUPT, "the database has an impossible size"))?;
+            .map_err(|_| Error::statement(code::CORRUPT, "the database has an invalid size"))?;
         Ok(PageSnapshot {
             from: From::Snapshot(session),
             pages,
@@ -57,7 +57,7 @@ impl Database {
         let len = len.map_err(|error| Error::io(&error.to_string()))?;
         let pages = len / u64::from(self.view().page_size());
         let pages = u32::try_from(pages)
-            .map_err(|_| Error::statement(code::CORRUPT, "the database has an impossible size"))?;
+            .map_err(|_| Error::statement(code::CORRUPT, "the database has an invalid size"))?;
         Ok(PageSnapshot {
             from: From::File(Arc::clone(self)),
             pages,

@@ -107,13 +107,15 @@ impl Transaction {
             }
             Kind::Commit => {
                 self.end();
-                "cannot commit - the transaction was rolled back when one of its statements failed, and nothing of it is kept; begin again"
+                "cannot commit - the transaction was rolled back when one of its statements failed, and none of its \
+                 changes were kept; retry the transaction"
             }
             _ if is_outdated && !writes && self.is_notified.swap(true, Ordering::Relaxed) => {
                 return Ok(Admitted::Run);
             }
             _ => {
-                "the transaction was rolled back when one of its statements failed, and nothing of it is kept; send ROLLBACK, and begin again"
+                "the transaction was rolled back when one of its statements failed, and none of its changes were kept; \
+                 send ROLLBACK and retry the transaction"
             }
         };
         Err(if is_outdated {

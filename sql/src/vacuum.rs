@@ -26,9 +26,9 @@ pub(crate) fn check(connection: &Arc<Connection>, view: &WalView) -> Result<(), 
     Err(Error::statement(
         code::TOOBIG,
         format!(
-            "VACUUM writes the whole database anew in one transaction, which would change {} MiB of pages, and at most {} MiB \
-             may be changed; start the nodes with a larger --max-transaction-mib, and with twice the database's size in free \
-             memory",
+            "VACUUM rewrites the whole database in one transaction, which would change {} MiB of pages, but the limit \
+             is {} MiB; start the nodes with a larger --max-transaction-mib, and with twice the database's size in \
+             free memory",
             bytes.div_ceil(1 << 20),
             view.limit_bytes() >> 20,
         ),

@@ -125,7 +125,7 @@ pub fn read_exact_at(file: &dyn BackendFile, offset: u64, buf: &mut [u8]) -> io:
     } else {
         Err(io::Error::new(
             io::ErrorKind::UnexpectedEof,
-            "the file ends too early",
+            "unexpected end of file",
         ))
     }
 }

@@ -23,7 +23,7 @@ pub enum Error {
     },
     /// The disk is full. Nothing was written, and the call can be retried once space is available.
     #[error(
-        "the disk is full: no room for {needed_bytes} more bytes in the log ({file}); free some space"
+        "the disk is full: no space for {needed_bytes} more bytes in the log ({file}); free some space"
     )]
     Full {
         /// The file that could not be written.
@@ -32,7 +32,7 @@ pub enum Error {
         needed_bytes: u64,
     },
     /// Another running process has locked the directory.
-    #[error("{directory} is in use by a live process{}", process.map(|p| format!(" (process id {p})")).unwrap_or_default())]
+    #[error("{directory} is in use by a running process{}", process.map(|p| format!(" (process id {p})")).unwrap_or_default())]
     InUse {
         /// The directory.
         directory: String,
@@ -46,7 +46,7 @@ pub enum Error {
         file: String,
     },
     /// The directory belongs to another node.
-    #[error("data directory of another node: it belongs to node {found}, you said {expected}")]
+    #[error("data directory of another node: it belongs to node {found}, not node {expected}")]
     WrongNode {
         /// The node ID stored in the directory.
         found: u64,
@@ -55,7 +55,7 @@ pub enum Error {
     },
     /// The directory belongs to another cluster.
     #[error(
-        "data directory of another cluster: it belongs to cluster {found:032x}, you said {expected:032x}"
+        "data directory of another cluster: it belongs to cluster {found:032x}, not cluster {expected:032x}"
     )]
     WrongCluster {
         /// The cluster ID stored in the directory.
@@ -65,7 +65,7 @@ pub enum Error {
     },
     /// The file has a newer format version than this program supports.
     #[error(
-        "{file}: format version {found} is newer than this program's {supported}; use the program that wrote it"
+        "{file}: format version {found} is newer than the supported version {supported}; use the release that wrote it"
     )]
     NewerFormat {
         /// The file.
@@ -76,9 +76,7 @@ pub enum Error {
         supported: u32,
     },
     /// The file's header has flags that this program does not support.
-    #[error(
-        "{file} has flags that this program does not know ({flags:#x}); use the program that wrote it"
-    )]
+    #[error("{file} has unknown flags ({flags:#x}); use the release that wrote it")]
     UnknownFlags {
         /// The file.
         file: String,
@@ -144,7 +142,7 @@ pub enum Error {
         reason: &'static str,
     },
     /// An internal invariant was violated. The log stops writing to avoid further harm.
-    #[error("a fault of the program, please report it: {0}")]
+    #[error("internal error, please report it: {0}")]
     Bug(&'static str),
 }
 

@@ -7,7 +7,7 @@ use crate::bytes_le::{get_u32, slice};
 /// Upper limit for segment numbers, positions, indexes and terms. It ensures that their sums cannot overflow.
 pub(crate) const MAX_NUMBER: u64 = 1 << 60;
 /// The error message for a record that exceeds [`MAX_NUMBER`].
-pub(crate) const NUMBER_TOO_HIGH: &str = "an index or a term is at most 2^60";
+pub(crate) const NUMBER_TOO_HIGH: &str = "an index or a term cannot exceed 2^60";
 
 /// Returns the 16-byte prefix of every file: magic, version, and a checksum of both.
 pub(crate) fn prefix(magic: [u8; 8], version: u32) -> Vec<u8> {

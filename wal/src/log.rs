@@ -95,13 +95,13 @@ impl LogOptions {
         if !(min..=max).contains(&self.segment_bytes) || !self.segment_bytes.is_multiple_of(4096) {
             return Err(Error::malformed(
                 "log options",
-                "segments are 64 KiB to 1 GiB, in multiples of 4 KiB",
+                "the segment size must be 64 KiB to 1 GiB, in multiples of 4 KiB",
             ));
         }
         if self.max_payload_bytes > max {
             return Err(Error::malformed(
                 "log options",
-                "a payload is at most 1 GiB",
+                "the payload limit cannot exceed 1 GiB",
             ));
         }
         Ok(())

@@ -159,7 +159,7 @@ impl SlotReport {
                 loses_entries: false,
                 reason: match copy.state {
                     CopyState::Unreadable => "the system cannot read this copy of the value",
-                    CopyState::Empty => "no copy of the value is there",
+                    CopyState::Empty => "no copy of the value exists",
                     _ => "this copy of the value is damaged",
                 },
             })

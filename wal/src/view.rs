@@ -140,7 +140,7 @@ pub enum ViewError {
     #[error("reading a page of the log view failed: {0}")]
     Read(#[from] std::io::Error),
     /// A page could not be written to the spill file.
-    #[error("no room in memory, and spilling a page failed: {0}")]
+    #[error("the memory limit was reached, and spilling a page failed: {0}")]
     Spill(#[source] std::io::Error),
 }
 

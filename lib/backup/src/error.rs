@@ -37,7 +37,7 @@ pub enum Error {
         why: String,
     },
     /// The bucket rejected the request because of missing permissions or wrong credentials, or does not exist.
-    #[error("{place} refuses: {why}")]
+    #[error("{place} rejected the request: {why}")]
     Refused {
         /// The bucket.
         place: String,
@@ -68,7 +68,7 @@ pub enum Error {
     },
     /// An object was written by a newer release.
     #[error(
-        "{name} has format {version}, and this program reads formats up to {known}: use a newer one"
+        "{name} has format version {version}, but this release supports versions up to {known}; use a newer release"
     )]
     Newer {
         /// The object.
@@ -79,7 +79,7 @@ pub enum Error {
         known: u32,
     },
     /// An object cannot be written because its name or content is invalid.
-    #[error("cannot put away {name}: {why}")]
+    #[error("cannot store {name}: {why}")]
     Unfit {
         /// The intended name.
         name: String,

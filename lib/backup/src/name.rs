@@ -84,7 +84,7 @@ pub enum Name {
 
 /// The error for a string that is not a valid object name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not the name of an object in a backup")]
+#[error("{0:?} is not a backup object name")]
 pub struct InvalidName(String);
 
 impl Cluster {

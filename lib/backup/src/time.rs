@@ -23,7 +23,8 @@ pub struct Time(u64);
 /// The error for a string that is not a valid time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{0:?} is no time: expected one like 2026-12-17 14:03:05, which is UTC, or with an offset: 2026-12-17T15:03:05+01:00"
+    "{0:?} is not a valid time: expected a UTC time such as 2026-12-17 14:03:05, or a time with an offset such as \
+     2026-12-17T15:03:05+01:00"
 )]
 pub struct InvalidTime(String);
 

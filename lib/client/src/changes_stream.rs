@@ -369,9 +369,11 @@ impl<'a> Search<'a> {
             .servers
             .find_reader(&pool.config, None, &self.tried, self.deadline);
         found.await.map_err(|error| match self.first_error.take() {
-            Some(first_error) if first_error.server_code() == Some(ErrorCode::PARSE) => Error::Misuse(
-                "the servers are of an earlier release, which does not tell changes; update them",
-            ),
+            Some(first_error) if first_error.server_code() == Some(ErrorCode::PARSE) => {
+                Error::Misuse(
+                    "the servers run an earlier release without change data capture; upgrade them",
+                )
+            }
             Some(first_error) => first_error,
             None => error,
         })

@@ -349,7 +349,7 @@ fn is_transient(error: &Error) -> bool {
 fn refuse_transaction(call: &Call) -> Result<()> {
     match call.effect {
         Effect::Transaction => Err(Error::Misuse(
-            "a client's calls share no connection: use transaction() or session() for BEGIN, COMMIT and the like",
+            "a client's calls do not share a connection: use transaction() or session() for statements such as BEGIN and COMMIT",
         )),
         Effect::Read | Effect::Write | Effect::Script => Ok(()),
     }

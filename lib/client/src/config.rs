@@ -187,7 +187,7 @@ impl Builder {
     /// - [`Error::Denied`] if all servers reject the client.
     pub async fn connect(self) -> Result<Client> {
         if self.servers.is_empty() {
-            return Err(Error::Misuse("name at least one server to connect to"));
+            return Err(Error::Misuse("at least one server address is required"));
         }
         let config = self.config()?;
         Client::start(self.servers, self.database, config).await
@@ -201,7 +201,7 @@ impl Builder {
     /// [`connect`](Self::connect).
     pub async fn connect_stale(self, staleness: impl Into<Staleness>) -> Result<StaleClient> {
         if self.servers.is_empty() {
-            return Err(Error::Misuse("name at least one server to connect to"));
+            return Err(Error::Misuse("at least one server address is required"));
         }
         let config = self.config()?;
         StaleClient::start(self.servers, self.database, config, staleness.into()).await

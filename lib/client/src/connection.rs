@@ -430,7 +430,7 @@ impl Connection {
                 (Discard::Rollback, _) => break,
             }
         }
-        Err(self.lost(io::Error::other("an abandoned answer did not end")))
+        Err(self.lost(io::Error::other("an abandoned response did not end")))
     }
 
     /// Abandons the outstanding response without waiting.

@@ -202,7 +202,7 @@ impl Servers {
                     leader,
                     address,
                 }) => {
-                    results.answered(format!("{address} says that {leader} leads"));
+                    results.answered(format!("{address} reports {leader} as the leader"));
                     followers.push((connection, leader.clone()));
                     // Probe the named leader again: its first response may predate its election.
                     if asked.insert(format!("again {leader}")) {

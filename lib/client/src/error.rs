@@ -83,7 +83,7 @@ pub enum Error {
         message: String,
     },
     /// The server violated the protocol, and the connection was closed.
-    #[error("{address} broke the protocol: {source}")]
+    #[error("{address} violated the protocol: {source}")]
     Protocol {
         /// The server's address.
         address: String,
@@ -91,7 +91,7 @@ pub enum Error {
         source: WireError,
     },
     /// The response type is not valid for the request.
-    #[error("unexpected answer to {request}: {answer}")]
+    #[error("unexpected response to {request}: {answer}")]
     UnexpectedAnswer {
         /// The request's name.
         request: &'static str,
@@ -126,7 +126,7 @@ pub enum Error {
     #[error("the query returned no row")]
     NoRow,
     /// The session or transaction is unusable because its connection was lost earlier.
-    #[error("the session is closed: its connection was lost or given up earlier")]
+    #[error("the session is closed: its connection was lost or abandoned")]
     Closed,
     /// The call is not valid on this handle. The message describes the alternative.
     #[error("{0}")]

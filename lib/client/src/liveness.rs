@@ -142,7 +142,7 @@ impl Liveness {
             read = self.timeout.wait(GRACE, socket.read(received)).await;
         }
         let read = read.map_err(|Elapsed| {
-            let message = format!("no answer for {:.1?}", since.elapsed());
+            let message = format!("no response for {:.1?}", since.elapsed());
             io::Error::new(io::ErrorKind::TimedOut, message)
         })?;
         self.note_activity();

@@ -326,7 +326,7 @@ impl<'a> Search<'a> {
     async fn run(&mut self, call: &mut Call) -> Result<(PooledSession, Response)> {
         if call.effect != Effect::Read {
             return Err(Error::Misuse(
-                "a client whose reads may be stale only reads: use the client that it was made from for the rest",
+                "a client that allows stale reads is read-only: use the original client for other requests",
             ));
         }
         loop {

@@ -22,7 +22,7 @@ impl Statement {
     pub(crate) async fn new(client: Client, sql: Arc<str>) -> Result<Self> {
         if matches!(effect(&sql), Effect::Script | Effect::Transaction) {
             return Err(Error::Misuse(
-                "prepare takes one statement that neither begins nor ends a transaction",
+                "prepare requires a single statement that neither begins nor ends a transaction",
             ));
         }
         let deadline = client.deadline();

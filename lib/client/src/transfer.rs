@@ -110,7 +110,7 @@ impl Client {
         } = options;
         if !(512..=65536).contains(&page_size) || !page_size.is_power_of_two() {
             return Err(Error::Misuse(
-                "an SQLite page has 512 to 65536 bytes, a power of two",
+                "the page size must be a power of two from 512 to 65536",
             ));
         }
         let begin = Request::Import {
@@ -240,7 +240,7 @@ impl SingleUseSession {
                         return Ok(());
                     }
                     return Err(Error::Misuse(
-                        "the server is of an earlier release, which changes nothing in an import; update it",
+                        "the server runs an earlier release that cannot modify a database during import; upgrade it",
                     ));
                 }
                 other => return Err(unexpected(&request, &other)),

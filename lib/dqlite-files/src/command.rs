@@ -101,7 +101,7 @@ impl Frames {
         let place = reader.location();
         let page_bytes = reader.u16()?;
         if page_bytes < 512 || !page_bytes.is_power_of_two() {
-            let expected = format!("a page size, a power of two from 512 on, not {page_bytes}");
+            let expected = format!("a page size, a power of two of at least 512, not {page_bytes}");
             return Err(place.expected(expected));
         }
         reader.u16()?;

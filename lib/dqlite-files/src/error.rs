@@ -23,7 +23,7 @@ impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { path, offset, .. } = self;
         let unpacked = if self.unpacked {
-            " of what it unpacks to"
+            " of the decompressed data"
         } else {
             ""
         };

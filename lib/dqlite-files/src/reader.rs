@@ -144,7 +144,7 @@ impl<R: Read> Reader<R> {
     /// Returns the error for input that ends before `wanted` more bytes.
     pub fn too_short(&self, wanted: u64) -> Error {
         self.location()
-            .expected(format!("{wanted} more bytes, which are not there"))
+            .expected(format!("{wanted} more bytes before the end of the data"))
     }
 
     /// Converts an I/O or decompression error.
@@ -203,10 +203,10 @@ impl<R: Read> Reader<R> {
                 byte => bytes.push(byte),
             }
             if bytes.len() > MAX_TEXT_BYTES {
-                return Err(place.expected(format!("a text of at most {MAX_TEXT_BYTES} bytes")));
+                return Err(place.expected(format!("a string of at most {MAX_TEXT_BYTES} bytes")));
             }
         }
-        String::from_utf8(bytes).map_err(|_| place.expected("a text in UTF-8"))
+        String::from_utf8(bytes).map_err(|_| place.expected("a UTF-8 string"))
     }
 
     /// Reads a NUL-terminated string that is padded to a multiple of 8 bytes.

@@ -65,7 +65,7 @@ impl Header {
             field.map_or(0, |field| u32::from_be_bytes(*field))
         };
         if number(0) & !1 != MAGIC {
-            return Err(place.expected("the beginning of a write-ahead log of SQLite"));
+            return Err(place.expected("an SQLite write-ahead log header"));
         }
         let mut sum = Checksum::new(number(0) & 1 == 1);
         let (summed, stored) = header.split_at(24);
@@ -110,7 +110,7 @@ impl Header {
             let stored = reader.array::<8>()?;
             reader.fill(&mut page)?;
             if salts != self.salts {
-                return Err(place.expected("a page that belongs to this log, by its salts"));
+                return Err(place.expected("a page whose salts match this log"));
             }
             sum.add(&counted);
             if sum.add(&page) != stored {

@@ -26,7 +26,7 @@ pub enum Error {
         why: String,
     },
     /// The private key does not match the certificate.
-    #[error("the key in {} is not the one of the certificate in {}", key.display(), certificate.display())]
+    #[error("the key in {} does not match the certificate in {}", key.display(), certificate.display())]
     WrongKey {
         /// The certificate's file.
         certificate: PathBuf,
@@ -37,15 +37,15 @@ pub enum Error {
     #[error("not a certificate: {0}")]
     Certificate(#[from] x509_cert::der::Error),
     /// The PEM input is truncated or contains no certificate.
-    #[error("no certificate as PEM: {0}")]
+    #[error("not a PEM certificate: {0}")]
     Pem(String),
     /// A name is not valid as the subject of a certificate.
     #[error(
-        "{0:?} cannot be in a certificate: expected a DNS name, an IP address, or letters and digits with . - _ between them"
+        "{0:?} is not a valid certificate name: expected a DNS name, an IP address, or letters and digits separated by . - _"
     )]
     Name(String),
     /// A certificate cannot be issued.
-    #[error("cannot make a certificate: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Making(String),
     /// An error from rustls.
     #[error(transparent)]
@@ -64,13 +64,13 @@ pub fn explain(error: &io::Error) -> Option<String> {
             // The authorities of different clusters may have the same name, so an unknown issuer can appear as a bad
             // signature.
             CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                "its certificate is not among those that are trusted here, nor signed by one of them"
+                "its certificate is neither trusted nor signed by a trusted CA"
             }
             other => return Some(format!("its certificate is not accepted: {other}")),
         },
         rustls::Error::AlertReceived(alert) => match alert {
-            Alert::CertificateRequired => "it wants to see a certificate",
-            Alert::CertificateExpired => "it says that this side's certificate has expired",
+            Alert::CertificateRequired => "it requires a client certificate",
+            Alert::CertificateExpired => "it reports that this side's certificate has expired",
             Alert::CertificateRevoked => "it reports that this side's certificate is revoked",
             Alert::UnknownCA
             | Alert::BadCertificate
@@ -78,10 +78,10 @@ pub fn explain(error: &io::Error) -> Option<String> {
             | Alert::CertificateUnknown
             | Alert::AccessDenied
             | Alert::DecryptError => "it does not trust this side's certificate",
-            Alert::HandshakeFailure | Alert::ProtocolVersion => "it does not speak TLS 1.3",
-            other => return Some(format!("it has ended the connection: {other:?}")),
+            Alert::HandshakeFailure | Alert::ProtocolVersion => "it does not support TLS 1.3",
+            other => return Some(format!("it closed the connection: {other:?}")),
         },
-        rustls::Error::InvalidMessage(_) => "it does not speak TLS",
+        rustls::Error::InvalidMessage(_) => "it does not use TLS",
         other => return Some(other.to_string()),
     };
     Some(words.to_owned())

@@ -211,7 +211,7 @@ impl FileContents {
         };
         let own = chain.first().map(Details::of).transpose();
         let own = own.map_err(|error| content(error.to_string()))?;
-        let details = own.ok_or_else(|| content("no certificate in it".to_owned()))?;
+        let details = own.ok_or_else(|| content("no certificate found".to_owned()))?;
         if details.days_left(now) < 0 {
             return Err(content("the certificate has expired".to_owned()));
         }
@@ -283,7 +283,7 @@ fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>
     let found: Result<Vec<_>, pem::Error> = CertificateDer::pem_slice_iter(text).collect();
     let found = found.map_err(|error| content(format!("not PEM: {error}")))?;
     if found.is_empty() {
-        return Err(content("no certificate in it".to_owned()));
+        return Err(content("no certificate found".to_owned()));
     }
     Ok(found)
 }
@@ -309,7 +309,7 @@ fn certified(
         why,
     };
     let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| match error {
-        pem::Error::NoItemsFound => content("no private key in it".to_owned()),
+        pem::Error::NoItemsFound => content("no private key found".to_owned()),
         other => content(format!("not PEM: {other}")),
     })?;
     let key = provider()

@@ -84,18 +84,18 @@ impl Authority {
     pub fn from_pem(certificate: &str, key: &str) -> Result<Self, Error> {
         let certificate = Certificate::from_pem(certificate)?;
         let key = SigningKey::from_pkcs8_pem(key)
-            .map_err(|error| Error::Making(format!("the authority's key: {error}")))?;
+            .map_err(|error| Error::Making(format!("invalid CA key: {error}")))?;
         let public = SubjectPublicKeyInfo::from_key(key.verifying_key()).map_err(failed)?;
         let body = certificate.tbs_certificate();
         let constraints = body.get_extension::<BasicConstraints>()?;
         if !constraints.is_some_and(|(_, constraints)| constraints.ca) {
             return Err(Error::Making(
-                "its certificate is not an authority's".to_owned(),
+                "its certificate is not a CA certificate".to_owned(),
             ));
         }
         if body.subject_public_key_info() != &public {
             return Err(Error::Making(
-                "the authority's key is not the one of its certificate".to_owned(),
+                "the CA key does not match the CA certificate".to_owned(),
             ));
         }
         Ok(Self {

@@ -41,10 +41,10 @@ pub struct Key(VerifyingKey);
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum KeyError {
     /// The input is a private key, which only the issuer should have.
-    #[error("this is a private key: the cluster needs the public one (openssl pkey -pubout)")]
+    #[error("this is a private key: the cluster needs the public key (openssl pkey -pubout)")]
     Private,
     /// The input is not a usable Ed25519 public key.
-    #[error("this is no Ed25519 public key: neither PEM nor 32 bytes in URL-safe base64")]
+    #[error("not an Ed25519 public key: expected PEM or 32 bytes in URL-safe base64")]
     Other,
 }
 
@@ -119,16 +119,16 @@ impl Bearer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidToken {
     /// The token is not a JWT signed with Ed25519.
-    #[error("it is no token that this cluster knows")]
+    #[error("it is not recognized by this cluster")]
     Unknown,
     /// The signature matches none of the cluster's keys.
-    #[error("it is signed with none of the cluster's keys")]
+    #[error("it is not signed with any of the cluster's keys")]
     Unsigned,
     /// The token has expired.
     #[error("it has expired")]
     Expired,
     /// The token is not valid yet.
-    #[error("it does not hold yet")]
+    #[error("it is not valid yet")]
     Early,
 }
 

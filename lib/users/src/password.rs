@@ -30,7 +30,7 @@ pub enum Error {
     #[error("a password cannot be empty")]
     Empty,
     /// The password is longer than [`MAX_BYTES`].
-    #[error("a password has at most {MAX_BYTES} bytes")]
+    #[error("a password cannot be longer than {MAX_BYTES} bytes")]
     TooLong,
     /// Random number generation or memory allocation failed.
     #[error("the password cannot be hashed: {0}")]

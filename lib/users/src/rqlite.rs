@@ -49,7 +49,7 @@ impl fmt::Debug for ImportedUser {
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The file does not have the expected JSON format.
-    #[error("this is no file of rqlite's users: {0}")]
+    #[error("not an rqlite users file: {0}")]
     Format(#[from] serde_json::Error),
     /// A user has no name.
     #[error("a user has no name")]
@@ -98,11 +98,12 @@ impl Entry {
             let (gives, note) = match permission.as_str() {
                 "all" => (Level::Admin, None),
                 "execute" | "load" if has("query") || has("all") => (Level::Write, None),
-                "execute" | "load" => (Level::Write, Some("who writes may read as well")),
+                "execute" | "load" => (Level::Write, Some("write access includes read access")),
                 "query" | "backup" => (Level::Read, None),
-                "status" | "ui" if is_everybody => {
-                    (Level::None, Some("only users see how the cluster is"))
-                }
+                "status" | "ui" if is_everybody => (
+                    Level::None,
+                    Some("cluster status requires an authenticated user"),
+                ),
                 "status" | "ready" | "ui" => (Level::None, None),
                 "join" | "join-read-only" | "join-read-replica" | "remove" | "snapshot"
                 | "leader-ops"
@@ -111,8 +112,8 @@ impl Entry {
                     (Level::None, None)
                 }
                 "join" | "join-read-only" | "join-read-replica" | "remove" | "snapshot"
-                | "leader-ops" => (Level::None, Some("only who administers the cluster may")),
-                _ => (Level::None, Some("there is no such right")),
+                | "leader-ops" => (Level::None, Some("requires a cluster administrator")),
+                _ => (Level::None, Some("unknown permission")),
             };
             level = level.max(gives);
             notes.extend(note.map(|note| format!("{permission}: {note}")));

@@ -14,7 +14,7 @@ pub enum WireError {
     #[error("unknown protocol version {0:#018x} (is this a dqlite client?)")]
     UnknownVersion(u64),
     /// A header announces a body larger than the caller allows.
-    #[error("a message of {len_bytes} bytes is too large: {limit_bytes} bytes are allowed")]
+    #[error("a message of {len_bytes} bytes is too large: the limit is {limit_bytes} bytes")]
     BodyTooLarge {
         /// The announced length in bytes.
         len_bytes: u64,
@@ -22,7 +22,7 @@ pub enum WireError {
         limit_bytes: u64,
     },
     /// The body's length does not match its header.
-    #[error("a body of {found_bytes} bytes came with a header that says {expected_bytes}")]
+    #[error("the message body has {found_bytes} bytes, but its header declares {expected_bytes}")]
     BodyLength {
         /// The length in bytes according to the header.
         expected_bytes: u64,
@@ -50,10 +50,10 @@ pub enum WireError {
     #[error("the message ends inside {0}")]
     Truncated(&'static str),
     /// A string has no terminating NUL inside the body.
-    #[error("a text is not NUL-terminated")]
+    #[error("a string is not NUL-terminated")]
     UnterminatedText,
     /// A string is not valid UTF-8.
-    #[error("a text is not UTF-8")]
+    #[error("a string is not UTF-8")]
     InvalidUtf8,
     /// A count is larger than what the rest of the body can hold.
     #[error("a count of {count} {what} does not fit the message")]
@@ -70,13 +70,13 @@ pub enum WireError {
     #[error("unknown role {0}")]
     UnknownRole(u64),
     /// A change feed message is malformed.
-    #[error("a message about changes cannot be read")]
+    #[error("malformed change feed message")]
     Changes,
     /// A batch of rows lacks its end word.
-    #[error("a batch of rows has no end word")]
+    #[error("a batch of rows has no end marker")]
     MissingEndWord,
     /// A string to encode contains a NUL, which the protocol cannot represent.
-    #[error("a text with a NUL character cannot be sent; send it as a blob")]
+    #[error("a string with a NUL character cannot be sent; send it as a blob")]
     NulInText,
     /// A row does not have one value per column.
     #[error("a row of {found} values in a result of {expected} columns")]

@@ -311,7 +311,7 @@ mod tests {
                 }
                 Err(error) => {
                     assert!(!is_optional, "{error}");
-                    assert_eq!(error.to_string(), "it does not speak TLS");
+                    assert_eq!(error.to_string(), "it does not use TLS");
                     old.abort();
                 }
             }

@@ -278,7 +278,7 @@ pub(super) fn read(
 ) -> Result<i64, Error> {
     let node = version.node(location.page)?;
     let cell = node.row(location.cell.into());
-    let cell = cell.ok_or_else(|| unsound(location.page, "a row goes past its page"))?;
+    let cell = cell.ok_or_else(|| unsound(location.page, "a row extends past its page"))?;
     gather(version, &node, &cell, record)?;
     Ok(cell.row_id)
 }
@@ -319,7 +319,7 @@ impl<'c, 's> Cursor<'c, 's> {
                 && usize::from(self.next) < node.len()
             {
                 let row = node.row(self.next.into());
-                let row = row.ok_or_else(|| unsound(self.page, "a row goes past its page"))?;
+                let row = row.ok_or_else(|| unsound(self.page, "a row extends past its page"))?;
                 let location = RowLocation {
                     page: self.page,
                     cell: self.next,

@@ -48,7 +48,7 @@ impl Schema {
             let node = version.node(leaf)?;
             for cell in 0..node.len() {
                 let cell = node.row(cell);
-                let cell = cell.ok_or_else(|| unsound(leaf, "a row goes past its page"))?;
+                let cell = cell.ok_or_else(|| unsound(leaf, "a row extends past its page"))?;
                 bytes += cell.total;
                 if bytes > MAX_BYTES {
                     return Err(Error::TooLarge {

@@ -51,7 +51,7 @@ impl<'t> Version<'t> {
         let first = version.bytes(1)?;
         let header = RawHeader::new(&first);
         if !header.has_magic() {
-            return Err(unsound(1, "it does not begin as a database"));
+            return Err(unsound(1, "it has no SQLite header"));
         }
         version.reserved = header.reserved_bytes().into();
         version.schema = match schema {
@@ -76,7 +76,10 @@ impl<'t> Version<'t> {
 
     fn bytes(&self, page: u32) -> Result<Arc<[u8]>, Error> {
         if !self.has(page) {
-            return Err(unsound(page, "it is used, and not in the database"));
+            return Err(unsound(
+                page,
+                "it is referenced but lies outside the database",
+            ));
         }
         let read = self.state.page(page);
         read.map_err(|error| Error::io("read", "a page of a transaction".as_ref(), error))
@@ -100,7 +103,7 @@ impl<'t> Version<'t> {
             let next = node.child_for(row_id);
             at = next.ok_or_else(|| unsound(at, "a child lies outside of the page"))?;
         }
-        Err(unsound(root, "the tree is deeper than any"))
+        Err(unsound(root, "the b-tree is too deep"))
     }
 
     pub(super) fn has_row_ids(&self, root: u32) -> Result<bool, Error> {
@@ -141,7 +144,10 @@ impl<'t> Version<'t> {
                 }
                 PageKind::Index | PageKind::Other if page == root => {}
                 PageKind::Index | PageKind::Other => {
-                    return Err(unsound(page, "it belongs to no table, and is said to"));
+                    return Err(unsound(
+                        page,
+                        "it is referenced as a table page but is not one",
+                    ));
                 }
             }
         }

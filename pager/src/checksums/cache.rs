@@ -79,7 +79,7 @@ impl ChecksumFile {
         if let Header::Good(other) = found
             && other != page_size
         {
-            return Err(Error::damaged(&path, "it is of pages of another size"));
+            return Err(Error::damaged(&path, "it has a different page size"));
         }
         if !matches!(found, Header::Good(_)) {
             file.write_at(0, &header(page_size)).map_err(failed)?;
@@ -183,8 +183,7 @@ impl ChecksumFile {
                     break;
                 }
                 let block = self.blocks.get(number).ok_or_else(|| {
-                    let lost =
-                        io::Error::other("sums that have changed are not in memory any more");
+                    let lost = io::Error::other("modified checksums are no longer in memory");
                     self.named("write", &lost)
                 })?;
                 run.extend_from_slice(&block.encode(self.identity(*number)));

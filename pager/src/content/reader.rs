@@ -163,7 +163,7 @@ impl Tree<'_> {
             return Err(content.unsound(page, "it belongs to another kind of tree"));
         }
         if self.path.len() >= MAX_DEPTH as usize {
-            return Err(content.unsound(page, "the tree is deeper than any"));
+            return Err(content.unsound(page, "the b-tree is too deep"));
         }
         self.path.push(Visit {
             page,
@@ -178,7 +178,7 @@ impl Tree<'_> {
     fn read(&mut self, page: u32, bytes: &mut Vec<u8>) -> Result<(), Error> {
         let content = self.content;
         if page == 0 || page > content.pages {
-            return Err(content.unsound(page, "it is used, and not in the database"));
+            return Err(content.unsound(page, "it is referenced but lies outside the database"));
         }
         self.read += 1;
         content.read.fetch_add(1, Ordering::Relaxed);

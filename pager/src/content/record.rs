@@ -34,7 +34,7 @@ pub fn values(record: &[u8]) -> Result<Vec<Value<'_>>, &'static str> {
     })?;
     match missing {
         false => Ok(values),
-        true => Err("a value goes past its record"),
+        true => Err("a value extends past its record"),
     }
 }
 

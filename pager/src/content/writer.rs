@@ -46,7 +46,7 @@ impl<W: Write + Seek> Builder<W> {
     pub fn new(out: W, page_size: u32) -> Result<Self, Error> {
         if !is_page_size(page_size) {
             return Err(Error::Refused {
-                reason: "there is no such page size",
+                reason: "invalid page size",
             });
         }
         let mut builder = Self {
@@ -128,7 +128,7 @@ impl<W: Write + Seek> Builder<W> {
         }
         let page = self.next;
         self.next = page.checked_add(1).ok_or(Error::Refused {
-            reason: "no database has more than 4294967294 pages",
+            reason: "a database cannot have more than 4294967294 pages",
         })?;
         Ok(page)
     }
@@ -508,6 +508,6 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
 
 fn wrong_length() -> Error {
     Error::Refused {
-        reason: "a record has another length than was said",
+        reason: "a record's length differs from its declared length",
     }
 }

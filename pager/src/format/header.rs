@@ -260,11 +260,11 @@ impl Header {
 
 fn parse(raw: RawHeader<'_>) -> Result<Header, String> {
     if !raw.has_magic() {
-        return Err("it does not begin as one".to_owned());
+        return Err("it has no SQLite header".to_owned());
     }
     let page_size = raw.page_size();
     if !is_page_size(page_size) {
-        return Err(format!("there is no page size of {page_size}"));
+        return Err(format!("invalid page size {page_size}"));
     }
     for version in [raw.write_version(), raw.read_version()] {
         if !(1..=2).contains(&version) {
@@ -273,7 +273,7 @@ fn parse(raw: RawHeader<'_>) -> Result<Header, String> {
     }
     if page_size - u32::from(raw.reserved_bytes()) < MIN_USABLE_BYTES {
         return Err(format!(
-            "{} reserved bytes leave too little of a page",
+            "{} reserved bytes leave too little usable space in a page",
             raw.reserved_bytes()
         ));
     }
@@ -308,6 +308,6 @@ fn parse(raw: RawHeader<'_>) -> Result<Header, String> {
         // A database that was never written to has encoding 0.
         0 if header.schema_format == 0 => Ok(header),
         1..=3 => Ok(header),
-        other => Err(format!("there is no text encoding {other}")),
+        other => Err(format!("unknown text encoding {other}")),
     }
 }

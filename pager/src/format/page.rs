@@ -109,7 +109,7 @@ fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
         Some(page_type::TABLE_INTERIOR) => (TreeKind::Table, false),
         Some(page_type::INDEX_LEAF) => (TreeKind::Index, true),
         Some(page_type::TABLE_LEAF) => (TreeKind::Table, true),
-        Some(other) => return Err(format!("there is no b-tree page of type {other}")),
+        Some(other) => return Err(format!("invalid b-tree page type {other}")),
         None => return Err(truncated()),
     };
     let field = |at: usize| {
@@ -130,7 +130,9 @@ fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
     };
     let pointers = header + if is_leaf { 8 } else { 12 };
     if content < pointers + 2 * count || content > bytes.len() {
-        return Err(format!("{count} cells cannot lie behind byte {content}"));
+        return Err(format!(
+            "{count} cells do not fit a content area that starts at byte {content}"
+        ));
     }
     let mut cells = Vec::with_capacity(count);
     for number in 0..count {
@@ -139,13 +141,13 @@ fn parse(bytes: &[u8], header: usize) -> Result<TreePage, String> {
             return Err(format!("cell {number} begins before the page's content"));
         }
         let cell = parse_cell(bytes, at, kind, is_leaf)
-            .ok_or_else(|| format!("cell {number} goes past the end of the page"))?;
+            .ok_or_else(|| format!("cell {number} extends past the end of the page"))?;
         if cell
             .payload
             .as_ref()
             .is_some_and(|payload| payload.total > MAX_PAYLOAD_BYTES)
         {
-            return Err(format!("cell {number} is larger than any row"));
+            return Err(format!("cell {number} exceeds the maximum row size"));
         }
         cells.push(cell);
     }
@@ -250,7 +252,7 @@ fn check_ranges(
     let mut between = 0;
     for range in ranges {
         if range.start < end {
-            return Err(format!("byte {} has two uses", range.start));
+            return Err(format!("byte {} is used twice", range.start));
         }
         between += range.start - end;
         end = range.end;
@@ -258,7 +260,7 @@ fn check_ranges(
     between += usable - end;
     if between != usize::from(fragments) {
         return Err(format!(
-            "{between} bytes between cells are used by nothing, said to be {fragments}"
+            "{between} bytes between cells are unused, but the header declares {fragments}"
         ));
     }
     Ok(())

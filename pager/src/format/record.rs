@@ -28,9 +28,9 @@ pub(crate) fn header_bytes(bytes: &[u8], total: u64) -> Result<usize, &'static s
         return Err("the record is shorter than its header");
     }
     if header > MAX_HEADER_BYTES {
-        return Err("the record has more columns than any");
+        return Err("the record has too many columns");
     }
-    usize::try_from(header).map_err(|_| "the record has more columns than any")
+    usize::try_from(header).map_err(|_| "the record has too many columns")
 }
 
 /// Calls `column` with the index, serial type and byte range of each value, and checks that the values fill the record
@@ -46,11 +46,12 @@ pub(crate) fn columns(
     let mut begin = header;
     let mut number = 0;
     while at < types.len() {
-        let (serial_type, end) = varint(types, at).ok_or("a type goes past the record's header")?;
-        let len = value_bytes(serial_type).ok_or("a value has a type that does not exist")?;
+        let (serial_type, end) =
+            varint(types, at).ok_or("a serial type extends past the record's header")?;
+        let len = value_bytes(serial_type).ok_or("a value has an invalid serial type")?;
         let end_of_value = begin
             .checked_add(len)
-            .ok_or("a value goes past its record")?;
+            .ok_or("a value extends past its record")?;
         column(number, serial_type, begin..end_of_value);
         (at, begin, number) = (end, end_of_value, number + 1);
     }

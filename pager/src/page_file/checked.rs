@@ -59,7 +59,7 @@ impl Checked {
     ) -> Result<(Arc<dyn BackendFile>, Checked, bool), Error> {
         if !is_page_size(page_size) {
             return Err(Error::Refused {
-                reason: "SQLite has no such page size",
+                reason: "invalid SQLite page size",
             });
         }
         let checksums_name = format!("{name}{CHECKSUMS_SUFFIX}");
@@ -125,7 +125,7 @@ impl Checked {
         let last = u32::try_from(last).map_err(|_| {
             io::Error::new(
                 io::ErrorKind::InvalidInput,
-                "past the last page that SQLite can count",
+                "the page number exceeds SQLite's maximum",
             )
         })?;
         let first = u32::try_from(pos / page_size + 1).unwrap_or(last);
@@ -276,7 +276,7 @@ impl Checked {
                 adopted: false,
             });
             file.latch(
-                "note the sum of a page of",
+                "record a page checksum for",
                 self.change(|checksums| checksums.set(page_no, entry)),
             )?;
             self.corrupt_pages.lock().remove(&page_no);
@@ -307,7 +307,7 @@ impl Checked {
     fn forget_after(&self, file: &PageFile, pages: u32) -> io::Result<()> {
         file.check()?;
         file.latch(
-            "forget sums of",
+            "discard checksums of",
             self.change(|checksums| checksums.cut(pages)),
         )?;
         self.corrupt_pages
@@ -348,7 +348,7 @@ impl PageFile {
 
     fn checked(&self) -> Result<&Checked, Error> {
         self.checked.as_ref().ok_or(Error::Refused {
-            reason: "the file was opened without sums",
+            reason: "the file was opened without checksums",
         })
     }
 
@@ -366,7 +366,7 @@ impl PageFile {
     pub(crate) fn known_pages(&self) -> Result<u32, Error> {
         self.checked()?
             .change(ChecksumFile::known_pages)
-            .map_err(|e| self.wrap_error("read the sums of", e))
+            .map_err(|e| self.wrap_error("read the checksums of", e))
     }
 
     /// Reads a page of a checked file, with its checksum and log index.
@@ -400,7 +400,7 @@ impl PageFile {
     pub fn page_checksum(&self, page_no: u32) -> Result<Option<PageChecksum>, Error> {
         self.checked()?
             .lookup(page_no)
-            .map_err(|e| self.wrap_error("read the sums of", e))
+            .map_err(|e| self.wrap_error("read the checksums of", e))
     }
 
     /// Returns the pages that reads found corrupt since the file was opened, except those that were rewritten since.
@@ -435,7 +435,7 @@ impl PageFile {
             adopted: true,
         };
         let noted = checked.change(|checksums| checksums.set(page_no, Some(entry)));
-        self.latch("note the sum of a page of", noted)
+        self.latch("record a page checksum for", noted)
             .map_err(|e| self.wrap_error("adopt a page of", e))?;
         Ok(true)
     }
@@ -456,7 +456,7 @@ impl PageFile {
         let writing = checked.writing.lock();
         let Some(known) = self.page_checksum(page_no)? else {
             return Err(Error::Refused {
-                reason: "nothing is known of the page",
+                reason: "the page has no recorded checksum",
             });
         };
         let is_it = |known: PageChecksum| {

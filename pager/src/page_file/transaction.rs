@@ -64,7 +64,7 @@ pub fn write_outcome<'a>(
         )
     };
     if !is_page_size(page_size) {
-        return Err(refuse("no page size of SQLite"));
+        return Err(refuse("invalid SQLite page size"));
     }
     if file.page_size().is_some_and(|own| own != page_size) {
         return Err(refuse("not the page size of this file"));

@@ -57,13 +57,12 @@ impl StreamHeader {
     /// Decodes a header, and advances `reader` past it on success.
     pub(super) fn decode(reader: &mut Reader<'_>) -> Result<StreamHeader, Error> {
         let refuse = |reason| Error::Stream { offset: 0, reason };
-        let cut_off = || refuse("the head is cut off");
+        let cut_off = || refuse("the header is truncated");
         let mut fields = *reader;
         if fields.len() < PREFIX_BYTES {
             return Err(cut_off());
         }
-        let version =
-            bytes::version(&mut fields, MAGIC).ok_or_else(|| refuse("this is no snapshot"))?;
+        let version = bytes::version(&mut fields, MAGIC).ok_or_else(|| refuse("not a snapshot"))?;
         if version > STREAM_VERSION {
             return Err(Error::NewerFormat {
                 path: "snapshot stream".to_owned(),
@@ -72,7 +71,7 @@ impl StreamHeader {
             });
         }
         if version < BARE_VERSION {
-            return Err(refuse("there is no such version"));
+            return Err(refuse("invalid format version"));
         }
         let record = reader
             .take(StreamHeader::bytes(version))
@@ -90,10 +89,10 @@ impl StreamHeader {
         let checksum = fields.u32().ok_or_else(cut_off)?;
         let covered = record.split_at_checked(record.len().saturating_sub(CHECKSUM_BYTES));
         if covered.is_none_or(|(covered, _)| crc32fast::hash(covered) != checksum) {
-            return Err(refuse("the checksum of the head is wrong"));
+            return Err(refuse("the header checksum is wrong"));
         }
         if !is_page_size(header.page_size) {
-            return Err(refuse("SQLite has no such page size"));
+            return Err(refuse("invalid SQLite page size"));
         }
         if header.databases > MAX_DATABASES {
             return Err(refuse("there are too many databases"));
@@ -143,7 +142,7 @@ impl Database {
         version: u32,
         base: u64,
     ) -> Result<Database, &'static str> {
-        let cut_off = "the record of a database is cut off";
+        let cut_off = "a database record is truncated";
         let name_len = usize::from(reader.u16().ok_or(cut_off)?);
         if name_len > naming::MAX_ESCAPED_BYTES {
             return Err("the name of a database is too long");
@@ -155,10 +154,10 @@ impl Database {
             _ => reader.u32().ok_or(cut_off)?,
         };
         if records > pages || (base == 0 && records != pages) {
-            return Err("not as many pages come as the database has");
+            return Err("the page count does not match the database size");
         }
-        let name = std::str::from_utf8(name).map_err(|_| "the name of a database is no UTF-8")?;
-        naming::file_name(name).map_err(|_| "a database has a name that none can have")?;
+        let name = std::str::from_utf8(name).map_err(|_| "a database name is not UTF-8")?;
+        naming::file_name(name).map_err(|_| "a database name is invalid")?;
         Ok(Database {
             name: name.to_owned(),
             pages,
@@ -187,10 +186,10 @@ impl Database {
             Database::decode_fields(&mut fields, header.version, header.base).map_err(refuse)?;
         let covered = reader
             .take(reader.len() - fields.len())
-            .ok_or_else(|| refuse("the record of a database is cut off"))?;
+            .ok_or_else(|| refuse("a database record is truncated"))?;
         let found = reader
             .u32()
-            .ok_or_else(|| refuse("the record of a database is cut off"))?;
+            .ok_or_else(|| refuse("a database record is truncated"))?;
         if found != checksum(&[&ordinal.to_le_bytes(), covered]) {
             return Err(refuse("the checksum of a database's record is wrong"));
         }
@@ -226,7 +225,7 @@ impl<'a> PageRecord<'a> {
         ordinal: u32,
         next: u32,
     ) -> Result<PageRecord<'a>, &'static str> {
-        let cut_off = "the record of a page is cut off";
+        let cut_off = "a page record is truncated";
         let mut page_no = next;
         let mut index = UNKNOWN_INDEX;
         if version != BARE_VERSION {

@@ -72,7 +72,7 @@ impl Complete {
 
     fn encode(&self) -> Result<Vec<u8>, Error> {
         let too_large = || Error::TooLarge {
-            what: "meta data of a snapshot in bytes",
+            what: "snapshot metadata size in bytes",
             len: self.meta.len() as u64,
             max: MAX_META_BYTES as u64,
         };
@@ -99,10 +99,10 @@ impl Complete {
 
     fn decode(path: &Path, bytes: &[u8]) -> Result<Complete, Error> {
         let damaged = |reason| Error::damaged(path, reason);
-        let cut_off = || Error::damaged(path, "it is cut off");
+        let cut_off = || Error::damaged(path, "it is truncated");
         let mut reader = Reader::new(bytes);
         let version = bytes::version(&mut reader, MAGIC)
-            .ok_or_else(|| damaged("its first bytes are not those of such a file"))?;
+            .ok_or_else(|| damaged("its magic number is wrong"))?;
         if version > VERSION {
             let path = path.display().to_string();
             return Err(Error::NewerFormat {
@@ -131,7 +131,7 @@ impl Complete {
         let meta = reader.take(meta_len as usize).ok_or_else(cut_off)?.to_vec();
         let count = reader.u32().ok_or_else(cut_off)?;
         if !is_page_size(page_size) || count > MAX_DATABASES {
-            return Err(damaged("the numbers in it make no sense"));
+            return Err(damaged("its fields are inconsistent"));
         }
         let mut databases = Vec::new();
         for _ in 0..count {
@@ -140,7 +140,7 @@ impl Complete {
             databases.push(database);
         }
         if !reader.is_empty() {
-            return Err(damaged("bytes follow its end"));
+            return Err(damaged("it has trailing bytes"));
         }
         Ok(Complete {
             has_checksums: version > BARE_VERSION,
@@ -301,7 +301,10 @@ impl PendingInstall {
                 Some(len) => {
                     if len != u64::from(database.pages) * u64::from(self.complete.page_size) {
                         let path = self.directory.path_of(&file);
-                        return Err(Error::damaged(&path, "its length is not what was written"));
+                        return Err(Error::damaged(
+                            &path,
+                            "its length differs from the length written",
+                        ));
                     }
                     moves.push(file.clone());
                 }

@@ -165,7 +165,7 @@ impl SnapshotSink {
         let Some(header) = self.header else {
             let header = StreamHeader::decode(reader)?;
             if header.base > self.own_base {
-                return refuse("it is of changes since an index that this node does not have");
+                return refuse("it is incremental from an index that this node does not have");
             }
             if header.databases == 0 {
                 check_total(&[], header, offset)?;
@@ -181,12 +181,12 @@ impl SnapshotSink {
             return result;
         }
         if self.databases.len() == header.databases as usize {
-            return refuse("bytes follow the end");
+            return refuse("unexpected trailing bytes");
         }
         let ordinal = u32::try_from(self.databases.len()).unwrap_or(u32::MAX);
         let database = Database::decode(reader, &header, ordinal, offset)?;
         if self.names.contains(&database.name) {
-            return refuse("two databases have one name");
+            return refuse("two databases have the same name");
         }
         let name = database.name.clone();
         self.databases.push(database);
@@ -285,7 +285,7 @@ fn check_total(databases: &[Database], header: StreamHeader, offset: u64) -> Res
     }
     Err(Error::Stream {
         offset,
-        reason: "its length is not that of the databases in it",
+        reason: "its length does not match its databases",
     })
 }
 

@@ -142,7 +142,7 @@ impl SnapshotSource {
     fn freeze(base: u64, page_size: u32, parts: Vec<Selected>) -> Result<SnapshotSource, Error> {
         if !is_page_size(page_size) {
             return Err(Error::Refused {
-                reason: "SQLite has no such page size",
+                reason: "invalid SQLite page size",
             });
         }
         let too_many = || Error::TooLarge {
@@ -159,7 +159,7 @@ impl SnapshotSource {
             naming::file_name(name)?;
             if !names.insert(name.as_str()) {
                 return Err(Error::Refused {
-                    reason: "two databases of a snapshot have one name",
+                    reason: "two databases of a snapshot have the same name",
                 });
             }
         }
@@ -188,7 +188,7 @@ impl SnapshotSource {
         }
         let list: Vec<_> = databases.iter().map(|part| part.database.clone()).collect();
         let total = total_bytes(&list, STREAM_VERSION, page_size).ok_or(Error::Refused {
-            reason: "the snapshot is longer than can be counted",
+            reason: "the snapshot length overflows",
         })?;
         let header = StreamHeader {
             version: STREAM_VERSION,
@@ -381,7 +381,7 @@ fn changed_pages(
 ) -> Result<(u32, Vec<RangeInclusive<u32>>), Error> {
     if file.page_size() != Some(page_size) {
         return Err(Error::Refused {
-            reason: "a database of the snapshot has no sums, or pages of another size",
+            reason: "a database of the snapshot has no checksums or a different page size",
         });
     }
     let pages = file.pages()?;

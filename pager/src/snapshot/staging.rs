@@ -207,7 +207,7 @@ impl Incoming {
                 };
                 checksums
                     .set(record.page_no, Some(known))
-                    .map_err(|e| Error::io("write the sums of", &self.path, e))?;
+                    .map_err(|e| Error::io("write the checksums of", &self.path, e))?;
             }
             None => record.encode(0, run),
         }
@@ -279,7 +279,7 @@ impl ChangedPages<'_> {
         };
         let len = changed.file.len().map_err(|e| changed.failed(e))?;
         if len != position(database.records, page_size) {
-            return Err(changed.damaged("its length is not what was written"));
+            return Err(changed.damaged("its length differs from the length written"));
         }
         let mut prefix = [0; PREFIX_BYTES];
         changed
@@ -295,7 +295,7 @@ impl ChangedPages<'_> {
                     supported: VERSION,
                 });
             }
-            _ => return Err(changed.damaged("its first bytes are not those of such a file")),
+            _ => return Err(changed.damaged("its magic number is wrong")),
         }
         Ok(changed)
     }

@@ -69,7 +69,7 @@ impl Writeback {
         match self.running.take().map(JoinHandle::join) {
             None => Ok(()),
             Some(Ok(result)) => result,
-            Some(Err(_)) => Err(io::Error::other("the thread that syncs has panicked")),
+            Some(Err(_)) => Err(io::Error::other("the sync thread panicked")),
         }
     }
 }

@@ -11,7 +11,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
     let mut bytes = Vec::new();
     while trunk != 0 && !usage.is_full() {
         // A cycle ends here, because a page can be claimed only once.
-        if !usage.claim(trunk, from, "of the free list") {
+        if !usage.claim(trunk, from, "part of the free list") {
             return Ok(());
         }
         usage.free_pages += 1;
@@ -39,7 +39,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
         let (found, said) = (usage.free_pages, usage.header.freelist_pages);
         usage.problem(
             1,
-            format!("the free list has {found} pages, the header says {said}"),
+            format!("the free list has {found} pages, but the header declares {said}"),
         );
     }
     Ok(())

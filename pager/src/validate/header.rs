@@ -26,18 +26,18 @@ pub(crate) fn read_any(source: &Opened<'_>) -> Result<(Header, u32), Error> {
     let header = Header::parse(&bytes).map_err(|reason| source.refuse(reason))?;
     if len % u64::from(header.page_size) != 0 {
         return Err(source.refuse(format!(
-            "its {len} bytes are no multiple of the page size, {}",
+            "its {len} bytes are not a multiple of the page size, {}",
             header.page_size
         )));
     }
     let in_file = u32::try_from(len / u64::from(header.page_size))
-        .map_err(|_| source.refuse("it has more pages than SQLite can count"))?;
+        .map_err(|_| source.refuse("it exceeds SQLite's maximum page count"))?;
     let Some(pages) = RawHeader::new(&bytes).valid_database_pages() else {
         return Ok((header, in_file));
     };
     if pages > in_file {
         return Err(source.refuse(format!(
-            "its header speaks of {pages} pages, the file has {in_file}"
+            "its header declares {pages} pages, but the file has {in_file}"
         )));
     }
     Ok((header, pages))

@@ -71,7 +71,7 @@ impl<'a> PageUsage<'a> {
         let reason = if page == 0 || page > self.pages {
             "is not in the database"
         } else if u64::from(page) == self.lock_byte_page() {
-            "is the one that is kept for locks"
+            "is the lock-byte page"
         } else {
             let word = self.used.get_mut(page as usize / 64);
             let bit = 1 << (page % 64);
@@ -80,10 +80,10 @@ impl<'a> PageUsage<'a> {
                     *word |= bit;
                     return true;
                 }
-                _ => "has another use",
+                _ => "is already in use",
             }
         };
-        self.problem(from, format!("page {page}, said to be {role}, {reason}"));
+        self.problem(from, format!("page {page}, referenced as {role}, {reason}"));
         false
     }
 

@@ -43,7 +43,7 @@ pub(super) fn claim(usage: &mut PageUsage<'_>) {
     }
     let (page_size, usable) = (usage.header.page_size, usage.header.usable_bytes());
     for page in pointer_map_pages(page_size, usable, usage.pages) {
-        usage.claim(page, 1, "of the pointer map");
+        usage.claim(page, 1, "part of the pointer map");
     }
 }
 
@@ -61,7 +61,7 @@ pub(super) fn expect(usage: &mut PageUsage<'_>, page: u32, pointer: Pointer) -> 
         map += 1;
     }
     let Some(position) = page.checked_sub(map + 1) else {
-        usage.problem(page, "it is where the pointer map ought to be");
+        usage.problem(page, "it occupies the position of a pointer map page");
         return Ok(());
     };
     let mut entry = [0; POINTER_MAP_ENTRY_BYTES as usize];
@@ -78,7 +78,7 @@ pub(super) fn expect(usage: &mut PageUsage<'_>, page: u32, pointer: Pointer) -> 
         let (kind, parent) = found;
         usage.problem(
             map,
-            format!("the pointer map says type {kind} below {parent} of page {page}, which is {pointer:?}"),
+            format!("the pointer map has type {kind} and parent {parent} for page {page}, expected {pointer:?}"),
         );
     }
     Ok(())

@@ -69,7 +69,7 @@ pub(super) fn walk(usage: &mut PageUsage<'_>) -> Result<(), Error> {
         let said = usage.header.largest_root_page;
         usage.problem(
             1,
-            format!("the largest root page is {largest}, the header says {said}"),
+            format!("the largest root page is {largest}, but the header declares {said}"),
         );
     }
     for root in roots {
@@ -147,12 +147,12 @@ fn read(row: &[u8], total: u64) -> Result<Entry<'_>, &'static str> {
     let (Some((_, kind)), Some((_, name)), Some((_, table)), Some((root_type, root))) =
         (kind, name, table, root)
     else {
-        return Err("a row of the schema has names without end");
+        return Err("a row of the schema has a name that is too long");
     };
     let root = match (root_type, record::integer(root_type, root)) {
         (0, _) => 0,
         (_, Some(root)) => root,
-        (_, None) => return Err("a row of the schema has a root page that is no number"),
+        (_, None) => return Err("a row of the schema has a root page that is not a number"),
     };
     Ok(Entry {
         kind,

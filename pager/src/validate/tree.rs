@@ -122,9 +122,9 @@ fn misplaced(page: &TreePage, visit: &PendingPage, kind: TreeKind) -> Option<Str
     }
     // Only a root may be empty. Only page 1, which has less space, may be an interior page without cells.
     if page.cells.is_empty() && (visit.depth > 1 || (!page.is_leaf && visit.page != 1)) {
-        return Some("a page within a tree has no cells".to_owned());
+        return Some("a non-root page has no cells".to_owned());
     }
-    (visit.depth > MAX_DEPTH).then(|| "the tree is deeper than any".to_owned())
+    (visit.depth > MAX_DEPTH).then(|| "the b-tree is too deep".to_owned())
 }
 
 /// Claims a child and adds it to the pending pages.
@@ -136,7 +136,7 @@ fn descend(
     above: Option<i64>,
     at_most: Option<i64>,
 ) -> Result<(), Error> {
-    if usage.claim(child, visit.page, "of a b-tree") {
+    if usage.claim(child, visit.page, "part of a b-tree") {
         usage.expect_pointer(child, Pointer::Tree(visit.page))?;
         pending.push(PendingPage {
             page: child,
@@ -171,7 +171,7 @@ fn overflow(usage: &mut PageUsage<'_>, page: u32, payload: &Payload) -> Result<b
         }
     }
     if next != 0 {
-        usage.problem(from, "an overflow chain goes on behind its content");
+        usage.problem(from, "an overflow chain continues past its content");
     }
     Ok(next == 0)
 }

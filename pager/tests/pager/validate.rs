@@ -51,35 +51,38 @@ fn unusable_headers_are_refused() {
     let cases: [(Spoil, &str); 19] = [
         (|b| b.clear(), "empty"),
         (|b| b.truncate(99), "shorter than a header"),
-        (|b| b[3] = b'x', "does not begin as one"),
+        (|b| b[3] = b'x', "has no SQLite header"),
         (
             |b| b[16..18].copy_from_slice(&[3, 0]),
-            "no page size of 768",
+            "invalid page size 768",
         ),
         (
             |b| b[16..18].copy_from_slice(&[1, 0]),
-            "no page size of 256",
+            "invalid page size 256",
         ),
-        (|b| b[16..18].copy_from_slice(&[0, 0]), "no page size of 0"),
+        (
+            |b| b[16..18].copy_from_slice(&[0, 0]),
+            "invalid page size 0",
+        ),
         (
             |b| b[16..18].copy_from_slice(&[0, 1]),
-            "no multiple of the page size, 65536",
+            "not a multiple of the page size, 65536",
         ),
         (|b| b[18] = 3, "format version is 3"),
         (|b| b[19] = 0, "format version is 0"),
         (|b| b[20] = 33, "33 reserved bytes"),
         (|b| b[22] = 31, "payload fractions"),
         (|b| b[47] = 5, "schema format is 5"),
-        (|b| b[59] = 0, "no text encoding 0"),
+        (|b| b[59] = 0, "unknown text encoding 0"),
         (|b| b[59] = 2, "UTF-16"),
         (|b| b[59] = 3, "UTF-16"),
-        (|b| b[59] = 4, "no text encoding 4"),
-        (|b| b.push(0), "no multiple of the page size, 512"),
+        (|b| b[59] = 4, "unknown text encoding 4"),
+        (|b| b.push(0), "not a multiple of the page size, 512"),
         (
             |b| b.truncate(8 * PAGE),
-            "speaks of 9 pages, the file has 8",
+            "declares 9 pages, but the file has 8",
         ),
-        (|b| b[31] = 10, "speaks of 10 pages, the file has 9"),
+        (|b| b[31] = 10, "declares 10 pages, but the file has 9"),
     ];
     for (spoil, reason) in cases {
         let mut bytes = build();
@@ -107,22 +110,22 @@ fn damage_is_named() {
             |b| tree_page(&mut b[..PAGE], 100, 10, &[vec![2, 2, 9]], 0),
             "page 1: a page of kind Index is in a tree of kind Table",
         ),
-        (|b| b[100] = 7, "page 1: there is no b-tree page of type 7"),
+        (|b| b[100] = 7, "page 1: invalid b-tree page type 7"),
         (
             |b| schema(b, record(&[text("table")])),
             "does not have five columns",
         ),
         (
             |b| schema(b, root(text("x"))),
-            "a root page that is no number",
+            "a root page that is not a number",
         ),
         (
             |b| schema(b, root(database::Value::Number(100))),
-            "page 100, said to be the root",
+            "page 100, referenced as the root",
         ),
         (
             |b| schema(b, root(database::Value::Number(255))),
-            "page 0, said to be the root",
+            "page 0, referenced as the root",
         ),
         (
             |b| schema(b, root(database::Value::Number(3))),
@@ -130,25 +133,25 @@ fn damage_is_named() {
         ),
         (
             |b| schema(b, root(database::Value::Number(1))),
-            "page 1, said to be the root of a b-tree, has another use",
+            "page 1, referenced as the root of a b-tree, is already in use",
         ),
         // Trees.
         (|b| b[at(5)] = 13, "page 5: "),
         (
             |b| number(b, at(2) + 8, 3),
-            "page 3, said to be of a b-tree, has another use",
+            "page 3, referenced as part of a b-tree, is already in use",
         ),
         (
             |b| number(b, at(2) + 8, 2),
-            "page 2, said to be of a b-tree, has another use",
+            "page 2, referenced as part of a b-tree, is already in use",
         ),
         (
             |b| number(b, at(2) + 8, 10),
-            "page 10, said to be of a b-tree, is not in the database",
+            "page 10, referenced as part of a b-tree, is not in the database",
         ),
         (
             |b| number(b, at(2) + 8, 0),
-            "page 0, said to be of a b-tree, is not in the database",
+            "page 0, referenced as part of a b-tree, is not in the database",
         ),
         (
             |b| page(b, 2, 5, &[separator(3, 9)], 4),
@@ -164,11 +167,11 @@ fn damage_is_named() {
         ),
         (
             |b| page(b, 3, 13, &[], 0),
-            "page 3: a page within a tree has no cells",
+            "page 3: a non-root page has no cells",
         ),
         (
             |b| page(b, 2, 5, &[], 4),
-            "page 2: a page within a tree has no cells",
+            "page 2: a non-root page has no cells",
         ),
         (|b| deeper(b), "this leaf is not as deep as the others"),
         (
@@ -176,10 +179,13 @@ fn damage_is_named() {
             "a page of kind Index is in a tree of kind Table",
         ),
         // Cells and the gaps between them.
-        (|b| b[at(3) + 3] = 200, "cells cannot lie behind byte"),
+        (
+            |b| b[at(3) + 3] = 200,
+            "cells do not fit a content area that starts at byte",
+        ),
         (
             |b| b[at(3) + 5..at(3) + 7].copy_from_slice(&[0, 1]),
-            "page 3: 10 cells cannot lie behind byte",
+            "page 3: 10 cells do not fit a content area that starts at byte",
         ),
         (
             |b| b[at(3) + 8] = 0,
@@ -187,15 +193,15 @@ fn damage_is_named() {
         ),
         (
             |b| b[at(3) + 9] = 255,
-            "page 3: cell 0 goes past the end of the page",
+            "page 3: cell 0 extends past the end of the page",
         ),
         (
             |b| b.copy_within(at(3) + 8..at(3) + 10, at(3) + 10),
-            "has two uses",
+            "is used twice",
         ),
         (
             |b| b[at(3) + 7] = 1,
-            "page 3: 0 bytes between cells are used by nothing, said to be 1",
+            "page 3: 0 bytes between cells are unused, but the header declares 1",
         ),
         (
             |b| b[at(3) + 1] = 1,
@@ -215,11 +221,11 @@ fn damage_is_named() {
         ),
         (
             |b| page(b, 3, 13, &[row(1, &[2, 10])], 0),
-            "page 3: a value has a type that does not exist",
+            "page 3: a value has an invalid serial type",
         ),
         (
             |b| page(b, 3, 13, &[row(1, &[2, 0x81])], 0),
-            "page 3: a type goes past the record's header",
+            "page 3: a serial type extends past the record's header",
         ),
         (
             |b| {
@@ -231,7 +237,7 @@ fn damage_is_named() {
                     0,
                 )
             },
-            "larger than any row",
+            "exceeds the maximum row size",
         ),
         // Overflow chains.
         (
@@ -240,19 +246,19 @@ fn damage_is_named() {
         ),
         (
             |b| number(b, at(6), 6),
-            "page 6, said to be an overflow page, has another use",
+            "page 6, referenced as an overflow page, is already in use",
         ),
         (
             |b| number(b, at(6), 3),
-            "page 3, said to be an overflow page, has another use",
+            "page 3, referenced as an overflow page, is already in use",
         ),
         (
             |b| number(b, at(6), 77),
-            "page 77, said to be an overflow page, is not in the database",
+            "page 77, referenced as an overflow page, is not in the database",
         ),
         (
             |b| number(b, at(7), 9),
-            "page 7: an overflow chain goes on behind its content",
+            "page 7: an overflow chain continues past its content",
         ),
         // A record header that extends into the overflow chain and is wrong there, and one that is longer than its
         // record.
@@ -273,16 +279,16 @@ fn damage_is_named() {
         // The free list.
         (
             |b| number(b, 36, 3),
-            "the free list has 2 pages, the header says 3",
+            "the free list has 2 pages, but the header declares 3",
         ),
         (
             |b| number(b, 32, 0),
-            "the free list has 0 pages, the header says 2",
+            "the free list has 0 pages, but the header declares 2",
         ),
         (|b| number(b, 32, 3), "free-list page cannot list"),
         (
             |b| number(b, at(8), 8),
-            "page 8, said to be of the free list, has another use",
+            "page 8, referenced as part of the free list, is already in use",
         ),
         (
             |b| number(b, at(8) + 4, 127),
@@ -290,7 +296,7 @@ fn damage_is_named() {
         ),
         (
             |b| number(b, at(8) + 8, 8),
-            "page 8, said to be free, has another use",
+            "page 8, referenced as free, is already in use",
         ),
         // The database as a whole.
         (
@@ -424,12 +430,12 @@ fn the_pointer_map_is_checked() {
     };
     let largest = sound.header.largest_root_page;
     let expected = format!(
-        "the largest root page is {largest}, the header says {}",
+        "the largest root page is {largest}, but the header declares {}",
         largest + 1
     );
     assert!(problem(52, largest + 1).contains(&expected));
     // The first entry is for page 3 and marks it as a root without a parent.
-    let expected = "page 2: the pointer map says type 1 below 9 of page 3, which is Root";
+    let expected = "page 2: the pointer map has type 1 and parent 9 for page 3, expected Root";
     assert_eq!(problem(at(2) + 1, 9), expected);
 }
 
@@ -448,10 +454,7 @@ fn the_lock_page_is_never_used() {
         .unwrap();
     let report = validate::examine(&file).unwrap();
     let problem = report.problems.first().unwrap().to_string();
-    assert!(
-        problem.contains("is the one that is kept for locks"),
-        "{problem}"
-    );
+    assert!(problem.contains("is the lock-byte page"), "{problem}");
 }
 
 /// At most `MAX_PROBLEMS` problems are kept.

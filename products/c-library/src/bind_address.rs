@@ -23,7 +23,7 @@ pub(crate) fn parse(given: &str) -> Result<String, Error> {
     match ip.parse::<IpAddr>() {
         Ok(ip) => Ok(SocketAddr::new(ip, PORT).to_string()),
         Err(_) => Err(Error::misuse(format!(
-            "a node cannot listen on \"{}\": give IP:PORT, or @NAME for an abstract Unix socket",
+            "a node cannot listen on \"{}\": expected IP:PORT, or @NAME for an abstract Unix socket",
             given.escape_debug()
         ))),
     }

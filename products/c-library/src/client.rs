@@ -14,12 +14,12 @@ use crate::error::Error;
 /// Makes the node at `address` transfer leadership to another voter, if it is the leader.
 pub(crate) fn hand_over(address: &str) -> Result<(), Error> {
     let answer = call(address, &Request::Transfer { id: 0 });
-    match answer.map_err(|error| Error::failed(format!("the node does not answer: {error}")))? {
+    match answer.map_err(|error| Error::failed(format!("the node did not respond: {error}")))? {
         Response::Empty => Ok(()),
         Response::Failure { code, .. } if code == ErrorCode::IOERR_NOT_LEADER => Ok(()),
         Response::Failure { message, .. } => Err(Error::failed(message)),
         other => Err(Error::failed(format!(
-            "the node has answered with {}",
+            "unexpected response from the node: {}",
             other.name()
         ))),
     }

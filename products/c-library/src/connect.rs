@@ -61,8 +61,8 @@ impl Connect {
         INSIDE.set(std::ptr::null());
         self.calls.state.lock().in_flight -= 1;
         self.calls.ended.notify_all();
-        let stream = stream
-            .ok_or_else(|| io::Error::other("the program's connect function does not reach it"))?;
+        let stream =
+            stream.ok_or_else(|| io::Error::other("the application's connect function failed"))?;
         fcntl(&stream, FcntlArg::F_SETFD(FdFlag::FD_CLOEXEC))?;
         Ok(stream)
     }

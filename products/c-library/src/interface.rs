@@ -117,7 +117,7 @@ pub(crate) fn node_set_network_latency_ms(node: *mut Opaque, milliseconds: c_uin
 fn set_latency(node: *mut Opaque, ms: u64, is_exact: bool) -> c_int {
     set(node, |settings| {
         if !is_exact || !(1..=MS_PER_HOUR).contains(&ms) {
-            return Err(Error::misuse("the latency has to be from 1 ms to one hour"));
+            return Err(Error::misuse("the latency must be from 1 ms to one hour"));
         }
         settings.options.latency = Duration::from_millis(ms) * 3 / 8;
         Ok(())
@@ -161,7 +161,7 @@ pub(crate) fn node_set_snapshot_params_v2(
     check(
         node,
         trailing >= MIN_TRAILING.max(threshold) && (0..=1).contains(&strategy),
-        "a snapshot's trailing has to be 4 or more, and no less than its threshold; its strategy is 0 or 1",
+        "snapshot_trailing must be at least 4 and at least snapshot_threshold, and trailing_strategy must be 0 or 1",
     )
 }
 
@@ -173,7 +173,7 @@ pub(crate) fn node_set_block_size(node: *mut Opaque, size: usize) -> c_int {
     check(
         node,
         size.is_power_of_two() && (512..=256 << 10).contains(&size),
-        "the size of a block has to be a power of two from 512 to 262144",
+        "the block size must be a power of two from 512 to 262144",
     )
 }
 
@@ -213,7 +213,7 @@ pub(crate) fn node_set_target_standbys(node: *mut Opaque, standbys: c_int) -> c_
 fn count(given: c_int, least: usize, of: &str) -> Result<usize, Error> {
     match usize::try_from(given) {
         Ok(count) if count >= least => Ok(count),
-        _ => Err(Error::misuse(format!("there cannot be {given} {of}"))),
+        _ => Err(Error::misuse(format!("invalid number of {of}: {given}"))),
     }
 }
 
@@ -233,6 +233,6 @@ pub(crate) fn node_errmsg(node: *mut Opaque) -> *const c_char {
     match NODES.get(node) {
         Some(node) => node.failure(),
         None if node.is_null() => c"node is NULL".as_ptr(),
-        None => c"there is no such node: it was destroyed, or never created".as_ptr(),
+        None => c"invalid node handle: the node was destroyed or never created".as_ptr(),
     }
 }

@@ -57,9 +57,9 @@ impl Phase {
     /// Returns the error for a call that is not allowed in this phase.
     fn refusal(&self) -> Error {
         Error::misuse(match self {
-            Self::Created(_) => "the node does not run",
+            Self::Created(_) => "the node is not running",
             Self::Busy => "another thread is starting or stopping the node",
-            Self::Running(_) => "the node runs already",
+            Self::Running(_) => "the node is already running",
             Self::Stopped => "the node was stopped; create another one on its directory",
         })
     }
@@ -173,7 +173,7 @@ impl Embedded {
         let deadline = Instant::now() + timeout;
         while !self.with_running(|node| node.is_member() && node.leader().is_some())? {
             if Instant::now() > deadline {
-                return Err(Error::failed("no cluster has taken the node in"));
+                return Err(Error::failed("the node could not join a cluster"));
             }
             thread::sleep(POLL_INTERVAL);
         }
@@ -227,7 +227,7 @@ impl Embedded {
         if let Phase::Running(running) = last
             && let Err(error) = running.stop(false)
         {
-            log::warn!(error:%; "a node was destroyed, and did not stop well");
+            log::warn!(error:%; "a destroyed node did not stop cleanly");
         }
     }
 

@@ -61,7 +61,7 @@ impl Server {
     pub(crate) fn plan(&self, change: impl FnOnce(&mut ServerConfig)) -> Result<(), Error> {
         let mut state = self.state.lock();
         if state.node.is_some() {
-            return Err(Error::misuse("the server was started already"));
+            return Err(Error::misuse("the server has already been started"));
         }
         change(&mut state.plan);
         Ok(())
@@ -87,14 +87,14 @@ impl Server {
     fn prepare(&self) -> Result<(Arc<Embedded>, bool), Error> {
         let mut state = self.state.lock();
         if state.node.is_some() {
-            return Err(Error::misuse("the server was started already"));
+            return Err(Error::misuse("the server has already been started"));
         }
         let plan = &state.plan;
         let known = self.known()?;
         let is_new = known.is_none();
         if is_new && plan.bootstrap && !plan.join.is_empty() {
             return Err(Error::misuse(
-                "a server either founds a cluster or joins one",
+                "a server cannot both bootstrap and join a cluster",
             ));
         }
         let identity = match known {
@@ -152,7 +152,7 @@ impl Server {
             // dqlite creates the file before it has anything to write.
             (None, ..) => Ok(None),
             _ => Err(Error::failed(format!(
-                "{} does not say who this server is",
+                "{} does not contain a valid server identity",
                 path.display()
             ))),
         }
@@ -179,6 +179,6 @@ impl Server {
     pub(crate) fn node(&self) -> Result<Arc<Embedded>, Error> {
         let state = self.state.lock();
         let node = state.node.as_ref().map(|(_, node)| Arc::clone(node));
-        node.ok_or_else(|| Error::misuse("the server does not run"))
+        node.ok_or_else(|| Error::misuse("the server is not running"))
     }
 }

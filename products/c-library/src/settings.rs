@@ -58,7 +58,7 @@ impl Identity {
     /// Validates the arguments without changing or locking anything.
     pub(crate) fn new(id: u64, address: String, directory: &Path) -> Result<Self, Error> {
         if id == 0 {
-            return Err(Error::misuse("a node's number cannot be 0"));
+            return Err(Error::misuse("a node id cannot be 0"));
         }
         if address.is_empty() {
             return Err(Error::misuse("a node's address cannot be empty"));
@@ -73,7 +73,7 @@ impl Identity {
                 directory,
             }),
             Ok(_) => Err(Error::failed(format!(
-                "the data directory {shown} is no directory"
+                "the data directory {shown} is not a directory"
             ))),
             Err(error) => Err(Error::failed(format!(
                 "the data directory {shown} cannot be used: {error}"
@@ -96,7 +96,7 @@ impl Identity {
         if settings.listener.is_none() {
             settings.bind(&self.address).map_err(|error| {
                 Error::failed(format!(
-                    "the node has no bind address, and its own will not do: {error}"
+                    "the node has no bind address, and cannot listen on its own address: {error}"
                 ))
             })?;
         }

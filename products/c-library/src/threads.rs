@@ -23,7 +23,7 @@ pub(crate) fn run<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, Error> 
         let started =
             started.map_err(|error| Error::failed(format!("starting a thread failed: {error}")))?;
         let done = started.join().map_err(|_| {
-            Error::failed("this is a bug of Ferrolite, please report it: a call has panicked")
+            Error::failed("internal error: a call panicked; please report this Ferrolite bug")
         })?;
         restored.map_err(|error| Error::failed(format!("restoring signals failed: {error}")))?;
         Ok(done)

@@ -84,8 +84,8 @@ pub(crate) fn deleted_row(stmt: &Stmt, schema: &Schema) -> Result {
         return Ok(());
     }
     Err(LimboError::ParseError(format!(
-        "DELETE with RETURNING is not possible for {}, where a generated column stands before another: the SQL engine mixes them up; \
-         SELECT the rows before they are deleted",
+        "DELETE with RETURNING is not possible for {}, where a generated column precedes another column: the SQL \
+         engine would return the wrong columns; SELECT the rows before deleting them",
         tbl_name.name.as_str()
     )))
 }
@@ -112,7 +112,8 @@ pub(crate) fn reindexed(stmt: &Stmt, schema: &Schema) -> Result {
             && columns.any(|column| is_generated(column.pos_in_table))
         {
             return Err(LimboError::ParseError(format!(
-                "REINDEX is not possible for {}, where a generated column is UNIQUE; an index that CREATE UNIQUE INDEX makes can be built anew",
+                "REINDEX is not possible for {}, where a generated column is UNIQUE; an index created with CREATE \
+                 UNIQUE INDEX can be rebuilt",
                 index.table_name
             )));
         }

@@ -236,7 +236,7 @@ impl<'a> TreeCopier<'a> {
                 reason:
                     "a UNIQUE constraint of this table WITHOUT ROWID is over a generated column"
                         .to_owned(),
-                remedy: dump_remedy("that constraint (CREATE UNIQUE INDEX does the same)"),
+                remedy: dump_remedy("that constraint (use CREATE UNIQUE INDEX instead)"),
             }));
         };
         let content = self.content;
@@ -267,7 +267,7 @@ impl<'a> TreeCopier<'a> {
         if order.has_custom_collation {
             return Err(Stop::Unsupported(crate::import_check::unsupported_index(
                 &object.name,
-                "its texts have an order that only an application knows",
+                "it uses an application-defined collation",
             )));
         }
         Ok(Sorter::new(&order.columns, SORT_BYTES, Arc::clone(spill)))
@@ -297,9 +297,9 @@ impl<'a> TreeCopier<'a> {
         Err(Stop::Unsupported(Unsupported {
             object: format!("table {}", object.table),
             reason:
-                "texts that have to be different become the same without the bytes that are no text"
+                "TEXT values that must be unique become equal when their invalid bytes are replaced"
                     .to_owned(),
-            remedy: dump_remedy("these texts"),
+            remedy: dump_remedy("these values"),
         }))
     }
 
@@ -322,7 +322,7 @@ impl<'a> TreeCopier<'a> {
                     tree.record_bytes() >> 20,
                     MAX_ROW_BYTES >> 20
                 ),
-                remedy: "in a copy of the file, make it shorter or delete it".to_owned(),
+                remedy: "in a copy of the file, shorten or delete the row".to_owned(),
             }));
         }
         tree.gather_into(MAX_ROW_BYTES, record)?;
@@ -411,7 +411,7 @@ impl TextConverter {
         if let (0, Some(index)) = (self.lost, &self.index) {
             return Err(Stop::Unsupported(Unsupported {
                 object: format!("index {index}"),
-                reason: "it has texts that its table does not have".to_owned(),
+                reason: "it contains TEXT values that are not in its table".to_owned(),
                 remedy: format!(
                     "in a copy of the file, run: REINDEX {}",
                     literal::identifier(index)
@@ -429,11 +429,9 @@ impl TextConverter {
         };
         Err(Stop::Unsupported(Unsupported {
             object: format!("{}{more}", self.named.join("; ")),
-            reason: "what stands there as a text is none in the encoding of the database"
+            reason: "the TEXT value is not valid in the database's encoding".to_owned(),
+            remedy: "import the file with --lossy, which replaces invalid bytes with U+FFFD"
                 .to_owned(),
-            remedy:
-                "import the file with --lossy, which puts U+FFFD in the place of what is no text"
-                    .to_owned(),
         }))
     }
 }

@@ -268,8 +268,8 @@ impl Excluded {
             let Some(entry) = entries.iter().find(is_it) else {
                 return Err(Stop::Unsupported(Unsupported {
                     object: name.clone(),
-                    reason: "it is to be left out, and there is nothing of that name".to_owned(),
-                    remedy: "look at the names with: sqlite3 FILE .schema".to_owned(),
+                    reason: "cannot exclude it: no object has that name".to_owned(),
+                    remedy: "list the names with: sqlite3 FILE .schema".to_owned(),
                 }));
             };
             if matches!(entry.kind.as_str(), "table" | "view") {
@@ -306,8 +306,8 @@ impl Excluded {
         let names = users.iter().map(|(entry, _)| entry.name.as_str());
         Err(Stop::Unsupported(Unsupported {
             object: format!("{} {}", first.kind, first.name),
-            reason: format!("it uses {table}, which is left out"),
-            remedy: format!("{}, drop what uses it", exclusion_remedy(names)),
+            reason: format!("it uses {table}, which is excluded"),
+            remedy: format!("{}, drop the objects that use it", exclusion_remedy(names)),
         }))
     }
 }

@@ -124,7 +124,7 @@ impl TreeCopier<'_> {
 fn inconsistent_index(index: &Object) -> Stop {
     Stop::Unsupported(Unsupported {
         object: format!("index {}", index.name),
-        reason: format!("it names rows that table {} does not have", index.table),
+        reason: format!("it refers to rows that table {} does not have", index.table),
         remedy: format!(
             "in a copy of the file, run: REINDEX {}",
             literal::identifier(&index.name)

@@ -67,7 +67,7 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
         let names = names.map(String::as_str);
         Stop::Unsupported(Unsupported {
             object: format!("virtual table {name}"),
-            reason: "clusters have no virtual tables, and the rows of this one cannot be read without its module".to_owned(),
+            reason: "virtual tables are not supported, and the rows of this table cannot be read without its module".to_owned(),
             remedy: format!("{}, run: DROP TABLE {}", exclusion_remedy(names), literal::identifier(name)),
         })
     };

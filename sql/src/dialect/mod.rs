@@ -84,7 +84,7 @@ type Result<T> = std::result::Result<T, LimboError>;
 /// Returns SQLite's error for an invalid table, and `Corrupt` if the text is not a CREATE TABLE.
 pub(crate) fn kept_table(sql: &str, name: Option<&str>) -> Result<String> {
     let kept = create_table_text::kept_as(sql, name)?;
-    kept.ok_or_else(|| LimboError::Corrupt(format!("this makes no table: {sql}")))
+    kept.ok_or_else(|| LimboError::Corrupt(format!("not a CREATE TABLE statement: {sql}")))
 }
 
 /// The engine's hooks; see the [module documentation](self).

@@ -184,7 +184,7 @@ fn in_index(expr: &str, place: &str) -> String {
         None if called.next().is_some() => {
             format!("non-deterministic functions prohibited in {place}")
         }
-        None => format!("this is not possible in {place}: {expr}"),
+        None => format!("expression not supported in {place}: {expr}"),
     }
 }
 

@@ -102,7 +102,8 @@ pub(crate) fn check(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
             .any(|back| back.gives_key && back.table == *table)
         {
             return Err(LimboError::ParseError(format!(
-                "REPLACE is not allowed for rows of {table}: once they are deleted, foreign keys and triggers lead back to that table, and two rows might be left with one key; use ON CONFLICT … DO UPDATE instead"
+                "REPLACE is not allowed for rows of {table}: deleting them runs foreign key actions or triggers that \
+                 affect the same table, which could leave duplicate keys; use ON CONFLICT … DO UPDATE instead"
             )));
         }
     }
@@ -114,8 +115,8 @@ pub(crate) fn check(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
 pub(crate) fn check_recursion(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
     let refuse = |trigger: &Trigger| {
         Err(LimboError::ParseError(format!(
-            "PRAGMA recursive_triggers is on, and the statement may set off the trigger {} by the work of triggers or of REPLACE, \
-             which the SQL engine does not do; switch it off if the trigger need not run again",
+            "PRAGMA recursive_triggers is on, and the statement may fire the trigger {} from a trigger or through \
+             REPLACE, which the SQL engine does not support; turn the pragma off if the trigger need not run again",
             trigger.name
         )))
     };

@@ -34,7 +34,7 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
         matches!(&made, Value::Text(text) if text.as_str().len() as u64 + 4 > MAX_WIDTH);
     if may_be_cut && greatest > MAX_WIDTH {
         return Err(LimboError::ParseError(format!(
-            "printf() takes a width or precision of {MAX_WIDTH} at most"
+            "printf() width or precision exceeds the limit of {MAX_WIDTH}"
         )));
     }
     Ok(made)
@@ -152,7 +152,10 @@ mod tests {
             "printf('%.2000000s', 'x' || replace(hex(zeroblob(400000)), '00', '😀'))",
         ] {
             let said = length(call).unwrap_err();
-            assert!(said.ends_with("of 1000000 at most"), "{call}: {said}");
+            assert!(
+                said.ends_with("exceeds the limit of 1000000"),
+                "{call}: {said}"
+            );
         }
     }
 

@@ -122,7 +122,7 @@ pub(crate) fn inspect(sql: &str) -> Result<Inspected, Error> {
     }
     if VECTORS_ARE_WRONG && nesting.vectors {
         return Err(Error::Refused(
-            "a vector function is not allowed: the engine computes them wrongly on big-endian machines, as this node's is"
+            "a vector function is not allowed: this node is big-endian, and the engine would return wrong results"
                 .to_owned(),
         ));
     }
@@ -181,7 +181,7 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
             }
             Some(word) if word.eq_ignore_ascii_case("concurrent") => refuse(
                 "BEGIN CONCURRENT",
-                "writers of a replicated database take turns",
+                "a replicated database has one writer at a time",
             ),
             _ => allow(Kind::Begin),
         },

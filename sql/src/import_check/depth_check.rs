@@ -47,7 +47,8 @@ fn reason(sql: &str) -> Option<String> {
     match looked_at {
         Ok(None) => None,
         Ok(Some(_)) => Some(
-            "the SQL engine misunderstands a name in brackets behind an expression, where AS is missing".to_owned(),
+            "the SQL engine misparses a name in brackets that follows an expression without AS"
+                .to_owned(),
         ),
         Err(error) => Some(error.to_string()),
     }

@@ -105,8 +105,9 @@ pub(crate) fn unusable(file: &PageFile, error: &Error) -> Error {
     Error::statement(
         error.code(),
         format!(
-            "this database cannot be used, and is left as it is: {unsupported}. So export it, change the copy, run REINDEX there as well (older \
-             releases may have neglected indexes), and import it with --replace"
+            "this database cannot be used and was left unchanged: {unsupported}. To repair it, export it, edit the \
+             copy, run REINDEX on the copy (older releases may have left indexes out of date), and import it with \
+             --replace"
         ),
     )
 }
@@ -116,7 +117,7 @@ fn explain(entries: &[SchemaEntry], error: &Error) -> Unsupported {
     found.unwrap_or_else(|| Unsupported {
         object: "its schema".to_owned(),
         reason: error.to_string(),
-        remedy: dump_remedy("what this is about"),
+        remedy: dump_remedy("the affected definition"),
     })
 }
 
@@ -154,7 +155,7 @@ pub(crate) fn is_internal(entry: &SchemaEntry) -> bool {
 fn virtual_table(entry: &SchemaEntry) -> Option<Unsupported> {
     (entry.kind == "table" && entry.root == 0).then(|| Unsupported {
         object: format!("virtual table {}", entry.name),
-        reason: "clusters have no virtual tables, so neither FTS5 and FTS4 nor R*Tree".to_owned(),
+        reason: "virtual tables are not supported, including FTS5, FTS4 and R*Tree".to_owned(),
         remedy: format!(
             "{}, run: DROP TABLE {}",
             exclusion_remedy([entry.name.as_str()]),
@@ -185,7 +186,7 @@ pub(crate) fn unsupported(entry: &SchemaEntry, reason: String) -> Unsupported {
         "table" => dump_remedy(suggested_edit(entry.sql.as_deref().unwrap_or_default())),
         "index" => without_index(&entry.name),
         kind => format!(
-            "{}, run: DROP {} {name}; if you need it, make it anew after the import",
+            "{}, run: DROP {} {name}; if you need it, recreate it after the import",
             exclusion_remedy([entry.name.as_str()]),
             kind.to_uppercase()
         ),
@@ -199,8 +200,8 @@ pub(crate) fn unsupported(entry: &SchemaEntry, reason: String) -> Unsupported {
 
 fn without_index(name: &str) -> String {
     format!(
-        "{}, run: DROP INDEX {}; if you need it, make it anew after the import, with texts in single quotes, and \
-         without functions and collations of an application",
+        "{}, run: DROP INDEX {}; if you need it, recreate it after the import, with strings in single quotes and \
+         without application-defined functions or collations",
         exclusion_remedy([name]),
         literal::identifier(name)
     )
@@ -223,11 +224,11 @@ fn suggested_edit(sql: &str) -> &'static str {
             .any(|w| w == word)
     };
     if has("STORED") {
-        "that table (VIRTUAL in place of STORED)"
+        "that table (VIRTUAL instead of STORED)"
     } else if has("WITHOUT") && has("ROWID") {
-        "that table (leave out WITHOUT ROWID)"
+        "that table (remove WITHOUT ROWID)"
     } else if has("COLLATE") {
-        "that table (COLLATE takes BINARY, NOCASE or RTRIM)"
+        "that table (COLLATE accepts BINARY, NOCASE or RTRIM)"
     } else {
         "that table"
     }
@@ -271,7 +272,7 @@ fn unknown(entries: &[SchemaEntry], connection: &Connection) -> Option<Unsupport
     let missing = entries.iter().find(|entry| !is_known(entry))?;
     Some(
         first_rejected([missing])
-            .unwrap_or_else(|| unsupported(missing, "this is not understood".to_owned())),
+            .unwrap_or_else(|| unsupported(missing, "its definition is not supported".to_owned())),
     )
 }
 
@@ -302,9 +303,10 @@ fn descending(
     Some(Unsupported {
         object: format!("index {} of table {}", entry.name, entry.table),
         reason: format!(
-            "it is a descending one in a file of the old schema format {schema_format}, in which SQLite keeps it ascending"
+            "it is declared DESC in a file with the old schema format {schema_format}, in which SQLite stores it in \
+             ascending order"
         ),
-        remedy: "make a new file: sqlite3 FILE .dump | sqlite3 NEWFILE".to_owned(),
+        remedy: "create a new file: sqlite3 FILE .dump | sqlite3 NEWFILE".to_owned(),
     })
 }
 
@@ -379,7 +381,7 @@ impl Database {
         }
         let unused = validate::unused_without_pointer_map(self.file().as_ref());
         let Some(mut unused) = unused.map_err(|error| Error::io(&error.to_string()))? else {
-            log::warn!(database = self.name(); "this database is damaged; PRAGMA integrity_check lists what is wrong");
+            log::warn!(database = self.name(); "this database is damaged; PRAGMA integrity_check lists the problems");
             return Ok(None);
         };
         let lock = self.write_queue().try_take().ok_or(Error::Busy)?;
@@ -397,7 +399,7 @@ impl Database {
             .apply(&lock, pages, changed.map(Ok::<_, Error>))?;
         log::info!(
             database = self.name(), pages = freed.pages().len();
-            "an auto-vacuum database has become an ordinary one"
+            "disabled auto-vacuum in a database"
         );
         Ok(Some((lock, transaction)))
     }

@@ -73,7 +73,7 @@ const FIXED: &[Fixed] = &[
         is: FixedValue::Text("UTF-8"),
         accepts: &["utf-8", "utf8"],
         reports: false,
-        why: "all texts of a cluster are in UTF-8",
+        why: "a cluster stores all text as UTF-8",
     },
     Fixed {
         name: "journal_mode",
@@ -87,7 +87,7 @@ const FIXED: &[Fixed] = &[
         is: FixedValue::Text("normal"),
         accepts: &["normal"],
         reports: true,
-        why: "the node arbitrates between writers",
+        why: "the node manages locking",
     },
     Fixed {
         name: MMAP_SIZE,
@@ -101,14 +101,14 @@ const FIXED: &[Fixed] = &[
         is: FixedValue::Number(4096),
         accepts: &["4096"],
         reports: false,
-        why: "all databases of a cluster have one page size",
+        why: "all databases of a cluster have the same page size",
     },
     Fixed {
         name: "secure_delete",
         is: FixedValue::Number(0),
         accepts: OFF,
         reports: true,
-        why: "what was deleted stays in the log of the nodes for a while",
+        why: "deleted data remains in the replicated log until it is compacted",
     },
     Fixed {
         name: "synchronous",

@@ -36,7 +36,7 @@ impl fmt::Debug for ScratchTable {
 impl ScratchTable {
     /// Creates the scratch table for this CREATE TABLE statement.
     pub(super) fn new(sql: &str) -> Result<Self, Error> {
-        let none = || LimboError::Corrupt(format!("this makes no table: {sql}"));
+        let none = || LimboError::Corrupt(format!("not a CREATE TABLE statement: {sql}"));
         let Some(Cmd::Stmt(mut stmt)) = SqliteDialect.parse(sql)?.0 else {
             return Err(none().into());
         };
@@ -126,7 +126,7 @@ impl ScratchTable {
         let row = inserted.map_err(Error::from).and_then(|()| self.only_row());
         // A query for the column would fail, for example on malformed JSON. The row still exists.
         let mut row = row.unwrap_or_else(|error| {
-            log::debug!(error:%; "the generated columns of a row cannot be worked out");
+            log::debug!(error:%; "cannot compute the generated columns of a row");
             Vec::new()
         });
         let take = |place: &usize| {

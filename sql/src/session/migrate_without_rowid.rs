@@ -58,7 +58,7 @@ impl Database {
                 Ok(()) => transactions.extend(self.view().take()),
                 Err(error) => log::warn!(
                     database = self.name(), error:%;
-                    "names in the schema could not be written as they were given"
+                    "cannot restore the original spelling of names in the schema"
                 ),
             }
         }
@@ -67,7 +67,7 @@ impl Database {
                 Ok(()) => transactions.extend(self.view().take()),
                 Err(error) => log::warn!(
                     database = self.name(), error:%;
-                    "tables that the engine has made for AUTOINCREMENT could not be dropped"
+                    "cannot drop the engine's internal AUTOINCREMENT tables"
                 ),
             }
         }
@@ -81,13 +81,13 @@ impl Database {
                 transactions.extend(self.view().take());
                 log::info!(
                     database = self.name(), tables = tables.len();
-                    "tables WITHOUT ROWID were made anew, and can be used like others"
+                    "rebuilt WITHOUT ROWID tables; they are now fully usable"
                 );
             }
             Err(Error::Closed) => return Err(Error::Closed),
             Err(error) => log::warn!(
                 database = self.name(), error:%;
-                "tables WITHOUT ROWID could not be made anew: rows can be added to them, but not changed"
+                "cannot rebuild WITHOUT ROWID tables: their rows can be inserted but not changed"
             ),
         }
         Ok(session

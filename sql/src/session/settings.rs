@@ -158,12 +158,12 @@ impl Session {
         if statement.kind == Kind::Other
             && let Err(error) = dialect::show_foreign_keys(&self.client)
         {
-            log::warn!(error:%; "a foreign key may stay out of sight in a session");
+            log::warn!(error:%; "a foreign key may remain unenforced in a session");
         }
         // Foreign keys are deferred for one transaction. A PRAGMA does not count as a transaction.
         if ended && statement.pragma.is_none() && self.client.is_on(settings::DEFER_FOREIGN_KEYS) {
             if let Err(error) = dialect::restore_foreign_keys(&self.client) {
-                log::warn!(error:%; "foreign keys may stay deferred in a session");
+                log::warn!(error:%; "foreign keys may remain deferred in a session");
             }
             self.change(Change {
                 name: settings::DEFER_FOREIGN_KEYS,

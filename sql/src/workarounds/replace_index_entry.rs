@@ -65,8 +65,8 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
             .any(|trigger| writes(trigger))
     {
         return Err(LimboError::ParseError(format!(
-            "INSERT without OR is not possible for {table}, where the PRIMARY KEY and a UNIQUE both say ON CONFLICT REPLACE: the SQL engine \
-             might lose an entry of its index; write INSERT OR REPLACE"
+            "INSERT without OR is not possible for {table}, where the PRIMARY KEY and a UNIQUE constraint both specify \
+             ON CONFLICT REPLACE: the SQL engine might lose an index entry; use INSERT OR REPLACE"
         )));
     }
     *or_conflict = REPLACE;

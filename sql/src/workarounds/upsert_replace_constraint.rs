@@ -38,8 +38,8 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     }
     if has_other_conflict_clauses(schema, table) {
         return Err(LimboError::ParseError(format!(
-            "ON CONFLICT … DO is not possible for a constraint of {table} that says ON CONFLICT REPLACE itself, where other constraints \
-             or triggers resolve conflicts in ways of their own"
+            "ON CONFLICT … DO is not possible for a constraint of {table} that specifies ON CONFLICT REPLACE, when \
+             other constraints or triggers have their own conflict resolution"
         )));
     }
     *or_conflict = Some(ResolveType::Abort);

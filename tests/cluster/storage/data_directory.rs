@@ -187,7 +187,7 @@ async fn of_a_newer_format_or_corrupt() {
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
         fs::write(&path, &newer).unwrap();
         let printed = refused(&mut serve(1, "127.0.0.1:0", &directory)).await;
-        assert_contains(&printed, &[&name, "is newer than this program"]);
+        assert_contains(&printed, &[&name, "is newer than the supported version"]);
         assert_eq!(fs::read(&path).unwrap(), newer, "{name} was written to");
         if good.len() == SLOT_FILE_BYTES && !name.starts_with("log.") {
             fs::write(&path, vec![0xa5; SLOT_FILE_BYTES]).unwrap();

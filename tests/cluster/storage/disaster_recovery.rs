@@ -39,7 +39,7 @@ async fn one_of_three_is_left() {
     let directory = cluster.node(left).directory.clone();
 
     let printed = recover(&directory, &["--voters", &voters, "--yes"]).await;
-    assert!(text(&printed.stderr).contains("in use by a live process"));
+    assert!(text(&printed.stderr).contains("in use by a running process"));
     cluster.node(left).kill();
     let printed = recover(&directory, &["--voters", &voters]).await;
     assert!(

@@ -47,7 +47,7 @@ impl DirBackend {
         let failed = |operation, source: io::Error| {
             Error::at(operation, &path.display().to_string(), source)
         };
-        make_directory(&path).map_err(|e| failed("make directory", e))?;
+        make_directory(&path).map_err(|e| failed("create directory", e))?;
         let lock_path = path.join(LOCK_FILE);
         let mut lock =
             sys::open_file(&lock_path, true).map_err(|e| failed("open lock file of", e))?;
@@ -79,7 +79,7 @@ impl DirBackend {
     pub fn subdirectory(&self, name: &str) -> Result<DirBackend, Error> {
         let path = child_path(&self.path, name)
             .and_then(|path| make_directory(&path).map(|()| path))
-            .map_err(|e| Error::at("make directory", name, e))?;
+            .map_err(|e| Error::at("create directory", name, e))?;
         Ok(DirBackend {
             path,
             lock: Arc::clone(&self.lock),
@@ -105,7 +105,7 @@ pub(super) fn child_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
     if name.is_empty() || name == "." || name == ".." || name.contains(['/', '\0']) {
         return Err(io::Error::new(
             io::ErrorKind::InvalidInput,
-            format!("{name:?} is no plain file name"),
+            format!("{name:?} is not a plain file name"),
         ));
     }
     Ok(directory.join(name))

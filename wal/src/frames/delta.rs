@@ -32,7 +32,7 @@ impl<'a> Delta<'a> {
     /// # Errors
     /// Returns [`Error::Malformed`] if a run is empty or outside the page, or if the chain fields are invalid.
     pub fn decode(bytes: &'a [u8], page_size: usize) -> Result<Delta<'a>, Error> {
-        let wrong = |reason| Error::malformed("difference in the log", reason);
+        let wrong = |reason| Error::malformed("page delta in the log", reason);
         let mut rest = bytes;
         let mut header = || -> Option<Delta<'a>> {
             Some(Delta {
@@ -53,14 +53,14 @@ impl<'a> Delta<'a> {
             _ => false,
         };
         if !is_chain || base == 0 {
-            return Err(wrong("its base makes no sense"));
+            return Err(wrong("its base is invalid"));
         }
         let runs = Runs {
             rest: delta.runs,
             end: 0,
         };
         for run in runs {
-            let (at, new) = run.ok_or_else(|| wrong("a run is empty or cut off"))?;
+            let (at, new) = run.ok_or_else(|| wrong("a run is empty or truncated"))?;
             if at.checked_add(new.len()).is_none_or(|end| end > page_size) {
                 return Err(wrong("a run is outside of the page"));
             }

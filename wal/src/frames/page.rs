@@ -22,7 +22,7 @@ pub(super) fn split(bytes: &[u8]) -> Result<(Prefix, &[u8]), Error> {
     let (page_no, crc) = (prefix.get_u32_le(), prefix.get_u32_le());
     let (len, encoding) = (prefix.get_u32_le(), prefix.get_u32_le());
     if usize::try_from(len) != Ok(bytes.len()) {
-        return Err(wrong("its length is not the announced one"));
+        return Err(wrong("its length differs from the declared length"));
     }
     let encoding = u8::try_from(encoding).unwrap_or(u8::MAX);
     let prefix = Prefix {
@@ -44,15 +44,15 @@ pub(super) fn decode_page(encoding: u8, bytes: &[u8], page: &mut [u8]) -> Result
             page.copy_from_slice(bytes);
             Ok(())
         }
-        ENCODING_WHOLE => Err(wrong("it has another size than the database's pages")),
+        ENCODING_WHOLE => Err(wrong("its size differs from the database's page size")),
         ENCODING_LZ4 => match lz4_flex::block::decompress_into(bytes, page) {
             Ok(len) if len == page.len() => Ok(()),
             Ok(_) => Err(wrong(
-                "it unpacks to another size than the database's pages",
+                "its decompressed size differs from the database's page size",
             )),
-            Err(_) => Err(wrong("it cannot be unpacked")),
+            Err(_) => Err(wrong("it cannot be decompressed")),
         },
-        ENCODING_DELTA => Err(wrong("it is a difference, and needs its base")),
-        _ => Err(wrong("its encoding is unknown to this program")),
+        ENCODING_DELTA => Err(wrong("it is a delta and requires its base")),
+        _ => Err(wrong("its encoding is unknown")),
     }
 }

@@ -69,10 +69,10 @@ impl PartHeader {
             return wrong("too short");
         }
         if bytes.get_u8() != VERSION {
-            return wrong("written in a version that this program does not know");
+            return wrong("unknown format version");
         }
         if bytes.get_u8() != KIND_TRANSACTION {
-            return wrong("of a kind that this program does not know");
+            return wrong("unknown kind");
         }
         let flags = bytes.get_u8();
         let (last, abandoned) = (flags & FLAG_LAST != 0, flags & FLAG_ABANDONED != 0);
@@ -86,10 +86,10 @@ impl PartHeader {
             .get(..name_len)
             .and_then(|name| std::str::from_utf8(name).ok())
         else {
-            return wrong("the database's name makes no sense");
+            return wrong("invalid database name");
         };
         if !(512..=65536).contains(&page_size) || !page_size.is_power_of_two() {
-            return wrong("no database has pages of that size");
+            return wrong("invalid page size");
         }
         if last && db_size == 0 {
             return wrong("it would leave the database without a page");
@@ -97,7 +97,7 @@ impl PartHeader {
         let has_user = flags & FLAG_USER != 0;
         let known = FLAG_LAST | FLAG_ABANDONED | FLAG_DELTAS | FLAG_USER;
         if flags & !known != 0 || (last && abandoned) || (has_user && !last) {
-            return wrong("its flags make no sense to this program");
+            return wrong("invalid flags");
         }
         Ok(Self {
             database: name.to_owned(),
@@ -128,27 +128,27 @@ impl Part {
         let count = usize::try_from(header.frames)
             .ok()
             .filter(|count| *count <= max_len);
-        let count = count.ok_or_else(|| wrong("fewer pages than announced"))?;
+        let count = count.ok_or_else(|| wrong("fewer pages than declared"))?;
         let mut pages = Vec::with_capacity(count);
         for _ in 0..count {
             if rest.len() < FRAME_PREFIX_BYTES {
-                return Err(wrong("fewer pages than announced"));
+                return Err(wrong("fewer pages than declared"));
             }
             let (page_no, crc) = (rest.get_u32_le(), rest.get_u32_le());
             let (len, encoding) = (rest.get_u32_le(), rest.get_u32_le());
             let encoding = u8::try_from(encoding)
                 .ok()
                 .filter(|encoding| ENCODINGS.contains(encoding))
-                .ok_or_else(|| wrong("a page in an encoding that this program does not know"))?;
+                .ok_or_else(|| wrong("unknown page encoding"))?;
             let offset = u32::try_from(bytes.len() - rest.len())
-                .map_err(|_| wrong("longer than any entry"))?;
+                .map_err(|_| wrong("exceeds the maximum entry size"))?;
             let len = usize::try_from(len).ok().filter(|len| *len <= rest.len());
-            let bytes = rest.split_to(len.ok_or_else(|| wrong("a page is cut off"))?);
+            let bytes = rest.split_to(len.ok_or_else(|| wrong("a page is truncated"))?);
             if page_no == 0 {
                 return Err(wrong("a page without a number"));
             }
             if encoding == ENCODING_DELTA && !header.leans {
-                return Err(wrong("a difference in a part that has none"));
+                return Err(wrong("unexpected delta in a part without deltas"));
             }
             pages.push(Frame {
                 page_no,
@@ -159,13 +159,11 @@ impl Part {
             });
         }
         let user = match header.has_user {
-            true => Some(
-                take_string(&mut rest).ok_or_else(|| wrong("the user's name makes no sense"))?,
-            ),
+            true => Some(take_string(&mut rest).ok_or_else(|| wrong("invalid user name"))?),
             false => None,
         };
         if !rest.is_empty() {
-            return Err(wrong("more bytes than announced"));
+            return Err(wrong("more bytes than declared"));
         }
         Ok(Self {
             header,
@@ -290,7 +288,7 @@ impl Frame {
     /// Returns [`Error::Malformed`] if the frame is not a valid delta or the checksum does not match.
     pub fn apply_delta(&self, page: &mut [u8]) -> Result<(), Error> {
         if self.encoding != ENCODING_DELTA {
-            return Err(Error::malformed("page in the log", "it is no difference"));
+            return Err(Error::malformed("page in the log", "it is not a delta"));
         }
         Delta::decode(&self.bytes, page.len())?.apply(page);
         if crc32fast::hash(page) == self.crc {

@@ -58,7 +58,7 @@ fn base_of(
     last: &Delta<'_>,
     page: &mut [u8],
 ) -> Result<(), Error> {
-    let broken = |reason| Error::malformed("chain of differences in the log", reason);
+    let broken = |reason| Error::malformed("delta chain in the log", reason);
     let before_the_log = || broken("a base is before the first entry");
     let root = last.root(index).ok_or_else(before_the_log)?;
     let mut location = last.base(index).ok_or_else(before_the_log)?;
@@ -68,9 +68,7 @@ fn base_of(
         let frame = read_frame(log, location, page.len())?;
         let (prefix, bytes) = split(&frame)?;
         if prefix.page_no != page_no || prefix.encoding != location.encoding {
-            return Err(broken(
-                "a base is another frame than the one that was meant",
-            ));
+            return Err(broken("a base is not the expected frame"));
         }
         depth -= 1; // a decoded delta has a depth of at least one
         if depth == 0 {
@@ -79,7 +77,7 @@ fn base_of(
         }
         let delta = Delta::decode(bytes, page.len())?;
         if delta.depth() != depth || delta.root(location.index) != Some(root) {
-            return Err(broken("a base is of another chain"));
+            return Err(broken("a base belongs to another chain"));
         }
         location = delta.base(location.index).ok_or_else(before_the_log)?;
         frames.push(frame);
@@ -94,7 +92,7 @@ fn base_of(
 
 /// Reads a frame, including its prefix.
 fn read_frame(log: &Log, location: FrameLocation, page_size: usize) -> Result<Bytes, Error> {
-    let wrong = |reason| Error::malformed("place of a page in the log", reason);
+    let wrong = |reason| Error::malformed("page location in the log", reason);
     let len = usize::try_from(location.len).unwrap_or(usize::MAX);
     let prefix = u32::try_from(FRAME_PREFIX_BYTES).unwrap_or(u32::MAX);
     let Some(offset) = location.offset.checked_sub(prefix) else {

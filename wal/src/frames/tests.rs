@@ -445,7 +445,10 @@ fn forged_chains() {
     // Another page's frame.
     let at = [other.offset, other.len];
     let error = forge(other.encoding, 1, other.index, other.index, at).unwrap_err();
-    assert!(error.to_string().contains("another frame"), "{error}");
+    assert!(
+        error.to_string().contains("not the expected frame"),
+        "{error}"
+    );
 }
 
 /// A flipped bit in a chain is either detected by the page checksums or has no effect.

@@ -198,7 +198,7 @@ impl PartWriter {
         if image.len() != page_size || size_of_base != page_size || page_no == 0 {
             return Err(Error::malformed(
                 "page",
-                "it has another size than the database's pages, or no number",
+                "its size differs from the database's page size, or its page number is 0",
             ));
         }
         let base = match (previous, self.delta_index) {

@@ -143,13 +143,10 @@ impl Log {
                 return out_of_order(record, "there is a gap before it");
             }
             if record.index != index {
-                return out_of_order(record, "the indexes of a batch must follow each other");
+                return out_of_order(record, "the indexes of a batch must be consecutive");
             }
             if record.term < term || record.term == 0 {
-                return out_of_order(
-                    record,
-                    "a term is never lower than the one before, and never 0",
-                );
+                return out_of_order(record, "a term cannot be 0 or lower than the previous term");
             }
             if record.index > MAX_NUMBER || record.term > MAX_NUMBER {
                 return out_of_order(record, NUMBER_TOO_HIGH);

@@ -401,7 +401,7 @@ fn wipe(name: &str, file: &dyn BackendFile, from: u32, to: u32) -> Result<(), Er
     }
     file.write_at(u64::from(from), &zeros)
         .and_then(|()| file.sync())
-        .map_err(|e| Error::at("cut off the torn end of", name, e))
+        .map_err(|e| Error::at("truncate the torn tail of", name, e))
 }
 
 fn known(term: u64) -> Option<u64> {

@@ -130,7 +130,9 @@ impl Walk {
                 let read = segment.file.read_at(u64::from(at), &mut block);
                 let reason = match read.map(|_| SegmentHeader::decode_copy(&block)) {
                     Ok(copy) if copy == segment.header => continue,
-                    Ok(_) => "this copy of the segment's header is damaged; the other is good",
+                    Ok(_) => {
+                        "this copy of the segment's header is damaged; the other copy is intact"
+                    }
                     Err(_) => "the system cannot read this copy of the segment's header",
                 };
                 self.note(&segment.name, at, reason, Lost::default());
@@ -143,7 +145,7 @@ impl Walk {
     fn check_segment(&mut self, recovered: &RecoveredSegment<'_>) {
         let header = recovered.header;
         if recovered.restored {
-            let reason = "both copies of the segment's header are damaged; the segments beside it tell what it said";
+            let reason = "both copies of the segment's header are damaged; its content was inferred from the adjacent segments";
             self.note(recovered.name, 0, reason, Lost::default());
         }
         let mut terms: Vec<TermRun> = Vec::new();
@@ -225,7 +227,7 @@ impl Walk {
             if segment.number > expected && segment.state != SegmentState::Start {
                 lost.push((
                     segment_name(expected),
-                    "the file is missing, or the first of several that are",
+                    "the file is missing, and later files may be missing too",
                 ));
             }
             expected = segment.number + 1;
@@ -235,7 +237,7 @@ impl Walk {
             }
         }
         if self.segments.is_empty() && known > 0 {
-            let reason = "the file is missing, and with it all of the log";
+            let reason = "the file is missing, so the whole log is lost";
             lost.push((segment_name(expected), reason));
         }
         for (file, reason) in lost {
@@ -260,7 +262,7 @@ fn describe_damage(recovered: &RecoveredSegment<'_>, offset: u32) -> &'static st
     };
     match RecordHeader::decode(address, bytes) {
         Some(_) => "the record there does not follow the one before it",
-        None if bytes.iter().all(|byte| *byte == 0) => "zeros are where a record was",
+        None if bytes.iter().all(|byte| *byte == 0) => "the record was overwritten with zeros",
         None => "the record's header is damaged",
     }
 }

@@ -112,7 +112,7 @@ impl Inner {
         if bytes.len() > MAX_OBJECT_BYTES {
             return Err(Error::Damaged {
                 name: name.to_owned(),
-                why: "it is larger than any object",
+                why: "it exceeds the maximum object size",
             });
         }
         Ok(bytes.into())
@@ -180,7 +180,7 @@ impl Inner {
         if !name.split('/').all(is_name) {
             return Err(Error::Unfit {
                 name: name.to_owned(),
-                why: "no object in a folder has such a name",
+                why: "invalid object name for a backup directory",
             });
         }
         Ok(name

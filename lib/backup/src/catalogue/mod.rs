@@ -420,17 +420,17 @@ impl fmt::Display for Defect {
                 let (time, parts) = (end.time, end.parts);
                 write!(
                     f,
-                    "the snapshot of {time} lacks {missing} of {parts} parts, the first being {first}"
+                    "the snapshot of {time} is missing {missing} of {parts} parts, starting with {first}"
                 )
             }
             Self::Base(end) => write!(
                 f,
-                "the snapshot of {} has only what changed after log index {}, and what it stands on is missing",
+                "the snapshot of {} is incremental from log index {}, and its base snapshot is missing",
                 end.time, end.snapshot.base
             ),
             Self::Hole { after, next } => write!(
                 f,
-                "the log entries {} to {} are missing, which came after {}",
+                "the log entries {} to {} are missing (written after {})",
                 after.index + 1,
                 next - 1,
                 after.time

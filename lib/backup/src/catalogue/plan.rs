@@ -189,14 +189,14 @@ impl std::error::Error for PlanError {}
 impl fmt::Display for PlanError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Nothing => f.write_str("there is no complete snapshot to begin with"),
-            Self::TooEarly(first) => write!(f, "the backup begins later: at {first}"),
-            Self::TooLate(last) => write!(f, "the backup ends earlier: at {last}"),
+            Self::Nothing => f.write_str("the backup has no complete snapshot to restore from"),
+            Self::TooEarly(first) => write!(f, "the backup begins later, at {first}"),
+            Self::TooLate(last) => write!(f, "the backup ends earlier, at {last}"),
             Self::Missing { after, before } => {
-                write!(f, "what was written after {after} is missing")?;
+                write!(f, "the changes after {after} are missing")?;
                 match before {
                     Some(before) => {
-                        write!(f, "; the next moment that can be brought back is {before}")
+                        write!(f, "; the next restorable time is {before}")
                     }
                     None => Ok(()),
                 }

@@ -345,13 +345,13 @@ fn lost_and_planned_again() {
     archive.lose(&Name::Part(part));
     assert_eq!(log(&archive), (0, 2));
     let trouble = archive.defects()[0].to_string();
-    assert!(trouble.contains("lacks 1 of 2 parts"), "{trouble}");
+    assert!(trouble.contains("is missing 1 of 2 parts"), "{trouble}");
     // An end object may announce any number of parts.
     let vast = end(25, 0, 26, u32::MAX);
     let vast = self::archive([Name::End(vast), Name::Part(part)]);
     let trouble = vast.defects()[0].to_string();
     assert!(
-        trouble.contains("lacks 4294967294 of 4294967295"),
+        trouble.contains("is missing 4294967294 of 4294967295"),
         "{trouble}"
     );
     archive.lose(&range(21, 40));

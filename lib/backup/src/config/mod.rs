@@ -200,7 +200,7 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         .filter(|nanos| *nanos > 0)
         .map(Duration::from_nanos)
         .ok_or_else(|| {
-            format!("{text:?} is no length of time: expected one like 10s, 5m, 12h or 30d")
+            format!("{text:?} is not a duration: expected a value such as 10s, 5m, 12h or 30d")
         })
 }
 

@@ -205,7 +205,7 @@ fn wrong_settings() {
         ),
         (
             r#"{"type": "file", "sub": {"dir": "/x"}, "keep": "30"}"#,
-            "keep: \"30\" is no length of time",
+            "keep: \"30\" is not a duration",
         ),
         (
             r#"{"type": "file", "sub": {"dir": "/x"}, "interval": 0}"#,

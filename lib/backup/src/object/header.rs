@@ -57,10 +57,10 @@ pub(crate) fn read<'a>(
         why,
     };
     let prefix = object.first_chunk::<16>();
-    let prefix = prefix.ok_or_else(|| damaged("it is cut off"))?;
+    let prefix = prefix.ok_or_else(|| damaged("it is truncated"))?;
     let (fields, sum) = prefix.split_at(12);
     if !fields.starts_with(MAGIC) || crc32fast::hash(fields).to_le_bytes() != sum {
-        return Err(damaged("it is not an object of a backup"));
+        return Err(damaged("it is not a backup object"));
     }
     let version = fields.last_chunk().copied().map_or(0, u32::from_le_bytes);
     let known = match kind {
@@ -76,15 +76,17 @@ pub(crate) fn read<'a>(
     }
     let (header, rest) = object
         .split_at_checked(FIXED + name.len() + 4)
-        .ok_or_else(|| damaged("it is cut off"))?;
+        .ok_or_else(|| damaged("it is truncated"))?;
     let (fields, sum) = header.split_at(FIXED + name.len());
     let is_sound = crc32fast::hash(fields).to_le_bytes() == sum;
     if !is_sound || fields.get(FIXED..) != Some(name.as_bytes()) {
-        return Err(damaged("its header is damaged, or another object's"));
+        return Err(damaged(
+            "its header is damaged or belongs to another object",
+        ));
     }
     let is_encrypted = fields.get(17) == Some(&1);
     let wrong = match key {
-        None if is_encrypted => Some("encrypted, and its key is needed"),
+        None if is_encrypted => Some("encrypted, and no key was given"),
         // An unencrypted object is not authenticated, so a reader with a key rejects it.
         Some(_) if !is_encrypted => Some("not encrypted: read it without a key"),
         Some(key) if fields.get(36..FIXED) != Some(&key.fingerprint()[..]) => {
@@ -102,7 +104,7 @@ pub(crate) fn read<'a>(
     };
     let encryption = key.zip(salt);
     if write(kind, version.max(FIRST_VERSION), &name, encryption) != header {
-        return Err(damaged("it is of another kind"));
+        return Err(damaged("it has the wrong object type"));
     }
     Ok((version, header, rest))
 }

@@ -31,7 +31,7 @@ impl Key {
     pub fn new(secret: &[u8], cluster: Cluster) -> Result<Self, Error> {
         const MIN_SECRET_BYTES: usize = 8;
         if secret.len() < MIN_SECRET_BYTES {
-            let why = format!("a secret has {MIN_SECRET_BYTES} characters at least");
+            let why = format!("the secret must have at least {MIN_SECRET_BYTES} characters");
             return Err(Error::setting("key", why));
         }
         let failed = |error: argon2::Error| Error::setting("key", error.to_string());

@@ -212,7 +212,7 @@ impl Codec {
 fn damaged(name: Name) -> Error {
     Error::Damaged {
         name: name.to_string(),
-        why: "it does not hold what its name says",
+        why: "its content does not match its name",
     }
 }
 

@@ -24,18 +24,18 @@ pub(super) fn read(
     };
     for number in 0.. {
         let block = Block::next(&seal, number, &mut rest);
-        let block = block.ok_or_else(|| damaged("a block is cut off or damaged"))?;
+        let block = block.ok_or_else(|| damaged("a block is truncated or damaged"))?;
         if content.len() + block.length > MAX_CONTENT_BYTES {
-            return Err(damaged("it says that it is larger than any object"));
+            return Err(damaged("its declared size exceeds the maximum object size"));
         }
         let unpacked = block.unpack(&mut content);
-        unpacked.ok_or_else(|| damaged("a block cannot be unpacked"))?;
+        unpacked.ok_or_else(|| damaged("a block cannot be decompressed"))?;
         if block.flags & IS_LAST != 0 {
             break;
         }
     }
     if !rest.is_empty() {
-        return Err(damaged("something follows its end"));
+        return Err(damaged("it has trailing data"));
     }
     Ok((version, content.into()))
 }

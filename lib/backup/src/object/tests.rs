@@ -162,7 +162,7 @@ fn keys() {
     let name = log_name(&plain);
     assert!(!secret.bytes.windows(4).any(|bytes| bytes == b"hush"));
     for (codec, piece, why) in [
-        (&open, &secret, "its key is needed"),
+        (&open, &secret, "no key was given"),
         (&locked(2), &secret, "encrypted with another key"),
         (&locked(1), &plain, "is not encrypted"),
     ] {
@@ -184,7 +184,10 @@ fn newer_versions() {
     let sum = crc32fast::hash(&bytes[..12]).to_le_bytes();
     bytes[12..16].copy_from_slice(&sum);
     let error = codec.read_log(&log_name(&piece), &bytes).unwrap_err();
-    assert!(error.to_string().contains("has format 3"), "{error}");
+    assert!(
+        error.to_string().contains("has format version 3"),
+        "{error}"
+    );
 }
 
 /// Log objects of format 1 stay readable.

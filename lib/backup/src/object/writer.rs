@@ -76,7 +76,7 @@ impl<'a> Writer<'a> {
             None => None,
             Some(key) => {
                 let filled = getrandom::fill(&mut salt);
-                filled.map_err(|_| unfit(name, "the system has no random numbers"))?;
+                filled.map_err(|_| unfit(name, "the system's random number generator failed"))?;
                 Some((key, salt))
             }
         };

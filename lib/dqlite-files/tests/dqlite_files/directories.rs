@@ -253,7 +253,10 @@ fn errors_say_where() {
     write(&sound[..sound.len() - 1]);
     assert_eq!(
         error(),
-        format!("1-3 {}: 8 more bytes, which are not there", sound.len() - 8)
+        format!(
+            "1-3 {}: 8 more bytes before the end of the data",
+            sound.len() - 8
+        )
     );
     write(&sound[..second]);
     assert_eq!(error(), format!("1-3 {second}: 1 more entries"));

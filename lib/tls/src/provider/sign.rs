@@ -27,13 +27,13 @@ impl KeyProvider for Keys {
         };
         let private = private.ok_or_else(|| {
             Error::General(
-                "not a private key of ECDSA P-256 or P-384, Ed25519, or RSA up to 4096 bits"
+                "unsupported private key: expected ECDSA P-256 or P-384, Ed25519, or RSA up to 4096 bits"
                     .to_owned(),
             )
         })?;
         let public = private
             .public()
-            .ok_or_else(|| Error::General("the key has no public half".to_owned()))?;
+            .ok_or_else(|| Error::General("cannot derive the public key".to_owned()))?;
         Ok(Arc::new(Loaded {
             private: Arc::new(private),
             public,

@@ -40,9 +40,9 @@ fn invalid_files_are_reported() {
     let key = |files: &mut Files, path: &Path| files.key = path.to_owned();
     let trusted = |files: &mut Files, path: &Path| files.trusted = path.to_owned();
     for path in [&empty, &garbage] {
-        with(&certificate, path, "no certificate in it");
-        with(&trusted, path, "no certificate in it");
-        with(&key, path, "no private key in it");
+        with(&certificate, path, "no certificate found");
+        with(&trusted, path, "no certificate found");
+        with(&key, path, "no private key found");
     }
     for path in [&cut, &hollow] {
         with(&certificate, path, "not ");
@@ -51,8 +51,8 @@ fn invalid_files_are_reported() {
     for change in [&certificate as &dyn Fn(&mut Files, &Path), &key, &trusted] {
         with(change, &missing, "cannot read");
     }
-    with(&key, &other.key, "is not the one of the certificate");
-    with(&key, &good.certificate, "no private key in it");
+    with(&key, &other.key, "does not match the certificate");
+    with(&key, &good.certificate, "no private key found");
 }
 
 /// If the certificate and key are partly replaced or invalid, the old ones stay in use.

@@ -63,7 +63,7 @@ fn untrusted_peers_are_rejected_on_both_sides() {
     let (ours, theirs) = (Cluster::new().node(), Cluster::new().node());
     let ours_to_theirs = connect(ours.connection_to(ADDRESS).unwrap(), theirs.server());
     let words = explain(&io::Error::other(ours_to_theirs.unwrap_err())).unwrap();
-    assert!(words.contains("not among those"), "{words}");
+    assert!(words.contains("neither trusted nor signed"), "{words}");
 
     // A client certificate is optional, but must be valid if it is presented.
     let cluster = Cluster::new();
@@ -164,7 +164,7 @@ fn plaintext_peers_are_detected() {
     for error in no_tls {
         assert!(!speaks_tls(&error), "{error}");
         let words = explain(&error).unwrap_or_default();
-        assert!(words.is_empty() || words.contains("does not speak TLS"));
+        assert!(words.is_empty() || words.contains("does not use TLS"));
     }
     let bad_certificate = answer(&[0x15, 3, 3, 0, 2, 2, 42]);
     assert!(speaks_tls(&bad_certificate));

@@ -131,7 +131,7 @@ async fn a_cluster_with_certificates() {
     assert!(said.contains("does not trust this side"), "{said}");
     let distrustful = Client::builder().certificates(strangers.client());
     let said = refused(distrustful, address).await;
-    assert!(said.contains("not among those that are trusted"), "{said}");
+    assert!(said.contains("neither trusted nor signed"), "{said}");
 
     let mut http = TcpStream::connect(address).unwrap();
     http.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
@@ -292,7 +292,7 @@ async fn missing_or_unusable_certificates() {
     let clear = node(1, root.path()).bootstrap().start().await.unwrap();
     let client = Client::builder().certificates(issuer.client());
     let said = refused(client, clear.address()).await;
-    assert!(said.contains("does not speak TLS"), "{said}");
+    assert!(said.contains("does not use TLS"), "{said}");
     connect(Client::builder(), clear.address()).await.unwrap();
     clear.stop().await;
 }

@@ -32,7 +32,7 @@ pub(crate) fn node_recover_ext(
                 // The structure has never been extended, so only one size is valid.
                 if info.size != size_of::<NodeInfoExt>() as u64 {
                     return Err(Error::misuse(format!(
-                        "a member's `size` is {}; it has to be sizeof(dqlite_node_info_ext), {}",
+                        "a member's `size` is {}; it must be sizeof(dqlite_node_info_ext), {}",
                         info.size,
                         size_of::<NodeInfoExt>()
                     )));
@@ -48,7 +48,7 @@ fn member(id: u64, address: CStrPtr, role: u64) -> Result<Member, Error> {
         0 => Role::Voter,
         1 => Role::Standby,
         2 => Role::Spare,
-        _ => return Err(Error::misuse(format!("there is no role {role}"))),
+        _ => return Err(Error::misuse(format!("unknown role {role}"))),
     };
     let address = address.read("address of a member")?;
     Ok(Member { id, address, role })
@@ -71,7 +71,9 @@ pub(crate) fn node_describe_last_entry(
 ) -> c_int {
     with(node, |node| {
         let (Some(index), Some(term)) = (index, term) else {
-            return Err(Error::misuse("there is no place for the index or the term"));
+            return Err(Error::misuse(
+                "the output pointer for the index or the term is NULL",
+            ));
         };
         let last = node.with_directory(last_entry)?;
         MaybeUninit::write(index, last.0);

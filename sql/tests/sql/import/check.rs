@@ -93,7 +93,7 @@ fn unsupported_objects_are_reported() {
         (
             ("table", "g", "g", "CREATE TABLE g(a, b AS (a*2) STORED)"),
             "table g",
-            "VIRTUAL in place of STORED",
+            "VIRTUAL instead of STORED",
         ),
         (
             ("table", "c", "c", "CREATE TABLE c(a COLLATE localized)"),
@@ -139,7 +139,7 @@ fn unsupported_objects_are_reported() {
     ];
     let found = look(4, &unique).unwrap();
     assert_eq!(found.object, "table w");
-    assert!(found.remedy.contains("leave out WITHOUT ROWID"), "{found}");
+    assert!(found.remedy.contains("remove WITHOUT ROWID"), "{found}");
 }
 
 /// DESC takes effect only from schema format 4 on.

@@ -81,7 +81,7 @@ fn upsert_overrides_a_conflict_clause() {
         INSERT INTO t VALUES (5, 4, 5, 0), (6, 4, 6, 0)
         SELECT id FROM t => 2 4 6
         CREATE TABLE w(up UNIQUE ON CONFLICT REPLACE, a UNIQUE ON CONFLICT IGNORE)
-        INSERT INTO w VALUES (1, 1) ON CONFLICT(up) DO NOTHING => !in ways of their own",
+        INSERT INTO w VALUES (1, 1) ON CONFLICT(up) DO NOTHING => !have their own conflict resolution",
     );
 }
 

@@ -26,7 +26,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "a page is written without its sum",
         edits: &[statements(
             "pager/src/page_file/checked.rs",
-            r#"file.latch("note the sum of a page of", self.change(|checksums| checksums.set(page_no, entry)),)?;"#,
+            r#"file.latch("record a page checksum for", self.change(|checksums| checksums.set(page_no, entry)),)?;"#,
             "let _ = entry;",
         )],
     },

@@ -185,10 +185,28 @@ async fn errors_are_classified() {
         (500, "<", 6, true, "is busy: 500 Internal Server Error"),
         (400, "RequestTimeout", 6, true, "is busy"),
         (507, "XMinioStorageFull", 1, true, "is full"),
-        (403, "AccessDenied", 1, false, "refuses: AccessDenied: no"),
-        (400, "Bad hush session", 1, false, "refuses: Bad [redacted]"),
-        (404, "NoSuchBucket", 1, false, "refuses: NoSuchBucket"),
-        (307, "<", 1, false, "refuses: 307"),
+        (
+            403,
+            "AccessDenied",
+            1,
+            false,
+            "rejected the request: AccessDenied: no",
+        ),
+        (
+            400,
+            "Bad hush session",
+            1,
+            false,
+            "rejected the request: Bad [redacted]",
+        ),
+        (
+            404,
+            "NoSuchBucket",
+            1,
+            false,
+            "rejected the request: NoSuchBucket",
+        ),
+        (307, "<", 1, false, "rejected the request: 307"),
     ] {
         let replies = (0..attempts).map(|_| error(status, code));
         state.lock().unwrap().canned.extend(replies);

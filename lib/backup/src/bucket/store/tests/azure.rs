@@ -106,11 +106,11 @@ async fn shared_access_signature() {
     for (reply, expected) in [
         (
             error(403, "hush+ hush%2B"),
-            "refuses: [redacted] [redacted]: no",
+            "rejected the request: [redacted] [redacted]: no",
         ),
         (
             error(404, "ContainerNotFound"),
-            "refuses: ContainerNotFound: no",
+            "rejected the request: ContainerNotFound: no",
         ),
     ] {
         state.lock().unwrap().canned.push_back(reply);
