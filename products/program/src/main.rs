@@ -3,6 +3,8 @@
 //! Without the `shell` feature it only runs nodes, which is enough for a device that is administered remotely.
 
 mod commands;
+#[cfg(all(test, feature = "shell"))]
+mod reference;
 mod sys;
 
 use std::process::ExitCode;
