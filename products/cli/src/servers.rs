@@ -199,7 +199,7 @@ mod tests {
         }
         for (bad, reason) in [
             ("a:1 b:1", "with commas"),
-            ("http://a:1", "no http://"),
+            ("http://a:1", "must not start with http://"),
             ("unix:", "port"),
         ] {
             assert!(parse_server(bad).unwrap_err().contains(reason), "{bad}");

@@ -343,7 +343,11 @@ mod tests {
                 .unwrap_err()
                 .contains("unknown command .frob; .help")
         );
-        assert!(name("tabels").unwrap_err().contains("is .tables meant?"));
+        assert!(
+            name("tabels")
+                .unwrap_err()
+                .contains("did you mean .tables?")
+        );
         assert!(name("load").unwrap_err().contains("extensions are not"));
         assert!(name("").unwrap_err().contains("expected a command"));
     }

@@ -375,7 +375,7 @@ async fn an_export_is_whole_or_not_there() {
     let error = export::run(export_args(&whole, "shoe", &file, true))
         .await
         .unwrap_err();
-    assert_eq!(error.advice().unwrap(), "it has shop");
+    assert_eq!(error.advice().unwrap(), "its databases are shop");
     assert_eq!(std::fs::read(&file).unwrap(), expected);
 }
 

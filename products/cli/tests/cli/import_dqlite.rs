@@ -136,7 +136,7 @@ async fn databases_are_extracted() {
 
     let missing = [&extract[..], &["--database", "ap"]].concat();
     let error = run(&server, place.path(), &missing).await.unwrap_err();
-    assert_eq!(error.advice().unwrap(), "there is app, c/d");
+    assert_eq!(error.advice().unwrap(), "the directory contains app, c/d");
     assert_eq!(names(place.path()), ["data"]);
 
     run(&server, place.path(), &extract).await.unwrap();

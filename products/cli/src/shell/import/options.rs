@@ -147,7 +147,7 @@ mod tests {
             ("--what f t", "unknown option --what"),
             ("--separator ab f t", "single ASCII"),
             ("--encoding ebcdic f t", "iconv"),
-            ("--decimal ; f t", "neither"),
+            ("--decimal ; f t", "a comma or a point"),
         ] {
             assert!(read(line).unwrap_err().contains(complaint), "{line}");
         }

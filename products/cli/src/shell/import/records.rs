@@ -335,7 +335,7 @@ mod tests {
             ),
             (
                 "a\n\n\"6\" pipe\"\n",
-                "f.csv line 3: field 1 goes on behind",
+                "f.csv line 3: field 1 has unexpected text after",
             ),
         ] {
             let error = read(text.as_bytes(), COMMAS).unwrap_err();

@@ -198,7 +198,7 @@ mod tests {
             error
                 .advice()
                 .unwrap()
-                .contains("\"ä\": --encoding windows-1252")
+                .contains("\"ä\", use --encoding windows-1252")
         );
         assert!(
             source
