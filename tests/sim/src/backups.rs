@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use ferrolite_backup::{Archive, Target, Time};
+use ferrolite_backup::{Archive, PlanError, Target, Time};
 use ferrolite_node::Error;
 use ferrolite_node::simulation::{BEGINNING, Restored, SimBackup};
 
@@ -98,6 +98,14 @@ fn has(backup: &SimBackup, index: u64) -> bool {
     spans.any(|span| (span.from.index..=span.to.index).contains(&index))
 }
 
+/// Whether `error` reports a gap that begins directly after entry `index`, and the backup has that gap.
+fn is_gap_after(backup: &SimBackup, index: u64, error: PlanError) -> bool {
+    let PlanError::Missing { after, before } = error else {
+        return false;
+    };
+    after.index == index && before.is_some() && !has(backup, index + 1)
+}
+
 /// Compares a restored database with the state after entry `index`, if that state is known.
 fn check_restored(world: &World, index: u64, restored: &Restored) {
     let Some(known) = world.known_file(index) else {
@@ -138,6 +146,11 @@ async fn compare_times(world: &World, backup: &SimBackup) -> Result<(), Error> {
         let is_exact = clocks_agree && Some(past.term) == term;
         let restored = match backup.restore(DATABASE, Target::At(past.time)).await {
             Err(Error::NotInBackup(_)) if !is_exact => continue,
+            // The commit time of the next entry was lost with it, so the backup cannot tell how long this state lasted.
+            // The state must still be restorable by its index.
+            Err(Error::NotInBackup(error)) if is_gap_after(backup, past.index, error) => {
+                backup.restore(DATABASE, Target::Index(past.index)).await?
+            }
             restored => restored?,
         };
         match restored.last.map(|(index, _)| index) {

@@ -36,6 +36,7 @@
 //! # Ok::<(), String>(())
 //! ```
 
+mod backup_gap;
 mod backups;
 mod bucket;
 mod checks;
@@ -60,6 +61,7 @@ mod run;
 pub mod trace;
 mod world;
 
+pub use backup_gap::a_backup_has_a_gap_after_an_idle_period;
 pub use idle::{wakes_in_a_minute, wakes_in_a_minute_with_a_backup};
 pub use leader_transfer::a_leader_hands_over_while_it_backs_up;
 pub use logging::print_log;

@@ -119,6 +119,13 @@ fn a_leader_hands_over_while_it_backs_up() {
     }
 }
 
+/// The backup cannot tell whether a missing entry was committed before a given time, and the checker must not require it.
+#[test]
+fn a_backup_has_a_gap_after_an_idle_period() {
+    let result = ferrolite_sim::a_backup_has_a_gap_after_an_idle_period();
+    assert_eq!(result, Ok(()));
+}
+
 /// Despite faults of the bucket and of leaders, a restored state is byte for byte what clients saw or nodes had in
 /// their files.
 #[test]
