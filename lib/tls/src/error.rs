@@ -78,7 +78,9 @@ pub fn explain(error: &io::Error) -> Option<String> {
             | Alert::CertificateUnknown
             | Alert::AccessDenied
             | Alert::DecryptError => "it does not trust this side's certificate",
-            Alert::HandshakeFailure | Alert::ProtocolVersion => "it does not support TLS 1.3",
+            Alert::HandshakeFailure | Alert::ProtocolVersion => {
+                "it does not use TLS, or not version 1.3"
+            }
             other => return Some(format!("it closed the connection: {other:?}")),
         },
         rustls::Error::InvalidMessage(_) => "it does not use TLS",
