@@ -275,7 +275,7 @@ pub fn force_members(
     let rules = [
         (
             recovered.damaged_from.is_none() && recovered.hard_state.claim.is_none(),
-            "the log is damaged",
+            "the log is corrupt",
         ),
         (
             cluster != 0 && cluster != recovered.hard_state.cluster,

@@ -101,7 +101,7 @@ pub enum Error {
     #[error("cannot restore the backup: {0}")]
     Unsound(&'static str),
     /// No snapshot can be sent now, because the log is corrupt.
-    #[error("no anchor found at or before entry {done}; the log is damaged")]
+    #[error("no anchor found at or before entry {done}; the log is corrupt")]
     NoAnchor {
         /// The index up to which the database files are complete.
         done: u64,

@@ -118,7 +118,7 @@ pub enum Error {
         supported: u32,
     },
     /// Durable data is corrupt.
-    #[error("{path} is damaged: {reason}")]
+    #[error("{path} is corrupt: {reason}")]
     Damaged {
         /// The file.
         path: String,
@@ -134,7 +134,7 @@ pub enum Error {
         reason: String,
     },
     /// The file is an SQLite database with structural corruption.
-    #[error("{path} is damaged ({problems} problems), starting with {problem}")]
+    #[error("{path} is corrupt ({problems} problems), starting with {problem}")]
     Unsound {
         /// The file.
         path: String,

@@ -187,7 +187,7 @@ impl fmt::Display for Damage {
                 )?;
                 written_by(f, *index)
             }
-            DamageKind::Sums => write!(f, ": the page checksums stored there are damaged"),
+            DamageKind::Sums => write!(f, ": the page checksums stored there are corrupt"),
             DamageKind::Structure(reason) | DamageKind::Unreadable(reason) => {
                 write!(f, ": {reason}")
             }

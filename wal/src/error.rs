@@ -84,7 +84,7 @@ pub enum Error {
         flags: u32,
     },
     /// Data that was durable is corrupt.
-    #[error("{file} is damaged at offset {offset}{}{}",
+    #[error("{file} is corrupt at offset {offset}{}{}",
         index.map(|i| format!(", entry {i}")).unwrap_or_default(),
         term.map(|t| format!(" of term {t}")).unwrap_or_default())]
     Damaged {

@@ -160,7 +160,7 @@ impl SlotReport {
                 reason: match copy.state {
                     CopyState::Unreadable => "the system cannot read this copy of the value",
                     CopyState::Empty => "no copy of the value exists",
-                    _ => "this copy of the value is damaged",
+                    _ => "this copy of the value is corrupt",
                 },
             })
     }

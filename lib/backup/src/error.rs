@@ -51,7 +51,7 @@ pub enum Error {
         name: String,
     },
     /// An object is corrupt.
-    #[error("{name} is damaged: {why}")]
+    #[error("{name} is corrupt: {why}")]
     Damaged {
         /// The object.
         name: String,

@@ -195,7 +195,7 @@ impl Servers {
                     leader,
                     address,
                 }) if leader.is_empty() => {
-                    results.answered(format!("{address} knows of no leader"));
+                    results.answered(format!("{address} has no known leader"));
                 }
                 Ok(Probe {
                     connection: Ok(connection),

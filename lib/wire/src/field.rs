@@ -98,8 +98,8 @@ impl Reader {
         let text =
             CStr::from_bytes_until_nul(self.rest()).map_err(|_| WireError::UnterminatedText)?;
         let len = text.to_bytes().len();
-        let bytes = self.bytes(len, "a text")?;
-        self.advance(1 + padding(len + 1), "a text")?;
+        let bytes = self.bytes(len, "a string")?;
+        self.advance(1 + padding(len + 1), "a string")?;
         Ok(bytes)
     }
 

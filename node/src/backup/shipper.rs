@@ -220,7 +220,7 @@ impl Shipper {
             position = match self.ship_history(cluster, &codec, start).await {
                 Interruption::Fork(fork) => Err(fork),
                 Interruption::ObjectsMissing => {
-                    log::warn!(from:% = self.progress.place; "objects of the backup were deleted or damaged; uploading their data again");
+                    log::warn!(from:% = self.progress.place; "objects of the backup were deleted or corrupted; uploading their data again");
                     tokio::time::sleep(RESUME_DELAY).await;
                     resume().await
                 }

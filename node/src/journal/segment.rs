@@ -114,7 +114,7 @@ fn take(bytes: &mut Bytes) -> io::Result<Option<Record>> {
     }
     let mut record = prefix.split_to(len);
     if len < MIN_RECORD_BYTES || crc32fast::hash(&record) != crc {
-        return Err(damaged("a journal record is damaged"));
+        return Err(damaged("a journal record is corrupt"));
     }
     let kind = Kind::of(record.get_u8());
     let kind = kind.ok_or_else(|| damaged("a journal record has an unknown type"))?;
@@ -188,7 +188,7 @@ impl Segment {
         }
         let crc = header.get_u32_le();
         if crc32fast::hash(header) != crc {
-            return Err(damaged("its header is damaged"));
+            return Err(damaged("its header is corrupt"));
         }
         let (base, made) = (header.get_u64_le(), header.get_u64_le());
         let len = AtomicU64::new(file.len()?);

@@ -103,7 +103,7 @@ impl Setting {
             Some(_) if is(UNLIMITED) => Self::Set(Some(Staleness::Unlimited)),
             Some(bound) => Self::Set(Some(Staleness::within(bound).map_err(|_| {
                 misuse(&format!(
-                    "PRAGMA {PRAGMA} takes a number of milliseconds, '{UNLIMITED}' or '{OFF}'"
+                    "PRAGMA {PRAGMA} requires a number of milliseconds, '{UNLIMITED}' or '{OFF}'"
                 ))
             })?)),
         };

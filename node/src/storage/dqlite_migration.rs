@@ -193,7 +193,7 @@ fn adapt(database: &Database, new: &Path, from: &Path, page_size: u32) -> Result
     ferrolite_pager::file_name(name)?;
     let (report, texts) = validate::examine_texts(path.as_path())?;
     if let Some(first) = report.problems.first() {
-        return Err(refuse(format!("it is damaged: {first}")));
+        return Err(refuse(format!("it is corrupt: {first}")));
     }
     if texts.count > 0 {
         return Err(refuse(format!(

@@ -42,7 +42,7 @@ impl PageSource for LogPages {
                     index = place.index,
                     offset = place.offset,
                     error:%;
-                    "a page in the log is damaged"
+                    "a page in the log is corrupt"
                 );
             }
             io::Error::new(io::ErrorKind::InvalidData, error)

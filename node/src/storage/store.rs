@@ -155,7 +155,7 @@ impl Store {
             );
         }
         for damage in &recovery.damaged {
-            log::error!(damage:?; "the log is damaged; it will be fetched again from other nodes");
+            log::error!(damage:?; "the log is corrupt; it will be fetched again from other nodes");
         }
         let process_id = random.next()?;
         let mark = Arc::new(CheckpointMark::open(&*root)?);

@@ -274,7 +274,7 @@ fn with_advice(warning: warnings::Warning) -> Warning {
 const ADVICE: &[(&str, &str)] = &[
     (
         "cannot write the log",
-        "Check the disk, then restart the node. It recovers or reports the damage.",
+        "Check the disk, then restart the node. It recovers or reports the corruption.",
     ),
     (
         "cannot write the database files",
@@ -301,7 +301,7 @@ const ADVICE: &[(&str, &str)] = &[
         "Close unused connections, or raise the limit named in the message.",
     ),
     (
-        "the log is damaged",
+        "the log is corrupt",
         "The log is repaired automatically. Check the disk.",
     ),
     (

@@ -11,7 +11,7 @@ pub(super) fn checks(handle: &Handle) -> Vec<Check> {
     let leader = match &status.leader {
         _ if status.serves => None,
         Some((leader, _)) if *leader != handle.id => None,
-        _ if status.leads => Some("is about to take over"),
+        _ if status.leads => Some("is not serving yet"),
         _ => Some("does not exist"),
     };
     let store = status.halted.clone();

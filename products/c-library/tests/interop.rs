@@ -209,10 +209,7 @@ fn the_documented_program_runs() {
     BufReader::new(node.stdout.take().unwrap())
         .read_line(&mut printed)
         .unwrap();
-    assert!(
-        printed.starts_with("listening on 127.0.0.1:"),
-        "{printed}"
-    );
+    assert!(printed.starts_with("listening on 127.0.0.1:"), "{printed}");
     // `timeout` forwards the signal to the program.
     let process = Pid::from_raw(node.id().try_into().unwrap());
     kill(process, Signal::SIGTERM).unwrap();

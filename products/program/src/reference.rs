@@ -2,7 +2,7 @@
 //!
 //! Only the text between the two markers of a page is generated. `UPDATE_GOLDENFILES=1` rewrites it.
 
-#![allow(clippy::unwrap_used)]
+#![allow(clippy::indexing_slicing, clippy::unwrap_used)]
 
 use std::fmt::Write as _;
 use std::path::Path;

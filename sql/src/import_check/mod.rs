@@ -381,7 +381,7 @@ impl Database {
         }
         let unused = validate::unused_without_pointer_map(self.file().as_ref());
         let Some(mut unused) = unused.map_err(|error| Error::io(&error.to_string()))? else {
-            log::warn!(database = self.name(); "this database is damaged; PRAGMA integrity_check lists the problems");
+            log::warn!(database = self.name(); "this database is corrupt; PRAGMA integrity_check lists the problems");
             return Ok(None);
         };
         let lock = self.write_queue().try_take().ok_or(Error::Busy)?;

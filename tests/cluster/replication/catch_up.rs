@@ -303,7 +303,7 @@ async fn after_log_corruption() {
     cluster.node(damaged).start(&[]).await;
     cluster.caught_up(damaged).await;
     let log = cluster.node(damaged).log();
-    assert!(log.contains("the log is damaged"), "{log}");
+    assert!(log.contains("the log is corrupt"), "{log}");
     cluster.transfer(damaged).await;
     assert_eq!(contents(&client).await, expected);
     assert_same_files(&mut cluster).await;

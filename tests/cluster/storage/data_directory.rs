@@ -192,7 +192,7 @@ async fn of_a_newer_format_or_corrupt() {
         if good.len() == SLOT_FILE_BYTES && !name.starts_with("log.") {
             fs::write(&path, vec![0xa5; SLOT_FILE_BYTES]).unwrap();
             let printed = refused(&mut serve(1, "127.0.0.1:0", &directory)).await;
-            assert_contains(&printed, &[&name, "damaged"]);
+            assert_contains(&printed, &[&name, "corrupt"]);
         }
         fs::write(&path, &good).unwrap();
     }

@@ -27,7 +27,7 @@ pub(crate) const CORRUPT_NODE: u64 = 1;
 /// Substrings of the errors with which a node reports a corrupt log: a bad record, bad content in a record that it has
 /// already read ("malformed page in the log: …"), or a bad page that the engine requested.
 const CORRUPTION_MESSAGES: [&str; 3] = [
-    ".log is damaged at offset",
+    ".log is corrupt at offset",
     " in the log: ",
     "read of a page from the log",
 ];

@@ -131,7 +131,7 @@ impl Walk {
                 let reason = match read.map(|_| SegmentHeader::decode_copy(&block)) {
                     Ok(copy) if copy == segment.header => continue,
                     Ok(_) => {
-                        "this copy of the segment's header is damaged; the other copy is intact"
+                        "this copy of the segment's header is corrupt; the other copy is intact"
                     }
                     Err(_) => "the system cannot read this copy of the segment's header",
                 };
@@ -145,7 +145,7 @@ impl Walk {
     fn check_segment(&mut self, recovered: &RecoveredSegment<'_>) {
         let header = recovered.header;
         if recovered.restored {
-            let reason = "both copies of the segment's header are damaged; its content was inferred from the adjacent segments";
+            let reason = "both copies of the segment's header are corrupt; its content was inferred from the adjacent segments";
             self.note(recovered.name, 0, reason, Lost::default());
         }
         let mut terms: Vec<TermRun> = Vec::new();
@@ -232,7 +232,7 @@ impl Walk {
             }
             expected = segment.number + 1;
             if segment.state == SegmentState::Unreadable {
-                let reason = "the segment's header and first record are damaged";
+                let reason = "the segment's header and first record are corrupt";
                 lost.push((segment.file.clone(), reason));
             }
         }
@@ -263,6 +263,6 @@ fn describe_damage(recovered: &RecoveredSegment<'_>, offset: u32) -> &'static st
     match RecordHeader::decode(address, bytes) {
         Some(_) => "the record there does not follow the one before it",
         None if bytes.iter().all(|byte| *byte == 0) => "the record was overwritten with zeros",
-        None => "the record's header is damaged",
+        None => "the record's header is corrupt",
     }
 }

@@ -81,7 +81,7 @@ pub(crate) fn read<'a>(
     let is_sound = crc32fast::hash(fields).to_le_bytes() == sum;
     if !is_sound || fields.get(FIXED..) != Some(name.as_bytes()) {
         return Err(damaged(
-            "its header is damaged or belongs to another object",
+            "its header is corrupt or belongs to another object",
         ));
     }
     let is_encrypted = fields.get(17) == Some(&1);

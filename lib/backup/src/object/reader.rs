@@ -24,7 +24,7 @@ pub(super) fn read(
     };
     for number in 0.. {
         let block = Block::next(&seal, number, &mut rest);
-        let block = block.ok_or_else(|| damaged("a block is truncated or damaged"))?;
+        let block = block.ok_or_else(|| damaged("a block is truncated or corrupt"))?;
         if content.len() + block.length > MAX_CONTENT_BYTES {
             return Err(damaged("its declared size exceeds the maximum object size"));
         }

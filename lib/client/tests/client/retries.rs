@@ -92,7 +92,7 @@ async fn gives_up_at_the_deadline() {
         .await
         .unwrap_err();
     assert!(error.is_retryable());
-    assert!(error.to_string().contains("knows of no leader"), "{error}");
+    assert!(error.to_string().contains("has no known leader"), "{error}");
     assert!(matches!(
         Client::builder().connect().await,
         Err(Error::Misuse(_))

@@ -183,7 +183,7 @@ impl Sources<'_> {
         if let Some(oldest) = found.into_iter().min_by_key(|(_, start)| start.position) {
             return Ok(oldest);
         }
-        // Every journal is damaged after the position.
+        // Every journal is corrupt after the position.
         let now = crate::changes::resume::position_after(handle, handle.committed()).await?;
         Ok((self.open_after(handle.id, now).await?, now))
     }

@@ -114,7 +114,7 @@ fn examine(
     };
     if let Some(first) = report.problems.first() {
         return Err(refused(&format!(
-            "it is damaged: {first}; PRAGMA integrity_check lists the errors. To salvage the readable data, run: \
+            "it is corrupt: {first}; PRAGMA integrity_check lists the errors. To salvage the readable data, run: \
              sqlite3 FILE .dump | sed 's/^ROLLBACK.*/COMMIT;/' | sqlite3 NEWFILE"
         )));
     }

@@ -17,9 +17,8 @@ pub fn statement(change: &Change) -> String {
     match change {
         Change::Row(row) => of_row(row),
         Change::Definition(definition) => closed(definition.statement.trim_end_matches(';')),
-        _ => {
-            "-- more has changed than is told: make a new copy\nSELECT 'make a new copy'".to_owned()
-        }
+        _ => "-- the feed does not describe this change: make a new copy\nSELECT 'make a new copy'"
+            .to_owned(),
     }
 }
 

@@ -232,7 +232,7 @@ fn explain(error: dqlite::Error) -> Error {
             Error::file(doing, place.path.to_path_buf())(source)
         }
         dqlite::Error::Damaged { .. } => Error::Input {
-            message: format!("the directory is damaged, and nothing was imported: {error}"),
+            message: format!("the directory is corrupt, and nothing was imported: {error}"),
             advice: Some(
                 "use the data directory of another server of that cluster, if there is one"
                     .to_owned(),

@@ -95,7 +95,7 @@ async fn export(args: ExportArgs, from_follower: bool) -> Result<()> {
         .await
         .map_err(|error| Error::input(format!("cannot verify the file: {error}")))?;
     checked.map_err(|error| Error::Input {
-        message: format!("the database {} is damaged: {error}", args.database),
+        message: format!("the database {} is corrupt: {error}", args.database),
         advice: Some("keep your older backups; PRAGMA integrity_check lists the errors".to_owned()),
     })?;
     target.finish(args.force)?;

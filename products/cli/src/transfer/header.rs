@@ -109,7 +109,7 @@ impl HeaderError {
             ),
             Self::PageSize(size) => (
                 format!(
-                    "{file} is damaged: its page size {size} is not a power of two from 512 to 65536"
+                    "{file} is corrupt: its page size {size} is not a power of two from 512 to 65536"
                 ),
                 "restore it from a copy",
             ),

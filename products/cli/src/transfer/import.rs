@@ -25,8 +25,8 @@ Examples:
   ferrolite import shop.sqlite --database shop --servers db1:9001,db2:9001
   ferrolite restore /backup/shop.sqlite --database shop --replace
 
-The file must be checkpointed. If shop.sqlite-wal exists, close the programs that use the database and run: sqlite3 \
-shop.sqlite 'PRAGMA wal_checkpoint(TRUNCATE)'
+The file must be checkpointed. If shop.sqlite-wal exists, close the programs that use the database and run:
+  sqlite3 shop.sqlite 'PRAGMA wal_checkpoint(TRUNCATE)'
 
 The cluster converts a file that it cannot use unchanged. If the conversion fails, the error gives the reason, and \
 --without or --lossy may help.")]

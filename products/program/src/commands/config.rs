@@ -57,7 +57,7 @@ pub(crate) fn parse<P: Parser>() -> P {
         if let Some(setting) = setting_of(&error, &settings) {
             eprintln!("{} line {}:", file.display(), setting.line);
         } else if error.kind() == ErrorKind::MissingRequiredArgument {
-            eprintln!("{} lacks settings:", file.display());
+            eprintln!("{} is missing required settings:", file.display());
         }
         error.exit()
     })

@@ -39,7 +39,7 @@ For a data directory, the node must be stopped. The command verifies the checksu
 page, and the structure of every database. For a backup, it reads every object and reports the restorable time \
 ranges. Nothing is modified.
 
-The exit status is 0 if no damage is found, 1 if damage is found, and 2 if the check cannot be run.")]
+The exit status is 0 if no corruption is found, 1 if corruption is found, and 2 if the check cannot be run.")]
 pub(crate) struct VerifyArgs {
     /// Data directory, or backup location: s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file
     #[arg(value_name = "DIR|BACKUP")]
@@ -95,7 +95,7 @@ fn write_table(table: &Report, out: &mut dyn Write) -> io::Result<()> {
 fn describe(found: &Inspection, out: &mut dyn Write) -> io::Result<()> {
     match found.node {
         Some((id, incarnation)) => writeln!(out, "node {id}, incarnation {incarnation:016x}")?,
-        None => writeln!(out, "node unknown: the identity file is damaged")?,
+        None => writeln!(out, "node unknown: the identity file is corrupt")?,
     }
     match &found.hard_state {
         Some(state) if state.cluster != 0 => {
@@ -136,7 +136,7 @@ fn describe(found: &Inspection, out: &mut dyn Write) -> io::Result<()> {
         if log.is_sound() {
             ""
         } else {
-            "; parts of it are damaged, see ferrolite verify"
+            "; parts of it are corrupt, see ferrolite verify"
         }
     )?;
     let mut table = Report::new(&[
@@ -332,9 +332,9 @@ fn summarise(verified: &Verified, out: &mut dyn Write) -> io::Result<()> {
         files.pages,
         files.databases,
         match verified.damaged {
-            0 => "no damage found".to_owned(),
-            1 => "1 place is damaged".to_owned(),
-            many => format!("{many} places are damaged"),
+            0 => "no corruption found".to_owned(),
+            1 => "1 problem found".to_owned(),
+            many => format!("{many} problems found"),
         }
     )?;
     if verified.torn_bytes > 0 {

@@ -132,7 +132,7 @@ pub(crate) struct ServeArgs {
     /// Confirm reads with a quorum instead of using a clock-based leader lease
     #[arg(long)]
     no_read_lease: bool,
-    /// Idle time after which a follower closes a database opened for stale reads, in milliseconds
+    /// Idle time after which the node closes a database that no client uses, in milliseconds
     #[arg(long, value_name = "N", default_value_t = 30_000)]
     stale_idle_ms: u64,
     /// Page cache size shared by all sessions, in MiB; each session also keeps a few pages of its own
@@ -182,7 +182,7 @@ pub(crate) struct ServeArgs {
     min_free_mib: u64,
     /// Continuous backup location: s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file (rqlite's
     /// format is accepted). The leader writes the backup; use the same value on all nodes
-    #[arg(long, value_name = "PLACE|FILE")]
+    #[arg(long, value_name = "LOCATION")]
     backup: Option<String>,
     /// Maximum delay before a write is backed up, in milliseconds [default: 10000, unless the backup settings file sets
     /// it]

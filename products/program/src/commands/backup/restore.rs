@@ -47,7 +47,7 @@ pub(crate) struct RestoreArgs {
     /// Database to restore [default: all databases in the backup]
     #[arg(long, short = 'd', value_name = "NAME")]
     database: Option<String>,
-    /// Restore to the last transaction before this time, such as '2026-12-17 14:03:05'; local time unless a zone is
+    /// Restore to the last transaction up to this time, such as '2026-12-17 14:03:05'; local time unless a zone is
     /// given
     #[arg(long, value_name = "TIME", value_parser = local_time::read)]
     at: Option<Time>,

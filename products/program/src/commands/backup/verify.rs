@@ -97,8 +97,8 @@ impl Report {
             Some(index) => format!(
                 "it mixes two histories, so states from log index {index} on may not be restorable"
             ),
-            None if self.damage.is_empty() => format!("no damage found; {moments}"),
-            None => format!("parts of it are damaged or missing; {moments}"),
+            None if self.damage.is_empty() => format!("no corruption found; {moments}"),
+            None => format!("parts of it are corrupt or missing; {moments}"),
         };
         writeln!(
             out,
