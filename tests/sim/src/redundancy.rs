@@ -19,6 +19,8 @@ pub(crate) struct Redundancy {
     corruptible: Option<SimStatus>,
     /// The index that the corruptible node had applied when it was last corrupted.
     corrupted: Option<u64>,
+    /// The last index that the corruptible node had while it was the only voter.
+    unreplicated: u64,
 }
 
 impl Redundancy {
@@ -27,6 +29,9 @@ impl Redundancy {
         *applied = status.applied.max(*applied);
         if id == CORRUPT_NODE && !status.members.is_empty() {
             self.corruptible = Some(status.clone());
+            if status.voters == [CORRUPT_NODE] {
+                self.unreplicated = status.last;
+            }
         }
     }
 
@@ -36,9 +41,9 @@ impl Redundancy {
             return false;
         };
         let index = self.applied(CORRUPT_NODE);
-        // With another voter, every quorum includes another node.
-        let is_replicated = status.voters.iter().any(|id| *id != CORRUPT_NODE)
-            || self.replicas(status, index).next().is_some();
+        // Later entries were committed by a quorum that includes another node.
+        let needed = index.min(self.unreplicated);
+        let is_replicated = self.replicas(status, needed).next().is_some();
         if is_replicated {
             self.corrupted = Some(index);
         }
@@ -100,6 +105,15 @@ mod tests {
         assert!(observed(&[1, 2, 3], [9, 0, 0, 0]).admit_corruption());
         assert!(observed(&[1], [9, 0, 9, 0]).admit_corruption());
         assert!(!observed(&[1], [9, 8, 0, 9]).admit_corruption());
+    }
+
+    #[test]
+    fn a_new_voter_that_lags_is_no_copy() {
+        let mut redundancy = observed(&[1], [9, 8, 0, 0]);
+        redundancy.observe(1, &status(&[1, 2], 10));
+        assert!(!redundancy.admit_corruption());
+        redundancy.observe(2, &status(&[1, 2], 9));
+        assert!(redundancy.admit_corruption());
     }
 
     #[test]
