@@ -2,7 +2,7 @@
 //!
 //! Each kind of fault in the plan has its own task, which injects it at random intervals until the cluster is healed.
 //! No fault exceeds what a cluster must tolerate: corruption and misdirected writes affect the database files and the
-//! log of only one machine, whose pages and entries [another member has](crate::redundancy), and a crash loses only
+//! log of only one machine, whose pages and entries [another member has](redundancy), and a crash loses only
 //! unsynced data.
 
 mod bucket;
@@ -11,6 +11,7 @@ mod disk;
 mod membership;
 mod network;
 mod process;
+pub(crate) mod redundancy;
 
 use std::rc::Rc;
 use std::time::Duration;

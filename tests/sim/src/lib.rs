@@ -53,7 +53,6 @@ mod minimise;
 mod network;
 pub mod plan;
 mod random_sql;
-mod redundancy;
 mod reference;
 mod replay;
 mod roles;

@@ -15,11 +15,11 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use crate::bucket::{BucketHandle, SharedBucket};
+use crate::faults::redundancy::Redundancy;
 use crate::logging::LogContext;
 use crate::machine::{Machine, Suspension, up_to};
 use crate::network::{Frame, NetworkState, Outbox};
 use crate::plan::{Fault, Plan};
-use crate::redundancy::Redundancy;
 use crate::trace::{Source, Trace};
 
 /// The only machine whose disk is corrupted.
