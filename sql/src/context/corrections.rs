@@ -1,9 +1,16 @@
 //! Corrections: how the engine's temporary schema differs from the declared one.
 
+use std::sync::{Arc, Weak};
+
 use limbo_core::PrepareContext;
+use limbo_core::schema::Schema;
+use turso_parser::ast::Stmt;
 
 /// A foreign key: its table, and its number in that table.
 pub(crate) type KeyId = (String, usize);
+
+/// The names and rewritten definitions of the triggers that read views.
+pub(crate) type ExpandedTriggers = Arc<Vec<(String, Stmt)>>;
 
 /// How the engine's temporary schema differs from the declared one.
 #[derive(Default, PartialEq)]
@@ -12,6 +19,7 @@ pub(crate) struct Corrections {
     pub(crate) defers_keys: bool,
     pub(crate) hidden_triggers: Vec<String>,
     pub(crate) trees: TriggerForm,
+    pub(crate) expanded: ExpandedTriggers,
     /// The names and texts of the internal triggers.
     pub(crate) helpers: Vec<(String, String)>,
     pub(crate) has_stand_ins: bool,
@@ -38,4 +46,6 @@ pub(crate) struct Loaded {
     pub(crate) last: Option<(Corrections, Option<PrepareContext>)>,
     /// The foreign keys that the session currently hides from the engine.
     pub(crate) hidden_keys: Vec<KeyId>,
+    /// The last expansion of the triggers, and the visible schema that it is valid for.
+    pub(crate) expanded: Option<(Weak<Schema>, ExpandedTriggers)>,
 }

@@ -118,6 +118,11 @@ impl Schemas {
         self.overlay.as_ref().map_or(&self.main, |(_, all)| all)
     }
 
+    /// Identifies the visible schema without keeping it alive. `None` if there are no temporary objects.
+    pub(crate) fn overlay_identity(&self) -> Option<Weak<Schema>> {
+        self.overlay.as_ref().map(|(_, all)| Arc::downgrade(all))
+    }
+
     /// The schema that holds the table or view which a statement changes, with its indexes and foreign keys.
     pub(crate) fn of_target(&self, stmt: &Stmt) -> &Schema {
         let own = self.temporary().filter(|own| is_target(own, stmt));

@@ -24,6 +24,7 @@ mod statement_info;
 mod stored_ast;
 mod temporary_reload;
 mod temporary_schema;
+mod temporary_triggers;
 mod trigger_bodies;
 
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use turso_parser::ast::Stmt;
 
 use super::features::Features;
-use super::stages::{self, Analysis, Input, Owner, Parse, Preparation, Rewrite, Text};
+use super::stages::{self, Analysis, Input, Owner, Parse, Preparation, Rewrite, Text, Validity};
 use super::{stored_ast, temporary_schema};
 use crate::budget::compilation;
 use crate::checks::{definitions, drop_column, expansion, statements};
@@ -263,7 +263,10 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         name: "temporary_trigger_body",
         kind: Compatibility,
         applies: |it| temporary::creates_trigger(it.stmt, it.on_temporary),
-        apply: |it| stages::for_temporary_trigger(it.stmt, it.schemas, it.session.trace.get()),
+        apply: |it| {
+            let trace = it.session.trace.get();
+            stages::for_temporary_trigger(it.stmt, it.schemas, Validity::AnySchema, trace)
+        },
     },
 ];
 
@@ -318,7 +321,7 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "expand_views",
         kind: Compatibility,
-        applies: |it| (it.features.views || it.features.in_table) && !it.is_in_temporary_trigger(),
+        applies: |it| (it.features.views || it.features.in_table) && !it.outlives_schema(),
         apply: |it| {
             expand_views::rewrite(it.stmt, it.scope)?;
             it.features = Features::of(it.stmt, it.scope)?;
@@ -346,7 +349,7 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "double_quoted_strings",
         kind: Compatibility,
         applies: |it| it.features.double_quoted,
-        apply: |it| match it.is_in_temporary_trigger() {
+        apply: |it| match it.outlives_schema() {
             true => it.visit(double_quoted_strings::WithoutTables),
             false => it.visit(double_quoted_strings::DoubleQuotedStrings),
         },
@@ -568,7 +571,7 @@ pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
     applies: |it| {
         let min_terms = match it.owner {
             Owner::Session { .. } => interrupt_points::MIN_TERMS,
-            Owner::Schema | Owner::TemporaryTrigger(_) => interrupt_points::MIN_TRIGGER_TERMS,
+            Owner::Schema | Owner::TemporaryTrigger(..) => interrupt_points::MIN_TRIGGER_TERMS,
         };
         it.measured.terms >= min_terms
             && matches!(

@@ -3,10 +3,11 @@
 //! A client's statement passes through all stages. The ASTs of triggers, indexes and tables pass only through
 //! [`EXPANSION`], [`REWRITE`] and [`FINAL`].
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use limbo_core::schema::Schema;
-use limbo_core::{Dialect as _, PrepareContext, SqliteDialect};
+use limbo_core::{Dialect as _, LimboError, PrepareContext, SqliteDialect};
 use turso_parser::ast::{Cmd, Stmt};
 
 use super::features::Features;
@@ -103,14 +104,23 @@ pub(super) struct Rewrite<'a> {
 pub(super) enum Owner<'a> {
     /// A permanent trigger, index or table. All sessions share its AST.
     Schema,
-    /// A temporary trigger. Its AST outlives schema changes, so nothing may be copied into it from the schema.
-    TemporaryTrigger(&'a Schemas),
+    /// A temporary trigger.
+    TemporaryTrigger(&'a Schemas, Validity),
     /// A client's own statement.
     Session {
         session: &'a SessionContext,
         schemas: &'a Schemas,
         optimizes: bool,
     },
+}
+
+/// How long the rewritten AST of a temporary trigger is used.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Validity {
+    /// It outlives schema changes, so nothing may be copied into it from the schema.
+    AnySchema,
+    /// It is [replaced](super::temporary_triggers) when the schema changes.
+    ThisSchema,
 }
 
 impl Rewrite<'_> {
@@ -122,13 +132,13 @@ impl Rewrite<'_> {
     pub(super) fn optimizes(&self) -> bool {
         match self.owner {
             Owner::Schema => true,
-            Owner::TemporaryTrigger(_) => false,
+            Owner::TemporaryTrigger(..) => false,
             Owner::Session { optimizes, .. } => optimizes,
         }
     }
 
-    pub(super) fn is_in_temporary_trigger(&self) -> bool {
-        matches!(self.owner, Owner::TemporaryTrigger(_))
+    pub(super) fn outlives_schema(&self) -> bool {
+        matches!(self.owner, Owner::TemporaryTrigger(_, Validity::AnySchema))
     }
 
     /// Returns whether the client has switched a setting on. It is off for statements of the schema.
@@ -289,6 +299,7 @@ pub(super) fn for_schema(stmt: &mut Stmt, scope: &Scope<'_>, trace: Option<&Trac
 pub(super) fn for_temporary_trigger(
     stmt: &mut Stmt,
     schemas: &Schemas,
+    validity: Validity,
     trace: Option<&Trace>,
 ) -> Result {
     expansion::check(stmt, schemas.visible())?;
@@ -305,9 +316,13 @@ pub(super) fn for_temporary_trigger(
     };
     let mut scope = Scope::of(schemas.visible());
     scope.sources = triggers::scope(schema, tbl_name.name.as_str(), event).sources;
-    let owner = Owner::TemporaryTrigger(schemas);
-    let rewrite =
-        |stmt: &mut Stmt| rewrite(owner, stmt, &scope, &mut StatementInfo::default(), trace);
+    let owner = Owner::TemporaryTrigger(schemas, validity);
+    let is_interrupted = Cell::new(false);
+    let rewrite = |stmt: &mut Stmt| {
+        let done = rewrite(owner, stmt, &scope, &mut StatementInfo::default(), trace);
+        is_interrupted.update(|was| was || matches!(done, Err(LimboError::Interrupt)));
+        done
+    };
     // A part that cannot be rewritten remains as written, as in a permanent trigger.
     for command in commands {
         if let Some(rewritten) = triggers::as_statement(command.clone(), rewrite) {
@@ -319,7 +334,10 @@ pub(super) fn for_temporary_trigger(
     {
         **condition = rewritten;
     }
-    Ok(())
+    match is_interrupted.get() {
+        true => Err(LimboError::Interrupt),
+        false => Ok(()),
+    }
 }
 
 fn rewrite(
@@ -331,7 +349,7 @@ fn rewrite(
 ) -> Result {
     let target = match owner {
         Owner::Schema => scope.schema,
-        Owner::TemporaryTrigger(schemas) | Owner::Session { schemas, .. } => {
+        Owner::TemporaryTrigger(schemas, _) | Owner::Session { schemas, .. } => {
             schemas.of_target(stmt)
         }
     };

@@ -17,8 +17,9 @@ use limbo_core::{
 };
 use turso_parser::ast::{AlterTable, AlterTableBody, Name, QualifiedName, Stmt};
 
+use super::stages::{self, Validity};
 use super::temporary_reload::Reload;
-use super::{SessionContext, stages, stored_ast};
+use super::{SessionContext, stored_ast, temporary_triggers};
 use crate::ast::visit::Result;
 use crate::compat::{instead_of_ddl, instead_of_triggers};
 use crate::context::corrections::{Corrections, KeyId, TriggerForm};
@@ -40,17 +41,23 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
     // A reload takes a snapshot, and a transaction that takes one too early cannot write. Its BEGIN has prepared for it.
     let may_read = || connection.get_auto_commit() || connection.get_pager().holds_read_lock();
     let is_reached = || own.triggers(ROOT).any(|it| !defines(own, &it.table_name));
+    let for_writes = |stmt| -> Result<Corrections> {
+        Ok(Corrections {
+            expanded: temporary_triggers::expanded(client, schemas)?,
+            ..for_writes(client, own, stmt, Vec::new())?
+        })
+    };
     let corrections = match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } if on_temporary => {
-            for_writes(client, own, Some(stmt), Vec::new())?
+            for_writes(Some(stmt))?
         }
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-            if is_reached() && may_read() =>
+            if is_reached() && (may_read() || temporary_triggers::are_stale(client, schemas)?) =>
         {
-            for_writes(client, own, None, Vec::new())?
+            for_writes(None)?
         }
         Stmt::Begin { .. } | Stmt::Savepoint { .. } if connection.get_auto_commit() => {
-            for_writes(client, own, None, Vec::new())?
+            for_writes(None)?
         }
         Stmt::AlterTable(alter) => for_alter(client, own, alter, on_temporary),
         Stmt::DropTable { tbl_name, .. } if on_temporary => Corrections {
@@ -121,7 +128,9 @@ pub(super) fn invalidate_triggers(client: &SessionContext) -> Result {
         .refresh(&client.connection, &instead_of_ddl::nothing())?;
     let own = client.temporary.schema();
     if own.is_some_and(|own| own.triggers(ROOT).next().is_some()) {
-        client.temporary.loaded().last = Some((Corrections::default(), None));
+        let mut loaded = client.temporary.loaded();
+        loaded.last = Some((Corrections::default(), None));
+        loaded.expanded = None;
     }
     Ok(())
 }
@@ -347,10 +356,14 @@ impl Corrections {
         trace: Option<&Trace>,
     ) -> Result<Trigger> {
         let mut stmt = crate::parser::definition(sql).ok_or_else(|| lost(name))?;
+        let expanded = self.expanded.iter().find(|(other, _)| other == name);
         match self.trees {
-            TriggerForm::Rewritten | TriggerForm::ExactlyNamed => {
-                stages::for_temporary_trigger(&mut stmt, schemas, trace)?;
-            }
+            TriggerForm::Rewritten | TriggerForm::ExactlyNamed => match expanded {
+                Some((_, expanded)) => stmt.clone_from(expanded),
+                None => {
+                    stages::for_temporary_trigger(&mut stmt, schemas, Validity::AnySchema, trace)?
+                }
+            },
             TriggerForm::Written => {}
             TriggerForm::WithStrings => {
                 stored_ast::with_string_literals(&mut stmt, schemas.visible())?

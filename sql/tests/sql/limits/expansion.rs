@@ -394,9 +394,15 @@ fn the_compilation_of_a_trigger_stops_on_an_interrupt() {
     };
     let thread = std::thread::Builder::new().stack_size(64 << 20);
     let work = move || {
-        check("CREATE TRIGGER g AFTER INSERT ON s BEGIN SELECT a FROM v8; END");
-        check("CREATE TRIGGER g AFTER INSERT ON s BEGIN DELETE FROM t WHERE a IN v8; END");
-        check("CREATE TRIGGER g AFTER INSERT ON s WHEN NEW.x IN v8 BEGIN SELECT 1; END");
+        for kind in ["TRIGGER", "TEMP TRIGGER"] {
+            for body in [
+                "BEGIN SELECT a FROM v8; END",
+                "BEGIN DELETE FROM t WHERE a IN v8; END",
+                "WHEN NEW.x IN v8 BEGIN SELECT 1; END",
+            ] {
+                check(&format!("CREATE {kind} g AFTER INSERT ON s {body}"));
+            }
+        }
     };
     thread.spawn(work).unwrap().join().unwrap();
 }

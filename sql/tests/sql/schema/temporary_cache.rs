@@ -245,3 +245,52 @@ fn corrections_follow_rollbacks() {
         PRAGMA temp.integrity_check => ok",
     );
 }
+
+/// A view in a temporary trigger is rewritten like any other, and follows the changes of this and other sessions.
+#[test]
+fn a_temporary_trigger_reads_the_current_view() {
+    let (_directory, database, mut session) = open();
+    let mut other = database.connect().unwrap();
+    // Without the rules, the concatenation of two blobs is a blob.
+    let define = |session: &mut Session, kind: &str, digit: u8| {
+        run(session, "DROP VIEW IF EXISTS v").unwrap();
+        let view = format!("CREATE {kind} v AS SELECT x'76' || x'3{digit}' AS a");
+        run(session, &view).unwrap();
+    };
+    let fire = |session: &mut Session| {
+        run(session, "INSERT INTO t VALUES (1)").unwrap();
+        run(session, "SELECT a FROM log ORDER BY rowid DESC LIMIT 1").unwrap()
+    };
+    define(&mut session, "VIEW", 1);
+    for sql in [
+        "CREATE TABLE t(a)",
+        "CREATE TABLE log(a)",
+        "CREATE TEMP TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log SELECT a FROM \"V\"; END",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    assert_eq!(fire(&mut session), "v1");
+    define(&mut other, "VIEW", 2);
+    assert_eq!(fire(&mut session), "v2");
+
+    run(&mut session, "BEGIN").unwrap();
+    define(&mut other, "VIEW", 3);
+    assert_eq!(fire(&mut session), "v3");
+    define(&mut session, "VIEW", 4);
+    assert_eq!(fire(&mut session), "v4");
+    run(&mut session, "ROLLBACK").unwrap();
+    assert_eq!(fire(&mut session), "v3");
+
+    define(&mut session, "TEMP VIEW", 5);
+    assert_eq!(fire(&mut session), "v5");
+    run(&mut session, "ALTER TABLE log RENAME TO history").unwrap();
+    run(&mut session, "ALTER TABLE history RENAME TO log").unwrap();
+    let text = run(
+        &mut session,
+        "SELECT sql FROM sqlite_temp_schema WHERE name = 'g'",
+    );
+    assert!(text.unwrap().ends_with("FROM \"V\"; END"));
+    run(&mut session, "DROP VIEW v").unwrap();
+    let error = run(&mut session, "INSERT INTO t VALUES (1)").unwrap_err();
+    assert!(error.to_string().contains("no such table"), "{error}");
+}

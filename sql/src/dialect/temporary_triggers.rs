@@ -1,0 +1,77 @@
+//! Views in temporary triggers: expands them against the current schema.
+//!
+//! The engine keeps the AST of a temporary trigger across schema changes, so the rules leave the views in it alone. If
+//! the engine expanded them itself, no rule would reach their queries, and their compilation could not be interrupted.
+//! Before each write, a trigger that names a view is therefore [loaded](super::temporary_schema) with its views
+//! expanded.
+
+use std::sync::Arc;
+
+use ferrolite_sql_text::lexer::Scanner;
+use limbo_core::schema::Trigger;
+use limbo_core::{Dialect, LimboError, SqliteDialect};
+use turso_parser::ast::Stmt;
+
+use super::stages::{self, Validity};
+use crate::ast::visit::Result;
+use crate::ast::work_limit;
+use crate::context::SessionContext;
+use crate::context::corrections::ExpandedTriggers;
+use crate::context::temporary::{ROOT, Schemas};
+
+/// Returns the temporary triggers that name a view, rewritten for the current schema.
+pub(super) fn expanded(client: &SessionContext, schemas: &Schemas) -> Result<ExpandedTriggers> {
+    let (Some(own), Some(identity)) = (schemas.temporary(), schemas.overlay_identity()) else {
+        return Ok(ExpandedTriggers::default());
+    };
+    if let Some((valid_for, triggers)) = &client.temporary.loaded().expanded
+        && valid_for.ptr_eq(&identity)
+    {
+        return Ok(Arc::clone(triggers));
+    }
+    let mut triggers = Vec::new();
+    for trigger in own.triggers(ROOT).filter(|it| names_view(it, schemas)) {
+        let stmt = expand(client, trigger, schemas)?;
+        triggers.extend(stmt.map(|stmt| (trigger.name.clone(), stmt)));
+    }
+    triggers.sort_by(|(one, _), (other, _)| one.cmp(other));
+    let triggers = Arc::new(triggers);
+    client.temporary.loaded().expanded = Some((identity, Arc::clone(&triggers)));
+    Ok(triggers)
+}
+
+/// Returns whether a schema change has outdated the expansions that the engine has.
+pub(super) fn are_stale(client: &SessionContext, schemas: &Schemas) -> Result<bool> {
+    let current = expanded(client, schemas)?;
+    Ok(match &client.temporary.loaded().last {
+        Some((corrections, _)) => corrections.expanded != current,
+        None => !current.is_empty(),
+    })
+}
+
+/// Any word counts, including a column of the same name.
+fn names_view(trigger: &Trigger, schemas: &Schemas) -> bool {
+    let candidates = [schemas.visible(), schemas.main()];
+    Scanner::new(&trigger.sql).any(|word| {
+        let name = word.value();
+        let mut schemas = candidates.iter();
+        schemas.any(|schema| schema.get_view(ROOT, &name).is_some())
+    })
+}
+
+/// Returns `None` if the expansion is too large, or too deeply nested for the engine's parser, which receives it as text.
+fn expand(client: &SessionContext, trigger: &Trigger, schemas: &Schemas) -> Result<Option<Stmt>> {
+    let Some(mut stmt) = crate::parser::definition(&trigger.sql) else {
+        return Ok(None);
+    };
+    let trace = client.trace.get();
+    let rewrite = || stages::for_temporary_trigger(&mut stmt, schemas, Validity::ThisSchema, trace);
+    match work_limit::interruptible(rewrite) {
+        Ok(()) => Ok(SqliteDialect
+            .parse(&stmt.to_string())
+            .is_ok()
+            .then_some(stmt)),
+        Err(LimboError::Interrupt) => Err(LimboError::Interrupt),
+        Err(_) => Ok(None),
+    }
+}
