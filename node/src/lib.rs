@@ -78,6 +78,8 @@ mod thresholds;
 
 mod buffers;
 
+mod log_throttle;
+
 mod messages;
 
 mod liveness;

@@ -1,29 +1,33 @@
-//! Rate limiting of the log messages about snapshots that cannot be read.
-//!
-//! Raft retries such a snapshot for each peer at every heartbeat, until the cause is repaired.
+//! Rate limiting of log messages about a failure that repeats until its cause is repaired.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Minimum interval between two messages.
-const LOG_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The failures since the last message.
-#[derive(Debug, Default)]
-pub(super) struct Failures {
+/// Admits one message per interval.
+#[derive(Debug)]
+pub(crate) struct LogThrottle {
+    interval: Duration,
     logged: Option<Instant>,
     suppressed: u64,
 }
 
-impl Failures {
+impl LogThrottle {
+    pub(crate) fn new(interval: Duration) -> Self {
+        Self {
+            interval,
+            logged: None,
+            suppressed: 0,
+        }
+    }
+
     /// Whether a failure was logged within the last interval.
-    pub(super) fn is_recent(&self, now: Instant) -> bool {
-        self.logged.is_some_and(|at| now < at + LOG_INTERVAL)
+    pub(crate) fn is_recent(&self, now: Instant) -> bool {
+        self.logged.is_some_and(|at| now < at + self.interval)
     }
 
     /// Counts a failure. If it should be logged, returns the number of failures suppressed since the last message.
-    pub(super) fn record(&mut self, now: Instant) -> Option<u64> {
+    pub(crate) fn record(&mut self, now: Instant) -> Option<u64> {
         if self.is_recent(now) {
             self.suppressed += 1;
             return None;
@@ -39,12 +43,13 @@ mod tests {
 
     #[test]
     fn a_persistent_failure_is_logged_once_per_interval() {
-        let (mut failures, start) = (Failures::default(), Instant::now());
-        assert!(!failures.is_recent(start));
+        let interval = Duration::from_secs(10);
+        let (mut throttle, start) = (LogThrottle::new(interval), Instant::now());
+        assert!(!throttle.is_recent(start));
         let logged: Vec<_> = (0..250)
-            .filter_map(|step| Some((step, failures.record(start + LOG_INTERVAL / 100 * step)?)))
+            .filter_map(|step| Some((step, throttle.record(start + interval / 100 * step)?)))
             .collect();
         assert_eq!(logged, [(0, 0), (100, 99), (200, 99)]);
-        assert!(!failures.is_recent(start + LOG_INTERVAL * 3));
+        assert!(!throttle.is_recent(start + interval * 3));
     }
 }

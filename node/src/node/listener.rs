@@ -36,6 +36,7 @@ use super::handshake::{Accepted, Task, admit};
 use super::single_voter;
 use crate::context::Context;
 use crate::gateway;
+use crate::log_throttle::LogThrottle;
 use crate::peers::{Addresses, Connector, Identity, Inbound};
 use crate::sys::descriptors::{self, limit_reached_by};
 use crate::sys::listener::Acceptor;
@@ -99,14 +100,17 @@ impl Default for ConnectionLimits {
 pub(super) async fn listen(acceptor: Acceptor, protocols: Protocols, services: Services) {
     single_voter::wait_for_self_election(&services.context.handle, single_voter::ACCEPT_TIMEOUT)
         .await;
-    let (mut failures, mut rejections) = (LogThrottle::default(), LogThrottle::default());
+    let (mut failures, mut rejections) = (
+        LogThrottle::new(LOG_INTERVAL),
+        LogThrottle::new(LOG_INTERVAL),
+    );
     // A descriptor to close when none is left, so that one more connection can be accepted and rejected.
     let mut spare = descriptors::spare();
     loop {
         let stream = match acceptor.accept().await {
             Ok(stream) => stream,
             Err(error) => {
-                if failures.is_due() {
+                if failures.record(Instant::now()).is_some() {
                     log::warn!(error:%; "cannot accept a connection");
                 }
                 if !(is_out_of_descriptors(&error) && spare.take().is_some()) {
@@ -125,7 +129,7 @@ pub(super) async fn listen(acceptor: Acceptor, protocols: Protocols, services: S
             (None, Ok(slot)) => Slot::Free(slot),
             (limit, _) => {
                 let reason = limit.map_or_else(too_many_clients, too_few_descriptors);
-                if rejections.is_due() {
+                if rejections.record(Instant::now()).is_some() {
                     log::warn!(reason:%; "rejecting client connections");
                 }
                 let Ok(standing) = Arc::clone(&services.limits.rejecting).acquire_owned().await
@@ -185,20 +189,6 @@ fn too_many_clients() -> String {
     format!(
         "this node has reached its limit of {MAX_CONNECTIONS} connections; close unused connections"
     )
-}
-
-/// Rate-limits a log message.
-#[derive(Default)]
-struct LogThrottle(Option<Instant>);
-
-impl LogThrottle {
-    fn is_due(&mut self) -> bool {
-        let is_due = self.0.is_none_or(|said| said.elapsed() >= LOG_INTERVAL);
-        if is_due {
-            self.0 = Some(Instant::now());
-        }
-        is_due
-    }
 }
 
 impl Services {

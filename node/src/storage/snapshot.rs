@@ -23,7 +23,6 @@
 //! the note is removed.
 
 mod copy;
-mod failures;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,11 +37,11 @@ use tokio::time::Instant;
 
 use crate::buffers::Buffers;
 use crate::error::Error;
+use crate::log_throttle::LogThrottle;
 use crate::storage::membership;
 use crate::storage::store::Store;
 
 pub(crate) use self::copy::{CopiedChunk, CopyChunk};
-use self::failures::Failures;
 
 const TRAILER_MAGIC: &[u8; 8] = b"FRLTSNAP";
 const TRAILER_BYTES: usize = 20;
@@ -51,6 +50,8 @@ const MAX_SENDING: usize = 4;
 
 /// Delay before a snapshot is restarted on a full disk.
 const DISK_FULL_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// Minimum interval between messages about an unreadable snapshot. Raft retries it for each peer at every heartbeat.
+const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A request to read a chunk for a peer.
 #[derive(Debug)]
@@ -114,7 +115,7 @@ pub(crate) struct Snapshots {
     store: Arc<Store>,
     sending: BTreeMap<u64, Sending>,
     next_id: u64,
-    failures: Failures,
+    failures: LogThrottle,
     receiving: Option<Receiving>,
     /// A complete snapshot that must be moved into place, with the token of its last chunk. If the disk was full, that
     /// chunk's job is repeated and must find the snapshot here.
@@ -134,7 +135,7 @@ impl Snapshots {
             store,
             sending: BTreeMap::new(),
             next_id,
-            failures: Failures::default(),
+            failures: LogThrottle::new(FAILURE_LOG_INTERVAL),
             receiving: None,
             arrived: None,
             recorded: None,
