@@ -5,6 +5,9 @@
 //! same seed yields the same SQL and parameters, byte for byte, because the generator uses neither a clock nor the
 //! database's responses.
 //!
+//! Two more generators are for a single client: [`Typed`] nests many more constructs, and [`Layers`] queries nested
+//! views over larger tables. The rest of this page describes [`Generator`].
+//!
 //! # Shared names
 //!
 //! Generators run concurrently on one database and do not know which tables exist. Most of their statements still
@@ -62,6 +65,7 @@ mod profile;
 mod query;
 mod schema;
 mod statement;
+mod typed;
 mod values;
 
 pub use generator::Generator;
@@ -69,3 +73,4 @@ pub use layers::Layers;
 pub use production::Production;
 pub use profile::Profile;
 pub use statement::{Kind, Statement, Step, Value};
+pub use typed::Typed;

@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 
 use fastrand::Rng;
-use ferrolite_workloads::grammar::{Generator, Kind, Production, Profile, Step, Value};
+use ferrolite_workloads::grammar::{
+    Generator, Kind, Layers, Production, Profile, Statement, Step, Typed, Value,
+};
 
 fn steps(seed: u64, count: usize) -> Vec<Step> {
     let mut rng = Rng::with_seed(seed);
@@ -12,11 +14,41 @@ fn steps(seed: u64, count: usize) -> Vec<Step> {
     (0..count).map(|_| generator.next_step()).collect()
 }
 
+fn typed_steps(seed: u64, count: usize) -> Vec<Step> {
+    let mut generator = Typed::new(Rng::with_seed(seed));
+    (0..count).map(|_| generator.next_step()).collect()
+}
+
+/// The FNV-1a hash of the statements.
+fn digest(statements: impl Iterator<Item = Statement>) -> u64 {
+    let bytes = statements.flat_map(|statement| statement.json_members().into_bytes());
+    bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
+    })
+}
+
+/// `tests/sim/regressions` and the CI steps over views name seeds. A change to these generators would silently give
+/// those seeds other statements.
+#[test]
+fn pinned_seeds_keep_their_statements() {
+    let general = (0..20).flat_map(|seed| steps(seed, 500));
+    let views = (0..20).flat_map(|seed| {
+        let mut layers = Layers::new(Rng::with_seed(seed));
+        let mut statements = layers.schema();
+        statements.extend((0..25).map(|_| layers.query()));
+        statements
+    });
+    let general = general.flat_map(|step| step.statements);
+    assert_eq!(digest(general), 14_704_083_061_787_258_264);
+    assert_eq!(digest(views), 2_297_670_732_302_460_835);
+}
+
 /// A failure that a seed has found is reproducible.
 #[test]
 fn the_same_seed_makes_the_same_steps() {
     for seed in 0..20 {
         assert_eq!(steps(seed, 500), steps(seed, 500), "seed {seed}");
+        assert_eq!(typed_steps(seed, 60), typed_steps(seed, 60), "seed {seed}");
     }
     assert_ne!(steps(1, 500), steps(2, 500));
 }
@@ -24,7 +56,7 @@ fn the_same_seed_makes_the_same_steps() {
 /// Every production is reachable.
 #[test]
 fn everything_is_produced() {
-    let all = (0..40).flat_map(|seed| steps(seed, 500));
+    let all = (0..40).flat_map(|seed| [steps(seed, 500), typed_steps(seed, 60)].concat());
     let seen: BTreeSet<Production> = all
         .flat_map(|step| step.statements)
         .flat_map(|statement| statement.productions)
@@ -44,7 +76,7 @@ fn everything_is_produced() {
 #[test]
 fn steps_are_well_formed() {
     let (mut longest, mut empty) = (0, false);
-    for step in (100..120).flat_map(|seed| steps(seed, 500)) {
+    for step in (100..120).flat_map(|seed| [steps(seed, 500), typed_steps(seed, 60)].concat()) {
         for statement in &step.statements {
             let places = statement.sql.matches('?').count();
             assert_eq!(places, statement.params.len(), "{}", statement.sql);

@@ -187,4 +187,42 @@ productions! {
     ForeignKeysSetting,
     /// A pragma that returns information.
     TellingPragma,
+    /// A temporary table, view or trigger.
+    Temporary,
+    /// A temporary object with the name of a permanent one.
+    HiddenName,
+    /// A table with a generated column.
+    GeneratedColumn,
+    /// A view with `INSTEAD OF` triggers.
+    InsteadOf,
+    /// A compound as a value, or in `EXISTS` or `IN`.
+    CompoundSubquery,
+    /// A compound in `FROM`, in a view or in `WITH`.
+    CompoundTable,
+    /// `IN (SELECT …)`.
+    InQuery,
+    /// A comparison of row values.
+    RowValue,
+    /// `SET (a, b) = …`.
+    RowAssignment,
+    /// `ROWS`, `RANGE` or `GROUPS` in a window.
+    WindowFrame,
+    /// `FILTER (WHERE …)`.
+    Filter,
+    /// An aggregate of an enclosing query in a subquery.
+    CorrelatedAggregate,
+    /// A comparison of values of different types.
+    Affinity,
+    /// A JSON function.
+    Json,
+    /// A `RIGHT JOIN`.
+    RightJoin,
+    /// A `FULL JOIN`.
+    FullJoin,
+    /// `UPDATE … FROM`.
+    UpdateFrom,
+    /// `changes()` after a write.
+    Changes,
+    /// All rows of a table after a change.
+    Contents,
 }
