@@ -1,15 +1,18 @@
 //! Prints the engine's results for randomly generated SQL as JSON. `tests/workloads/beside-sqlite` compares them with
 //! stock SQLite's.
 //!
-//! Usage: `cargo run -p ferrolite-sql --example answers -- SEEDS STEPS [FIRST-SEED]`. Each seed is one client with a
-//! new database. Each line is an object with `seed`, the statement in the format of
-//! `ferrolite_workloads::grammar::json`, and either `rows` and `instructions` or `error`. When a statement in a
-//! transaction fails, a ROLLBACK follows and the rest of the transaction is skipped.
+//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --views] SEEDS STEPS [FIRST-SEED]`. Each seed is one
+//! client with a new database; the option chooses another [generator](ferrolite_workloads::grammar). Each line is an
+//! object with `seed`, the statement in the format of `ferrolite_workloads::grammar::json`, and either `rows` and
+//! `instructions` or `error`. A query also runs with the optimizer off; if that result is not the same, it is in
+//! `unoptimized`. When a statement in a transaction fails, a ROLLBACK follows and the rest of the transaction is
+//! skipped. A panic is an error that begins with `panic:`, and ends its seed.
 //!
-//! With `--views` as the first argument, each client queries the views of a database that does not change.
+//! With `--replay` as the only argument, the statements come from standard input in the same format, and only their
+//! results are printed. An empty line starts a new database.
 
-use std::io::{BufWriter, Write, stdout};
-use std::path::Path;
+use std::io::{BufWriter, Write, stdin, stdout};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use fastrand::Rng;
@@ -17,8 +20,14 @@ use ferrolite_pager::PageFile;
 use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
 use ferrolite_wal::view::{NoPages, WalView};
 use ferrolite_workloads::grammar::{
-    Generator, Kind, Layers, Production, Profile, Statement, Value, json,
+    Generator, Kind, Layers, Production, Profile, Statement, Typed, Value, json,
 };
+use tempfile::TempDir;
+
+type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
+
+/// The rows of a statement as JSON and the number of instructions executed, or an error message.
+type Answer = Result<(String, u64), String>;
 
 fn lend(value: &Value) -> ValueRef<'_> {
     match value {
@@ -71,94 +80,180 @@ fn run(session: &mut Session, sql: &str, params: &[Value]) -> Result<(String, u6
     ran.map(|()| (rows.join(", "), instructions))
 }
 
-/// Runs a statement and prints its result. Returns whether it succeeded.
-fn answer(
-    seed: u64,
-    session: &mut Session,
-    statement: &Statement,
-    out: &mut impl Write,
-) -> std::io::Result<bool> {
-    let answer = run(session, &statement.sql, &statement.params);
-    let said = match &answer {
-        Ok((rows, instructions)) => {
-            format!("\"instructions\": {instructions}, \"rows\": [{rows}]")
+fn members(answer: &Answer) -> String {
+    match answer {
+        Ok((rows, instructions)) => format!("\"instructions\": {instructions}, \"rows\": [{rows}]"),
+        Err(error) => format!("\"error\": {}", json::text(error)),
+    }
+}
+
+/// A session on a database of its own.
+struct Client {
+    session: Session,
+    has_panicked: bool,
+    _directory: TempDir,
+}
+
+impl Client {
+    fn new() -> Fallible<Self> {
+        let directory = tempfile::tempdir()?;
+        let file = Arc::new(PageFile::open(&directory.path().join("a"))?);
+        let view = Arc::new(WalView::new(4096, 1 << 30, Box::new(NoPages)));
+        Ok(Self {
+            session: Database::open("a", file, view)?.connect()?,
+            has_panicked: false,
+            _directory: directory,
+        })
+    }
+
+    fn run(&mut self, sql: &str, params: &[Value]) -> Answer {
+        if self.has_panicked {
+            return Err("panic: in an earlier statement".to_owned());
         }
-        Err(error) => format!("\"error\": {}", json::text(&error.to_string())),
-    };
-    let members = statement.json_members();
-    writeln!(out, "{{\"seed\": {seed}, {members}, {said}}}")?;
-    Ok(answer.is_ok())
-}
-
-fn open(directory: &Path) -> Result<Session, Box<dyn std::error::Error>> {
-    let file = Arc::new(PageFile::open(&directory.join("a"))?);
-    let view = Arc::new(WalView::new(4096, 1 << 30, Box::new(NoPages)));
-    Ok(Database::open("a", file, view)?.connect()?)
-}
-
-fn ask_views(
-    seed: u64,
-    steps: usize,
-    out: &mut impl Write,
-) -> Result<(), Box<dyn std::error::Error>> {
-    let directory = tempfile::tempdir()?;
-    let mut session = open(directory.path())?;
-    let mut layers = Layers::new(Rng::with_seed(seed));
-    for statement in layers.schema() {
-        answer(seed, &mut session, &statement, out)?;
+        match catch_unwind(AssertUnwindSafe(|| run(&mut self.session, sql, params))) {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(panic) => {
+                self.has_panicked = true;
+                let message = panic.downcast_ref::<String>().map(String::as_str);
+                let message = message.or_else(|| panic.downcast_ref::<&str>().copied());
+                Err(format!("panic: {}", message.unwrap_or_default()))
+            }
+        }
     }
-    for _ in 0..steps {
-        answer(seed, &mut session, &layers.query(), out)?;
+
+    /// Runs a statement. Returns its result as the members of a JSON object, and whether it succeeded.
+    fn answer(&mut self, sql: &str, params: &[Value], is_query: bool) -> Fallible<(String, bool)> {
+        let answer = self.run(sql, params);
+        let mut result = members(&answer);
+        if is_query && !self.has_panicked {
+            self.run("PRAGMA ferrolite_optimizer = OFF", &[])?;
+            let unoptimized = self.run(sql, params);
+            if !self.has_panicked {
+                self.run("PRAGMA ferrolite_optimizer = ON", &[])?;
+            }
+            if answer.as_ref().map(|it| &it.0) != unoptimized.as_ref().map(|it| &it.0) {
+                result = format!("{result}, \"unoptimized\": {{{}}}", members(&unoptimized));
+            }
+        }
+        Ok((result, answer.is_ok()))
     }
-    Ok(())
+
+    /// Runs the statements of a step, and prints them with their results.
+    fn step(&mut self, seed: u64, statements: &[Statement], out: &mut impl Write) -> Fallible<()> {
+        for statement in statements {
+            if self.has_panicked {
+                break;
+            }
+            let is_query = statement.kind == Kind::Read;
+            let (result, is_ok) = self.answer(&statement.sql, &statement.params, is_query)?;
+            let members = statement.json_members();
+            writeln!(out, "{{\"seed\": {seed}, {members}, {result}}}")?;
+            if !is_ok && statement.sql != "ROLLBACK" && self.session.in_transaction() {
+                let rollback = Statement {
+                    sql: "ROLLBACK".to_owned(),
+                    params: Vec::new(),
+                    kind: Kind::Control,
+                    ordered: false,
+                    productions: Vec::new(),
+                };
+                return self.step(seed, &[rollback], out);
+            }
+        }
+        Ok(())
+    }
 }
 
-fn play(seed: u64, steps: usize, out: &mut impl Write) -> Result<(), Box<dyn std::error::Error>> {
-    let directory = tempfile::tempdir()?;
-    let mut session = open(directory.path())?;
-    let mut rng = Rng::with_seed(seed);
+/// Generates the statements of a seed, grouped into steps.
+type Generate = fn(Rng, usize) -> Vec<Vec<Statement>>;
+
+fn general(mut rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
     let profile = Profile {
         vacuum: 0,
         ..Profile::draw(&mut rng)
     };
     let mut generator = Generator::new(rng, profile);
-    let rollback = Statement {
-        sql: "ROLLBACK".to_owned(),
-        params: Vec::new(),
-        kind: Kind::Control,
-        ordered: false,
-        productions: Vec::new(),
-    };
-    for _ in 0..steps {
-        let statements = generator.next_step().statements;
+    let mut steps: Vec<_> = (0..steps)
+        .map(|_| generator.next_step().statements)
+        .collect();
+    for step in &mut steps {
         // Random values would differ from SQLite's, and so would every result that depends on them.
-        let is_determined = |one: &&Statement| !one.productions.contains(&Production::Random);
-        for statement in statements.iter().filter(is_determined) {
-            if !answer(seed, &mut session, statement, out)? && session.in_transaction() {
-                answer(seed, &mut session, &rollback, out)?;
-                break;
-            }
+        step.retain(|statement| !statement.productions.contains(&Production::Random));
+    }
+    steps
+}
+
+fn typed(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
+    let mut generator = Typed::new(rng);
+    (0..steps)
+        .map(|_| generator.next_step().statements)
+        .collect()
+}
+
+fn views(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
+    let mut layers = Layers::new(rng);
+    let mut statements = layers.schema();
+    statements.extend((0..steps).map(|_| layers.query()));
+    vec![statements]
+}
+
+fn parameter(value: &serde_json::Value) -> Fallible<Value> {
+    if let Some(digits) = value.get("blob").and_then(|blob| blob.as_str()) {
+        let byte = |pair| Ok(u8::from_str_radix(str::from_utf8(pair)?, 16)?);
+        let bytes: Fallible<_> = digits.as_bytes().chunks(2).map(byte).collect();
+        return bytes.map(Value::Blob);
+    }
+    let number = value.as_i64().map(Value::Integer);
+    let number = number.or_else(|| value.as_f64().map(Value::Real));
+    let text = value.as_str().map(|text| Value::Text(text.to_owned()));
+    Ok(number.or(text).unwrap_or(Value::Null))
+}
+
+fn replay() -> Fallible<()> {
+    let mut client = Client::new()?;
+    for line in stdin().lines() {
+        let line = line?;
+        if line.is_empty() {
+            client = Client::new()?;
+            continue;
         }
+        let statement: serde_json::Value = serde_json::from_str(&line)?;
+        let member = |name: &str| statement.get(name).unwrap_or(&serde_json::Value::Null);
+        let sql = member("sql").as_str().ok_or("a statement has no `sql`")?;
+        let params = member("params").as_array().into_iter().flatten();
+        let params: Vec<Value> = params.map(parameter).collect::<Fallible<_>>()?;
+        let (result, _) = client.answer(sql, &params, member("kind") == "Read")?;
+        writeln!(stdout(), "{{{result}}}")?;
     }
     Ok(())
 }
 
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+fn main() -> Fallible<()> {
+    // The message of a panic is printed as its statement's error.
+    std::panic::set_hook(Box::new(|_| {}));
     let mut args = std::env::args().skip(1).peekable();
-    let views = args.next_if(|arg| arg == "--views").is_some();
+    let usage = "usage: answers [--typed | --views] SEEDS STEPS [FIRST-SEED] | answers --replay";
+    let generate: Generate = match args.next_if(|arg| arg.starts_with("--")).as_deref() {
+        None => general,
+        Some("--typed") => typed,
+        Some("--views") => views,
+        Some("--replay") => return replay(),
+        Some(_) => return Err(usage.into()),
+    };
     let numbers: Result<Vec<u64>, _> = args.map(|arg| arg.parse()).collect();
     let (seeds, steps, first) = match numbers?[..] {
         [seeds, steps] => (seeds, steps, 0),
         [seeds, steps, first] => (seeds, steps, first),
-        _ => return Err("usage: answers [--views] SEEDS STEPS [FIRST-SEED]".into()),
+        _ => return Err(usage.into()),
     };
     let steps = usize::try_from(steps)?;
     let mut out = BufWriter::new(stdout().lock());
     for seed in first..first + seeds {
-        match views {
-            true => ask_views(seed, steps, &mut out)?,
-            false => play(seed, steps, &mut out)?,
+        let mut client = Client::new()?;
+        for step in generate(Rng::with_seed(seed), steps) {
+            client.step(seed, &step, &mut out)?;
         }
+        // If the next seed aborts the process, the reader can tell which one it was.
+        out.flush()?;
     }
     Ok(())
 }
