@@ -13,7 +13,7 @@ use std::num::NonZero;
 use std::sync::Arc;
 
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, StepResult, Value};
+use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, Statement, StepResult, Value};
 use turso_parser::ast::{
     Cmd, Expr, FunctionTail, InsertBody, Literal, Name, OneSelect, ResultColumn, Select,
     SelectBody, Stmt, Upsert, UpsertDo, Variable,
@@ -23,7 +23,7 @@ use super::expand_views::QualifyTables;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
-use crate::context;
+use crate::context::{self, SessionContext};
 use crate::functions::subquery::{FUNCTION, IS_RUNNING};
 use crate::transaction::part;
 
@@ -182,16 +182,20 @@ impl Drop for RunningGuard {
     }
 }
 
+/// Adjusts the program of a query that has just been compiled.
+type Finish = fn(&SessionContext, Statement) -> Result<Statement>;
+
 /// Executes `ferrolite_query`. Returns `None` if `name` is another function.
 pub(crate) fn execute(
     connection: &Connection,
     name: &str,
     arguments: &[Value],
+    finish: Finish,
 ) -> Option<Result<Value>> {
-    (name == FUNCTION).then(|| first_value(connection, arguments))
+    (name == FUNCTION).then(|| first_value(connection, arguments, finish))
 }
 
-fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
+fn first_value(connection: &Connection, arguments: &[Value], finish: Finish) -> Result<Value> {
     let unknown = || LimboError::ParseError(format!("no such function: {FUNCTION}"));
     let Some((Value::Text(query), given)) = arguments.split_first() else {
         return Err(unknown());
@@ -211,8 +215,7 @@ fn first_value(connection: &Connection, arguments: &[Value]) -> Result<Value> {
     }
     let _asking = RunningGuard;
     let _nested = crate::transaction::Nested::part(connection);
-    let mut statement =
-        crate::functions::guard_functions(part(&client.connection, query.as_str())?)?;
+    let mut statement = finish(&client, part(&client.connection, query.as_str())?)?;
     for (nth, value) in given.iter().enumerate() {
         if let Some(index) = NonZero::new(nth + 1) {
             statement.bind_at(index, value.clone())?;

@@ -153,7 +153,12 @@ fn check_temporary_keys(stmt: &Stmt) -> Result<()> {
 }
 
 /// Adjusts the program of a client's statement that has just been compiled.
-pub(crate) fn finish(statement: Statement) -> Result<Statement> {
+pub(crate) fn finish(
+    client: &SessionContext,
+    statement: Statement,
+    info: &StatementInfo,
+) -> Result<Statement> {
+    let statement = stages::for_program(statement, info, client.trace.get())?;
     temporary_reload::undoable(guard_functions(statement)?)
 }
 
@@ -249,7 +254,9 @@ impl limbo_core::Dialect for Dialect {
         name: &str,
         arguments: &[Value],
     ) -> Result<Value> {
-        match upsert_subquery::execute(connection, name, arguments) {
+        let finish =
+            |client: &SessionContext, query| finish(client, query, &StatementInfo::default());
+        match upsert_subquery::execute(connection, name, arguments, finish) {
             Some(value) => functions::checked(value?),
             None => functions::execute(connection, name, arguments),
         }

@@ -11,7 +11,9 @@ use std::sync::Arc;
 use turso_parser::ast::Stmt;
 
 use super::features::Features;
-use super::stages::{self, Analysis, Input, Owner, Parse, Preparation, Rewrite, Text, Validity};
+use super::stages::{
+    self, Analysis, Compiled, Input, Owner, Parse, Preparation, Rewrite, Text, Validity,
+};
 use super::{stored_ast, temporary_schema};
 use crate::budget::compilation;
 use crate::checks::{definitions, drop_column, expansion, statements};
@@ -23,6 +25,7 @@ use crate::compat::{
 };
 use crate::context::{settings, temporary};
 use crate::ddl::Definition;
+use crate::engine::programs;
 use crate::foreign_keys::{
     defer_pragma, hazards, mismatch, parent_affinity, partial_indexes, replace_reinsert,
     self_referencing,
@@ -582,6 +585,24 @@ pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
     apply: |it| it.visit(interrupt_points::InterruptPoints),
 }];
 
+/// Stage 10: edits of the compiled program, for faults of the engine's code generator that no AST avoids.
+pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[Rule {
+    name: "ephemeral_counts",
+    kind: Workaround,
+    applies: |it| {
+        programs::any(
+            &it.program,
+            &crate::workarounds::ephemeral_counts::may_apply,
+        )
+    },
+    apply: |it| {
+        programs::edit_all(&mut it.program, &mut |program| {
+            crate::workarounds::ephemeral_counts::edit(program);
+            Ok(())
+        })
+    },
+}];
+
 /// Returns all rules in the order in which they run, followed by those of the optimizer. Each is listed once.
 pub(crate) fn rules() -> Vec<RuleInfo> {
     let listed = INPUT
@@ -597,6 +618,7 @@ pub(crate) fn rules() -> Vec<RuleInfo> {
                 .flatten()
                 .map(Rule::info),
         )
+        .chain(PROGRAM.iter().map(Rule::info))
         .chain(optimizer::rules());
     let mut rules = Vec::new();
     for rule in listed {

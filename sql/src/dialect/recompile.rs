@@ -110,10 +110,11 @@ fn recompile(
 ) -> Result<Option<StatementInfo>> {
     let sql = statement.get_sql();
     let (compiled, findings) = client.with_context(sql.as_ptr().addr(), || {
-        let compiled = budget::compilation::interruptible(|| client.connection.consume_stmt(sql))?;
-        crate::dialect::finish(compiled.ok_or(LimboError::SchemaUpdated)?.0)
+        budget::compilation::interruptible(|| client.connection.consume_stmt(sql))
     });
-    *statement = compiled?;
+    let (compiled, _) = compiled?.ok_or(LimboError::SchemaUpdated)?;
+    let unknown = StatementInfo::default();
+    *statement = super::finish(client, compiled, findings.as_ref().unwrap_or(&unknown))?;
     // A check can fail after some rows have changed. Only the session knows whether temporary tables can have a journal.
     let program = statement.get_program().prepared();
     if program.change_cnt_on

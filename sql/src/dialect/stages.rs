@@ -7,12 +7,14 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use limbo_core::schema::Schema;
-use limbo_core::{Dialect as _, LimboError, PrepareContext, SqliteDialect};
+use limbo_core::{
+    Dialect as _, LimboError, PrepareContext, PreparedProgram, QueryMode, SqliteDialect, Statement,
+};
 use turso_parser::ast::{Cmd, Stmt};
 
 use super::features::Features;
 use super::pipeline::{
-    ANALYSIS, EXPANSION, FINAL, INPUT, PARSE, PREPARATION, REWRITE, SESSION, TEXT,
+    ANALYSIS, EXPANSION, FINAL, INPUT, PARSE, PREPARATION, PROGRAM, REWRITE, SESSION, TEXT,
 };
 use super::statement_info::{self, StatementInfo};
 use crate::ast::scope::Scope;
@@ -21,6 +23,7 @@ use crate::ast::{triggers, work_limit};
 use crate::checks::expansion::{self, Measured};
 use crate::context::SessionContext;
 use crate::context::temporary::{self, Schemas};
+use crate::engine::programs;
 use crate::parser::balance_and_or::EditedText;
 use crate::rule::{self, Snapshot, Stage, Trace};
 use crate::schema::create_table_text::StoredText;
@@ -97,6 +100,12 @@ pub(super) struct Rewrite<'a> {
     pub(super) features: Features,
     pub(super) info: &'a mut StatementInfo,
     pub(super) trace: Option<&'a Trace>,
+}
+
+/// The program of a client's statement, with those of the triggers and foreign key actions that it calls.
+pub(super) struct Compiled<'a> {
+    pub(super) program: Arc<PreparedProgram>,
+    pub(super) info: &'a StatementInfo,
 }
 
 /// What a statement belongs to.
@@ -207,6 +216,14 @@ impl Stage for Rewrite<'static> {
     }
 }
 
+impl Stage for Compiled<'static> {
+    type Input<'a> = Compiled<'a>;
+
+    fn snapshot(input: &Compiled<'_>) -> Snapshot {
+        Snapshot::of(&input.program.insns)
+    }
+}
+
 /// Returns the text that the engine must receive instead of a client's text, if the two differ.
 pub(crate) fn edit_input(session: &SessionContext, sql: &str) -> Result<Option<EditedText>> {
     let mut input = Input { sql, edited: None };
@@ -282,6 +299,26 @@ pub(super) fn parse(sql: &str, trace: Option<&Trace>) -> Result<Parsed> {
     let mut parse = Parse { sql, result };
     rule::run(PARSE, &mut parse, trace)?;
     parse.result
+}
+
+/// Edits the program of a client's statement. EXPLAIN shows the program as the engine has compiled it.
+pub(super) fn for_program(
+    statement: Statement,
+    info: &StatementInfo,
+    trace: Option<&Trace>,
+) -> Result<Statement> {
+    let program = Arc::clone(statement.get_program().prepared());
+    let compiled = Compiled { program, info };
+    let applies = PROGRAM.iter().any(|rule| (rule.applies)(&compiled));
+    drop(compiled);
+    if !applies || statement.get_query_mode() != QueryMode::Normal {
+        return Ok(statement);
+    }
+    programs::with_program(statement, |program| {
+        let mut compiled = Compiled { program, info };
+        rule::run(PROGRAM, &mut compiled, trace)?;
+        Ok(compiled.program)
+    })
 }
 
 /// Rewrites a statement of the main schema: a table, an index, or a command of a trigger.

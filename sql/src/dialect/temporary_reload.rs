@@ -17,6 +17,7 @@ use limbo_core::{
 use crate::ast::visit::Result;
 use crate::budget;
 use crate::context::temporary::ROOT;
+use crate::engine::programs;
 use crate::transaction::Nested;
 
 thread_local! {
@@ -148,17 +149,10 @@ fn edited(
     statement: Statement,
     edit: impl FnOnce(&mut PreparedProgram) -> Result,
 ) -> Result<Statement> {
-    let program = statement.get_program();
-    let (connection, prepared) = (
-        Arc::clone(&program.connection),
-        Arc::clone(program.prepared()),
-    );
-    let (pager, tail) = (Arc::clone(statement.get_pager()), statement.tail_offset());
-    drop(statement);
-    let mut program = Arc::unwrap_or_clone(prepared);
-    edit(&mut program)?;
-    let program = Arc::new(program).bind(connection);
-    Ok(Statement::new(program, pager, QueryMode::Normal, tail))
+    programs::with_program(statement, |mut program| {
+        edit(Arc::make_mut(&mut program))?;
+        Ok(program)
+    })
 }
 
 /// Lets a write to a temporary table fail without ending its transaction. The engine undoes a statement by itself only if it is

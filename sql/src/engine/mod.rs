@@ -1,7 +1,8 @@
-//! The engine's runtime: I/O, page caches and the write lock.
+//! The engine's runtime: I/O, page caches, compiled programs and the write lock.
 
 pub(crate) mod environment;
 pub(crate) mod first_page;
 pub(crate) mod io;
 pub(crate) mod page_caches;
+pub(crate) mod programs;
 pub(crate) mod write_lock;

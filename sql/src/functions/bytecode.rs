@@ -14,15 +14,14 @@
 //!
 //! No other instruction changes its address. A program without such instructions is only read.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock};
 
 use limbo_core::native_ext::{FunctionArity, ScalarCall, ScalarFunction};
 use limbo_core::schema::Table;
 use limbo_core::types::IOResultOr;
-use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::affinity::Affinity;
 use limbo_core::vdbe::builder::CursorType;
-use limbo_core::vdbe::insn::{Insn, Subprogram};
+use limbo_core::vdbe::insn::Insn;
 use limbo_core::{
     Connection, ExternalFunc, Func, IOResult, LimboError, PreparedProgram, QueryMode, Register,
     Statement, Value,
@@ -32,27 +31,23 @@ use super::arguments::{Arguments, Result, bytes, check_size, checked, sum, text_
 use super::table::{self, Admit, Guard, Run};
 use super::{json, strings};
 use crate::budget::admit_value;
+use crate::engine::programs::{self, goto};
 
 /// Returns a statement that has just been prepared, with checks around its functions and operators.
 pub(crate) fn guard(statement: Statement) -> Result<Statement> {
-    let mode = statement.get_query_mode();
     let program = statement.get_program();
-    if mode != QueryMode::Normal || !needs_changes(program.prepared()) {
+    if statement.get_query_mode() != QueryMode::Normal
+        || !programs::any(program.prepared(), &needs_changes)
+    {
         return Ok(statement);
     }
-    let (connection, prepared) = (
-        Arc::clone(&program.connection),
-        Arc::clone(program.prepared()),
-    );
-    let (pager, tail) = (Arc::clone(statement.get_pager()), statement.tail_offset());
-    // The statement has the only other reference, so the program need not be copied.
-    drop(statement);
-    let mut patcher = Patcher {
-        call: call_template(&connection)?,
-        callers: Vec::new(),
+    let patcher = Patcher {
+        call: call_template(&program.connection)?,
     };
-    let program = patcher.patch(prepared)?.bind(connection);
-    Ok(Statement::new(program, pager, mode, tail))
+    programs::with_program(statement, |mut program| {
+        programs::edit_all(&mut program, &mut |one| patcher.patch(one))?;
+        Ok(program)
+    })
 }
 
 /// Wraps a function of this crate in the form in which the engine calls extensions. It reads its arguments in place.
@@ -246,16 +241,7 @@ fn admit_accumulated(arguments: Arguments<'_>) -> Result {
 }
 
 fn needs_changes(program: &PreparedProgram) -> bool {
-    program
-        .insns
-        .iter()
-        .any(|(instruction, _)| match instruction {
-            Insn::Program {
-                program: Subprogram::PreparedProgram(called),
-                ..
-            } => needs_changes(called),
-            _ => change(instruction, program).is_some(),
-        })
+    programs::instructions(program).any(|instruction| change(instruction, program).is_some())
 }
 
 /// A function call to copy. One of its fields has a type that cannot be named outside the engine.
@@ -273,34 +259,17 @@ fn call_template(connection: &Arc<Connection>) -> Result<&'static Insn> {
     Ok(TEMPLATE.get_or_init(|| call.clone()))
 }
 
-/// How a recursive foreign key action refers to the program that contains it.
-type Backlink = Arc<OnceLock<Weak<PreparedProgram>>>;
-
 struct Patcher {
     call: &'static Insn,
-    /// The programs that are being patched, outermost first: the address of the original, and the link to its replacement.
-    callers: Vec<(*const PreparedProgram, Backlink)>,
 }
 
 impl Patcher {
-    /// Patches a program and the triggers and foreign key actions that it calls.
-    fn patch(&mut self, original: Arc<PreparedProgram>) -> Result<Arc<PreparedProgram>> {
-        let link = Backlink::default();
-        self.callers
-            .push((Arc::as_ptr(&original), Arc::clone(&link)));
-        let mut program = Arc::unwrap_or_clone(original);
-        let scratch = program.max_registers;
-        program.max_registers += 1;
+    fn patch(&self, program: &mut PreparedProgram) -> Result {
+        let scratch = programs::allocate(program, 1);
         let mut instructions = std::mem::take(&mut program.insns);
         let (length, mut appended) = (instructions.len(), Vec::new());
         for (address, (instruction, origin)) in instructions.iter_mut().enumerate() {
-            if let Insn::Program {
-                program: called, ..
-            } = instruction
-            {
-                self.patch_called(called)?;
-            }
-            match change(instruction, &program) {
+            match change(instruction, program) {
                 None => {}
                 Some(Change::Swap {
                     run,
@@ -327,23 +296,6 @@ impl Patcher {
         }
         instructions.append(&mut appended);
         program.insns = instructions;
-        self.callers.pop();
-        let program = Arc::new(program);
-        link.get_or_init(|| Arc::downgrade(&program));
-        Ok(program)
-    }
-
-    fn patch_called(&mut self, called: &mut Subprogram) -> Result {
-        match called {
-            Subprogram::PreparedProgram(program) => *program = self.patch(Arc::clone(program))?,
-            Subprogram::Pending(link) => {
-                let original = link.get().map(Weak::as_ptr);
-                let mut callers = self.callers.iter().rev();
-                if let Some((_, new)) = callers.find(|(address, _)| Some(*address) == original) {
-                    *link = Arc::clone(new);
-                }
-            }
-        }
         Ok(())
     }
 
@@ -362,11 +314,4 @@ impl Patcher {
         }
         Ok(call)
     }
-}
-
-fn goto(address: usize) -> Result<Insn> {
-    let address = u32::try_from(address).map_err(|_| LimboError::TooBig)?;
-    Ok(Insn::Goto {
-        target_pc: BranchOffset::Offset(address),
-    })
 }

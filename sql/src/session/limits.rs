@@ -17,7 +17,7 @@ const BYTES_PER_TOKEN: u64 = 256;
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Counters {
     changes: i64,
-    total_changes: i64,
+    pub(super) total_changes: i64,
 }
 
 impl Session {

@@ -7,6 +7,7 @@
 //! them.
 
 mod cascades;
+mod change_counts;
 mod drop_table;
 mod limits;
 pub(crate) mod migrate_without_rowid;
@@ -158,18 +159,19 @@ impl Session {
         if kind == Kind::Other {
             dialect::show_foreign_keys(&self.client)?;
         }
+        let findings = findings.unwrap_or_default();
         match prepared {
             Ok(Some((inner, tail))) => Ok(Some(Statement {
                 parameter_count: parameters::count(
                     sql.get(..tail).unwrap_or(sql),
                     inner.parameters_count(),
                 ),
-                inner: dialect::finish(inner)?,
+                inner: dialect::finish(&self.client, inner, &findings)?,
                 kind,
                 marks,
                 tail,
                 pragma: None,
-                findings: findings.unwrap_or_default(),
+                findings,
                 shape: None,
                 counters: limits::Counters::default(),
                 largest_parameter_bytes: 0,
@@ -291,9 +293,9 @@ impl Session {
             self.savepoints.forget();
         }
         if let Some(triggers) = &statement.findings.triggers {
-            return self.run_view_trigger_ddl(triggers, statement.kind);
+            return self.uncounted(|| self.run_view_trigger_ddl(triggers, statement.kind));
         }
-        let keeps_rowid = statement.findings.keeps_rowid;
+        let keeps_rowid = statement.findings.keeps_rowid || statement.may_change_schema();
         let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
         let is_query =
             statement.kind == Kind::Query && !needs_lock && !statement.writes_temporary();
@@ -302,6 +304,8 @@ impl Session {
             self.advance(statement)
         } else if let Some((table, is_temporary)) = self.to_be_emptied(statement) {
             self.empty_and_drop(&table, is_temporary, statement)
+        } else if statement.may_change_schema() {
+            self.uncounted(|| self.run(statement))
         } else {
             self.run(statement)
         };
@@ -333,6 +337,7 @@ impl Session {
         statement.inner.reset_best_effort();
         self.database.counters.note();
         self.undo_remains(statement, was_open);
+        self.count_failed(statement, &error);
         let error = self.stop().unwrap_or(error);
         let program = statement.inner.get_program().prepared();
         if self.connection.get_auto_commit()
@@ -363,9 +368,7 @@ impl Session {
             return Ok(());
         }
         let rowid = self.last_insert_rowid();
-        self.restore_counters(rowid, self.changes(), self.total_changes())?;
-        last_rowid.show();
-        Ok(())
+        self.restore_counters(rowid, self.changes(), self.total_changes())
     }
 
     fn run_view_trigger_ddl(&self, triggers: &ViewTriggers, kind: Kind) -> Result<Step, Error> {
@@ -443,7 +446,7 @@ impl Session {
             changes.note();
         }
         match &mut statement.findings.counter {
-            Some(counter) => counter.name(&self.connection, changes),
+            Some(counter) => self.uncounted(|| counter.name(&self.connection, changes)),
             None => Ok(()),
         }
     }
@@ -521,6 +524,7 @@ impl Session {
                 .execute(sql)
                 .map_err(|error| self.database.explain(error))?;
         }
+        self.client.last_rowid.show();
         self.set_counters(changes, total);
         Ok(())
     }

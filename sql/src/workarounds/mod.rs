@@ -3,6 +3,7 @@
 pub(crate) mod blob_concat;
 pub(crate) mod case_affinity;
 pub(crate) mod cte_scope;
+pub(crate) mod ephemeral_counts;
 pub(crate) mod expression_column_names;
 pub(crate) mod having_subquery;
 pub(crate) mod replace_index_entry;

@@ -1,0 +1,150 @@
+//! Editing of compiled programs, including the triggers and foreign key actions that they call.
+//!
+//! Jumps have absolute targets, so no instruction may change its address. New instructions are [appended](append), and
+//! reached through a jump that replaces an existing instruction.
+
+use std::sync::{Arc, OnceLock, Weak};
+
+use limbo_core::vdbe::BranchOffset;
+use limbo_core::vdbe::insn::{Insn, Subprogram};
+use limbo_core::{LimboError, PreparedProgram, Statement};
+
+type Result<T = ()> = std::result::Result<T, LimboError>;
+
+/// Whether `test` holds for a program or for one that it calls.
+pub(crate) fn any(program: &PreparedProgram, test: &impl Fn(&PreparedProgram) -> bool) -> bool {
+    test(program)
+        || instructions(program).any(|instruction| match instruction {
+            Insn::Program {
+                program: Subprogram::PreparedProgram(called),
+                ..
+            } => any(called, test),
+            _ => false,
+        })
+}
+
+/// Returns the instructions of a program in the order of their addresses.
+pub(crate) fn instructions(program: &PreparedProgram) -> impl Iterator<Item = &Insn> {
+    program.insns.iter().map(|(instruction, _)| instruction)
+}
+
+/// Returns the instruction at an address.
+pub(crate) fn at(program: &PreparedProgram, address: usize) -> Option<&Insn> {
+    program.insns.get(address).map(|(it, _)| it)
+}
+
+/// Returns a statement that has not run yet, with the program that `edit` returns.
+pub(crate) fn with_program(
+    statement: Statement,
+    edit: impl FnOnce(Arc<PreparedProgram>) -> Result<Arc<PreparedProgram>>,
+) -> Result<Statement> {
+    let mode = statement.get_query_mode();
+    let program = statement.get_program();
+    let (connection, prepared) = (
+        Arc::clone(&program.connection),
+        Arc::clone(program.prepared()),
+    );
+    let (pager, tail) = (Arc::clone(statement.get_pager()), statement.tail_offset());
+    // The statement has the only other reference, so the program need not be copied.
+    drop(statement);
+    let program = edit(prepared)?.bind(connection);
+    Ok(Statement::new(program, pager, mode, tail))
+}
+
+/// Applies `edit` to a program and to each program that it calls.
+pub(crate) fn edit_all(
+    program: &mut Arc<PreparedProgram>,
+    edit: &mut dyn FnMut(&mut PreparedProgram) -> Result,
+) -> Result {
+    edit_called(program, &mut Vec::new(), edit)
+}
+
+/// How a recursive foreign key action refers to the program that contains it.
+type Backlink = Arc<OnceLock<Weak<PreparedProgram>>>;
+
+/// `callers` are the programs that are being edited, outermost first: the address of the original, and the link to its
+/// replacement.
+fn edit_called(
+    shared: &mut Arc<PreparedProgram>,
+    callers: &mut Vec<(*const PreparedProgram, Backlink)>,
+    edit: &mut dyn FnMut(&mut PreparedProgram) -> Result,
+) -> Result {
+    let own_link = Backlink::default();
+    callers.push((Arc::as_ptr(shared), Arc::clone(&own_link)));
+    let program = Arc::make_mut(shared);
+    for (instruction, _) in &mut program.insns {
+        let Insn::Program {
+            program: called, ..
+        } = instruction
+        else {
+            continue;
+        };
+        match called {
+            Subprogram::PreparedProgram(called) => edit_called(called, callers, edit)?,
+            Subprogram::Pending(link) => {
+                let original = link.get().map(Weak::as_ptr);
+                let mut callers = callers.iter().rev();
+                if let Some((_, new)) = callers.find(|(address, _)| Some(*address) == original) {
+                    *link = Arc::clone(new);
+                }
+            }
+        }
+    }
+    edit(program)?;
+    callers.pop();
+    own_link.get_or_init(|| Arc::downgrade(shared));
+    Ok(())
+}
+
+/// Returns an address as the target of a jump.
+pub(crate) fn target(address: usize) -> Result<BranchOffset> {
+    let address = u32::try_from(address).map_err(|_| LimboError::TooBig)?;
+    Ok(BranchOffset::Offset(address))
+}
+
+/// Returns the address that a jump leads to.
+pub(crate) fn address(target: BranchOffset) -> Option<usize> {
+    match target {
+        BranchOffset::Offset(address) => usize::try_from(address).ok(),
+        _ => None,
+    }
+}
+
+/// Returns an unconditional jump.
+pub(crate) fn goto(address: usize) -> Result<Insn> {
+    let target_pc = target(address)?;
+    Ok(Insn::Goto { target_pc })
+}
+
+/// Allocates consecutive registers, and returns the first. They are NULL when the program starts.
+pub(crate) fn allocate(program: &mut PreparedProgram, registers: usize) -> usize {
+    program.max_registers += registers;
+    program.max_registers - registers
+}
+
+/// Adds instructions at the end of a program.
+pub(crate) fn append(program: &mut PreparedProgram, instructions: impl IntoIterator<Item = Insn>) {
+    let addresses = program.insns.len()..;
+    program
+        .insns
+        .extend(instructions.into_iter().zip(addresses));
+}
+
+/// Replaces the instruction at an address, and returns the old one.
+pub(crate) fn replace(program: &mut PreparedProgram, address: usize, new: Insn) -> Result<Insn> {
+    let missing = || LimboError::InternalError(format!("no instruction at address {address}"));
+    let (instruction, _) = program.insns.get_mut(address).ok_or_else(missing)?;
+    Ok(std::mem::replace(instruction, new))
+}
+
+/// Runs instructions before the one at `address`, which is moved after them. They are [appended](append).
+pub(crate) fn insert_before(
+    program: &mut PreparedProgram,
+    address: usize,
+    instructions: impl IntoIterator<Item = Insn>,
+) -> Result {
+    let moved = replace(program, address, goto(program.insns.len())?)?;
+    append(program, instructions);
+    append(program, [moved, goto(address + 1)?]);
+    Ok(())
+}
