@@ -224,6 +224,10 @@ impl From<LimboError> for Error {
             LimboError::ParseError(text) if text.starts_with("no such collation sequence") => {
                 code::ERROR_MISSING_COLLSEQ
             }
+            // The engine reports a constraint that has a resolution of its own like RAISE().
+            LimboError::Raise(_, text) if text.contains(" constraint failed: ") => {
+                constraint_code(text)
+            }
             LimboError::Raise(..) => code::CONSTRAINT_TRIGGER,
             LimboError::CompletionError(CompletionError::IOError(
                 ErrorKind::StorageFull | ErrorKind::QuotaExceeded,

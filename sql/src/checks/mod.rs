@@ -3,4 +3,6 @@
 pub(crate) mod definitions;
 pub(crate) mod drop_column;
 pub(crate) mod expansion;
+pub(crate) mod row_value_misuse;
 pub(crate) mod statements;
+pub(crate) mod upsert_target_names;

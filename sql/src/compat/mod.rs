@@ -11,6 +11,7 @@ pub(crate) mod min_max_bare_columns;
 pub(crate) mod on_forward_reference;
 pub(crate) mod order_by_names;
 pub(crate) mod result_alias_in_subquery;
+pub(crate) mod row_values;
 pub(crate) mod short_circuit;
 pub(crate) mod split_aggregate;
 pub(crate) mod subquery_column_names;

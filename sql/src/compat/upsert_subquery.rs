@@ -16,7 +16,7 @@ use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, Statement, StepResult, Value};
 use turso_parser::ast::{
     Cmd, Expr, FunctionTail, InsertBody, Literal, Name, OneSelect, ResultColumn, Select,
-    SelectBody, Stmt, Upsert, UpsertDo, Variable,
+    SelectBody, Stmt, Upsert, UpsertDo, Variable, With,
 };
 
 use super::expand_views::QualifyTables;
@@ -41,6 +41,7 @@ pub(crate) fn may_apply(stmt: &Stmt) -> bool {
 /// With `main_only` the statement belongs to a permanent trigger, and its queries must not read temporary tables.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Result {
     let Stmt::Insert {
+        with,
         tbl_name,
         body: InsertBody::Select(_, upsert),
         ..
@@ -75,7 +76,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
                         },
                     )?;
                 }
-                visit::expr(expr, &row, &mut ReplaceSubqueries)?;
+                visit::expr(expr, &row, &mut ReplaceSubqueries(with.as_ref()))?;
             }
         }
         next = further.as_deref_mut();
@@ -83,18 +84,19 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
     Ok(())
 }
 
-struct ReplaceSubqueries;
+/// Holds the WITH of the statement.
+struct ReplaceSubqueries<'w>(Option<&'w With>);
 
-impl Visitor for ReplaceSubqueries {
+impl Visitor for ReplaceSubqueries<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         match expr {
             Expr::Subquery(query) => {
-                *expr = call((**query).clone(), scope)?;
+                *expr = call(within(self.0, (**query).clone()), scope)?;
                 Ok(Descend::No)
             }
             Expr::Exists(_) | Expr::InSelect { .. } | Expr::InTable { .. } => {
                 let asked = std::mem::replace(expr, Expr::Literal(Literal::Null));
-                *expr = call(select(asked), scope)?;
+                *expr = call(within(self.0, select(asked)), scope)?;
                 Ok(Descend::No)
             }
             _ => Ok(Descend::Yes),
@@ -119,6 +121,18 @@ fn select(expr: Expr) -> Select {
         },
         order_by: Vec::new(),
         limit: None,
+    }
+}
+
+/// Returns a query with the statement's WITH in its scope.
+fn within(with: Option<&With>, query: Select) -> Select {
+    match with {
+        None => query,
+        Some(_) if query.with.is_some() => within(with, select(Expr::Subquery(Box::new(query)))),
+        Some(_) => Select {
+            with: with.cloned(),
+            ..query
+        },
     }
 }
 

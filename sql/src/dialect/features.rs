@@ -52,6 +52,8 @@ pub(super) struct Features {
     pub(super) cte_and_subquery: bool,
     /// A CASE that compares its base value with columns.
     pub(super) case_affinity: bool,
+    /// A row value, or a subquery that may have several columns.
+    pub(super) row_values: bool,
     queries: usize,
     /// A WITH clause.
     pub(super) has_with: bool,
@@ -101,6 +103,7 @@ impl Visitor for Features {
         self.blob_concat |= blob_concat::may_apply(expr);
         self.min_max |= patterns::extreme(expr).is_some();
         self.case_affinity |= patterns::case_converts_base(expr);
+        self.row_values |= crate::ast::row_values::may_be_row(expr);
         self.unnamed_column |= expression_column_names::may_apply(expr);
         self.in_table |= matches!(expr, Expr::InTable { .. });
         self.subqueries |= self.in_table

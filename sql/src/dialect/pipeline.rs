@@ -37,6 +37,8 @@ use crate::parser::{balance_and_or, bracket_identifiers, references_not_null};
 use crate::rule::RuleKind::{Check, Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::rule::{Rule, RuleInfo};
 use crate::schema::{autoincrement, create_table_text, without_rowid};
+use crate::workarounds::conflicts::upsert_resolution::{self, Allowed};
+use crate::workarounds::conflicts::{do_update_aborts, resolution_program, upsert_target};
 use crate::workarounds::{
     blob_concat, case_affinity, cte_scope, expression_column_names, having_subquery,
     replace_index_entry, rowid_auto_index, upsert_replace_constraint,
@@ -357,6 +359,24 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             false => it.visit(double_quoted_strings::DoubleQuotedStrings),
         },
     },
+    // A table whose CHECK misuses a row must still load.
+    Rule {
+        name: "row_value_misuse",
+        kind: Check,
+        applies: |it| it.features.row_values && !it.is_definition(),
+        apply: |it| crate::checks::row_value_misuse::check(it.stmt, it.scope),
+    },
+    // Before the rules for subqueries, which must see those that it builds.
+    Rule {
+        name: "row_values",
+        kind: Compatibility,
+        applies: |it| it.features.row_values,
+        apply: |it| {
+            crate::compat::row_values::rewrite(it.stmt, it.scope, it.measured.terms)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
     Rule {
         name: "case_affinity",
         kind: Workaround,
@@ -384,10 +404,10 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         apply: |it| short_circuit::rewrite(it.stmt, it.scope),
     },
     Rule {
-        name: "upsert_replace_constraint",
-        kind: Workaround,
+        name: "upsert_target_names",
+        kind: Check,
         applies: |it| upsert_subquery::may_apply(it.stmt),
-        apply: |it| upsert_replace_constraint::rewrite(it.stmt, it.target),
+        apply: |it| crate::checks::upsert_target_names::check(it.stmt, it.scope),
     },
     // Turns subqueries into string literals, which later rules cannot look into.
     Rule {
@@ -395,12 +415,6 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Compatibility,
         applies: |it| upsert_subquery::may_apply(it.stmt),
         apply: |it| upsert_subquery::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
-    },
-    Rule {
-        name: "replace_index_entry",
-        kind: Workaround,
-        applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
-        apply: |it| replace_index_entry::rewrite(it.stmt, it.target),
     },
     Rule {
         name: "returning_generated_column",
@@ -449,6 +463,50 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.blob_concat && !it.is_definition(),
         apply: |it| it.visit(blob_concat::BlobConcat::new(it.scope.schema)?),
     },
+    // After `rowid_auto_index` and `blob_concat`, which change the conflict target too.
+    Rule {
+        name: "upsert_target",
+        kind: Workaround,
+        applies: |it| upsert_subquery::may_apply(it.stmt),
+        apply: |it| upsert_target::rewrite(it.stmt, it.target),
+    },
+    // Before the next two rules, which change the OR clause and reject what this one leaves unresolved.
+    Rule {
+        name: "upsert_resolution",
+        kind: Workaround,
+        applies: |it| upsert_resolution::may_apply(it.stmt),
+        apply: |it| {
+            let Owner::Session {
+                session, schemas, ..
+            } = it.owner
+            else {
+                return upsert_resolution::rewrite(it.stmt, it.target, Allowed::Nothing).map(drop);
+            };
+            let allowed = match session.is_on(settings::RECURSIVE_TRIGGERS) {
+                true => Allowed::PlanWithoutReplace,
+                false => Allowed::Plan,
+            };
+            it.info.conflicts = upsert_resolution::rewrite(it.stmt, it.target, allowed)?;
+            if it.info.conflicts.is_some() {
+                // The engine compiles the UPDATE triggers for an added clause.
+                let foreign_keys = session.connection.foreign_keys_enabled();
+                expansion::check_actions(it.stmt, schemas, foreign_keys)?;
+            }
+            Ok(())
+        },
+    },
+    Rule {
+        name: "upsert_replace_constraint",
+        kind: Workaround,
+        applies: |it| upsert_subquery::may_apply(it.stmt),
+        apply: |it| upsert_replace_constraint::rewrite(it.stmt, it.target),
+    },
+    Rule {
+        name: "replace_index_entry",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
+        apply: |it| replace_index_entry::rewrite(it.stmt, it.target),
+    },
     Rule {
         name: "min_max_bare_columns",
         kind: Compatibility,
@@ -467,6 +525,13 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.having_subquery,
         apply: |it| it.visit(having_subquery::HavingSubquery),
+    },
+    // Before the optimizer, which pushes the new conditions down and orders joins by them.
+    Rule {
+        name: "row_value_conditions",
+        kind: Optimization,
+        applies: |it| it.features.row_values && it.optimizes(),
+        apply: |it| optimizer::row_value_conditions::rewrite(it.stmt, it.scope),
     },
     // After the rules that settle what names and expressions mean, because it moves them between queries.
     Rule {
@@ -586,22 +651,61 @@ pub(super) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
 }];
 
 /// Stage 10: edits of the compiled program, for faults of the engine's code generator that no AST avoids.
-pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[Rule {
-    name: "ephemeral_counts",
-    kind: Workaround,
-    applies: |it| {
-        programs::any(
-            &it.program,
-            &crate::workarounds::ephemeral_counts::may_apply,
-        )
+pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[
+    // These two come first: they recognize the parts of an INSERT by their addresses.
+    Rule {
+        name: "do_update_aborts",
+        kind: Workaround,
+        applies: |it| do_update_aborts::may_apply(&it.program),
+        apply: |it| {
+            programs::edit_all(&mut it.program, &mut |program| {
+                do_update_aborts::edit(program);
+                Ok(())
+            })
+        },
     },
-    apply: |it| {
-        programs::edit_all(&mut it.program, &mut |program| {
-            crate::workarounds::ephemeral_counts::edit(program);
-            Ok(())
-        })
+    Rule {
+        name: "resolution_program",
+        kind: Workaround,
+        applies: |it| it.info.conflicts.is_some(),
+        apply: |it| match &it.info.conflicts {
+            Some(plan) => resolution_program::edit(Arc::make_mut(&mut it.program), plan),
+            None => Ok(()),
+        },
     },
-}];
+    Rule {
+        name: "in_subquery_nulls",
+        kind: Workaround,
+        applies: |it| {
+            programs::any(
+                &it.program,
+                &crate::workarounds::in_subquery_nulls::may_apply,
+            )
+        },
+        apply: |it| {
+            programs::edit_all(
+                &mut it.program,
+                &mut crate::workarounds::in_subquery_nulls::edit,
+            )
+        },
+    },
+    Rule {
+        name: "ephemeral_counts",
+        kind: Workaround,
+        applies: |it| {
+            programs::any(
+                &it.program,
+                &crate::workarounds::ephemeral_counts::may_apply,
+            )
+        },
+        apply: |it| {
+            programs::edit_all(&mut it.program, &mut |program| {
+                crate::workarounds::ephemeral_counts::edit(program);
+                Ok(())
+            })
+        },
+    },
+];
 
 /// Returns all rules in the order in which they run, followed by those of the optimizer. Each is listed once.
 pub(crate) fn rules() -> Vec<RuleInfo> {

@@ -36,6 +36,8 @@ pub(crate) struct StatementInfo {
     pub(crate) counter: Option<Counter>,
     /// The statement writes to `sqlite_sequence` directly.
     pub(crate) changes_counters: bool,
+    /// The conflict resolution that is added to the program of an INSERT.
+    pub(crate) conflicts: Option<crate::workarounds::conflicts::upsert_resolution::Plan>,
 }
 
 /// Restores the result of the enclosing call, also when the engine panics.

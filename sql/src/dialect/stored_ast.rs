@@ -60,7 +60,9 @@ pub(crate) fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTab
     stages::for_schema(&mut stmt, &Scope::of(&EMPTY_SCHEMA), None)?;
     match &stmt {
         Stmt::CreateTable { tbl_name, body, .. } => {
-            BTreeTable::from_create_table_ast(tbl_name, body, root_page, false)
+            let mut table = BTreeTable::from_create_table_ast(tbl_name, body, root_page, false)?;
+            crate::schema::duplicate_keys::merge_clauses(&mut table, body);
+            Ok(table)
         }
         _ => SqliteDialect.parse_table_sql(&stmt.to_string(), root_page),
     }

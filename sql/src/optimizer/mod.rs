@@ -24,6 +24,7 @@ pub(crate) mod push_down_limit;
 pub(crate) mod push_down_predicates;
 pub(crate) mod push_join_into_union;
 pub(crate) mod qualify_names;
+pub(crate) mod row_value_conditions;
 pub(crate) mod subquery_to_lateral;
 pub(crate) mod top_n_sort;
 pub(crate) mod value_ranges;

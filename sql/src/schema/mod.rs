@@ -2,6 +2,7 @@
 
 pub(crate) mod autoincrement;
 pub(crate) mod create_table_text;
+pub(crate) mod duplicate_keys;
 pub(crate) mod schema_rows;
 pub(crate) mod sqlite_sequence;
 pub(crate) mod stored_columns;

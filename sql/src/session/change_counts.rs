@@ -21,10 +21,9 @@ impl Session {
         if !statement.changes_rows() || self.stop().is_some() {
             return;
         }
-        let kept = match error.code() & 0xff {
-            code::CONSTRAINT => self.changes(),
-            _ => 0,
-        };
+        let may_keep =
+            error.code() & 0xff == code::CONSTRAINT && error.code() != code::CONSTRAINT_FOREIGNKEY;
+        let kept = if may_keep { self.changes() } else { 0 };
         // The engine adds the kept rows to its total only if it commits them itself.
         let total = statement.counters.total_changes + kept;
         self.set_counters(kept, total.max(self.total_changes()));

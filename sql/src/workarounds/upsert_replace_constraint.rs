@@ -7,8 +7,8 @@
 //! ```
 //!
 //! The engine checks the constraints that DO targets first, and panics if one with REPLACE precedes one without. With
-//! OR ABORT it ignores the clauses of all constraints. ABORT is the default for the other constraints anyway; if they
-//! or triggers specify something else, the statement is rejected.
+//! OR ABORT it ignores the clauses of all constraints. [`upsert_resolution`](super::conflicts::upsert_resolution) restores
+//! those of the other keys in a client's statement. If any other clause would be lost, the statement is rejected.
 
 use limbo_core::schema::{Index, Schema, Trigger};
 use limbo_core::{LimboError, NamespaceId};
@@ -17,6 +17,7 @@ use turso_parser::ast::{
 };
 
 use crate::ast::scope::is_rowid;
+use crate::ast::upserts;
 use crate::ast::visit::Result;
 use crate::foreign_keys::parent_affinity;
 
@@ -36,7 +37,8 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     if !targets_replace_constraint(upsert, schema, table) {
         return Ok(());
     }
-    if has_other_conflict_clauses(schema, table) {
+    let has_catch_all = upserts::clauses(Some(upsert)).any(|clause| clause.index.is_none());
+    if has_other_conflict_clauses(schema, table, has_catch_all) {
         return Err(LimboError::ParseError(format!(
             "ON CONFLICT … DO is not possible for a constraint of {table} that specifies ON CONFLICT REPLACE, when \
              other constraints or triggers have their own conflict resolution"
@@ -48,8 +50,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
 
 fn targets_replace_constraint(upsert: &Upsert, schema: &Schema, table: &str) -> bool {
     let replace = Some(ResolveType::Replace);
-    let mut upserts = std::iter::successors(Some(upsert), |upsert| upsert.next.as_deref());
-    upserts.any(|upsert| {
+    upserts::clauses(Some(upsert)).any(|upsert| {
         let Some(named) = &upsert.index else {
             return false;
         };
@@ -86,10 +87,12 @@ fn column(named: &SortedColumn) -> Option<&str> {
     }
 }
 
-/// Whether OR ABORT would override the conflict clause of another constraint or of a trigger.
-fn has_other_conflict_clauses(schema: &Schema, table: &str) -> bool {
+/// Whether OR ABORT would override the conflict clause of another constraint or of a trigger. An ON CONFLICT without a
+/// target overrides those of all keys anyway.
+fn has_other_conflict_clauses(schema: &Schema, table: &str, has_catch_all: bool) -> bool {
     let is_other = |own: Option<ResolveType>| {
-        own.is_some_and(|own| !matches!(own, ResolveType::Abort | ResolveType::Replace))
+        !has_catch_all
+            && own.is_some_and(|own| !matches!(own, ResolveType::Abort | ResolveType::Replace))
     };
     let known = schema.get_btree_table(MAIN, table);
     let mut indexes = schema.get_indices(MAIN, table);
@@ -110,7 +113,11 @@ fn has_other_conflict_clauses(schema: &Schema, table: &str) -> bool {
         || known.is_some_and(|known| {
             let mut columns = known.columns().iter();
             is_other(known.rowid_alias_conflict_clause)
-                || columns.any(|column| column.notnull_conflict_clause.is_some())
+                || columns.any(|column| {
+                    column
+                        .notnull_conflict_clause
+                        .is_some_and(|own| own != ResolveType::Abort)
+                })
         })
 }
 

@@ -13,7 +13,8 @@
 //! | `[canary] > SQL` | Like `fires`, and the results must differ when the rule is switched off. Prints those too. |
 //!
 //! The additional tag `columns` prints the names and declared types of result columns. `{{N text}}` stands for `N` copies of
-//! the text. An optimization must give the same results when it is switched off.
+//! the text. An optimization must give the same results when it is switched off. A case stops at its first error, unless it
+//! has the tag `continues`.
 //!
 //! A canary that fails after an engine upgrade marks a rule that may be deleted. Set `UPDATE_GOLDENFILES=1` to
 //! regenerate the output of the scripts.
@@ -133,6 +134,12 @@ fn run_all(session: &mut Session, mut sql: &str, with_columns: bool) -> (String,
     (results.join("; "), is_ok)
 }
 
+/// Runs all statements, also after one has failed. They must not contain semicolons.
+fn run_each(session: &mut Session, sql: &str) -> String {
+    let results = sql.split("; ").map(|one| run_all(session, one, false).0);
+    results.collect::<Vec<_>>().join("; ")
+}
+
 fn line(label: &str, text: &str) -> String {
     let text = text.replace('\n', " ");
     match text.char_indices().nth(MAX_LINE_CHARS) {
@@ -165,7 +172,10 @@ impl Runner {
     fn case(&mut self, sql: &str, context: &Context) -> String {
         let has = |tag: &str| context.tags.contains(tag);
         let RuleInfo { name, kind, .. } = self.rule;
-        let run = |session: &mut Session| run_all(session, sql, has("columns")).0;
+        let run = |session: &mut Session| match has("continues") {
+            true => run_each(session, sql),
+            false => run_all(session, sql, has("columns")).0,
+        };
         let (results, fired) =
             self.in_session(&[], |session| (run(session), session.take_fired_rules()));
         let mut problems = Vec::new();

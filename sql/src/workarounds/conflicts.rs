@@ -1,0 +1,7 @@
+//! Workarounds for the engine's handling of conflicts in upserts.
+
+pub(crate) mod do_update_aborts;
+mod insert_program;
+pub(crate) mod resolution_program;
+pub(crate) mod upsert_resolution;
+pub(crate) mod upsert_target;

@@ -1,0 +1,42 @@
+//! A constraint violation in DO UPDATE aborts the statement, whatever its OR clause says.
+//!
+//! ```sql
+//! INSERT OR ROLLBACK INTO t VALUES (1, 'a') ON CONFLICT (id) DO UPDATE SET name = 'taken'
+//! ```
+//!
+//! The engine applies the statement's OR FAIL or OR ROLLBACK to every violation whose instruction names no resolution.
+//! Those are the violations in DO UPDATE, and in the triggers and foreign key actions that the OR clause does not reach.
+//! The compiled program is edited to name ABORT for them.
+
+use limbo_core::PreparedProgram;
+use limbo_core::vdbe::insn::Insn;
+use turso_parser::ast::ResolveType;
+
+use super::insert_program;
+
+pub(crate) fn may_apply(statement: &PreparedProgram) -> bool {
+    matches!(
+        statement.resolve_type,
+        ResolveType::Fail | ResolveType::Rollback
+    )
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram) {
+    let start = match insert_program::write(program) {
+        _ if program.is_subprogram => 0,
+        Some(write) => write.address,
+        None => return,
+    };
+    for (instruction, _) in program.insns.iter_mut().skip(start) {
+        if let Insn::Halt {
+            err_code, on_error, ..
+        }
+        | Insn::HaltIfNull {
+            err_code, on_error, ..
+        } = instruction
+            && insert_program::is_conflict(*err_code)
+        {
+            on_error.get_or_insert(ResolveType::Abort);
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The layout of the program of an INSERT.
+//!
+//! For each row the engine checks NOT NULL and CHECK, then the uniqueness constraints, and then writes. The DO UPDATE
+//! clauses follow, and finally the jump to the next row.
+
+use limbo_core::PreparedProgram;
+use limbo_core::vdbe::insn::{InsertFlags, Insn};
+
+use crate::engine::programs;
+use crate::error::code;
+
+/// The instruction that writes the new row.
+#[derive(Clone, Copy)]
+pub(super) struct Write {
+    pub(super) address: usize,
+    pub(super) cursor: usize,
+}
+
+/// Returns the write of an INSERT, or `None` for another statement.
+pub(super) fn write(program: &PreparedProgram) -> Option<Write> {
+    let is_table = |cursor: usize| {
+        programs::instructions(program)
+            .any(|it| matches!(*it, Insn::OpenWrite { cursor_id, .. } if cursor_id == cursor))
+    };
+    let mut instructions = programs::instructions(program).enumerate();
+    instructions.find_map(|(address, instruction)| match *instruction {
+        Insn::Insert { cursor, flag, .. }
+            if !flag.has(InsertFlags::SKIP_LAST_ROWID) && is_table(cursor) =>
+        {
+            Some(Write { address, cursor })
+        }
+        _ => None,
+    })
+}
+
+/// Returns the address at which the program is done with a row.
+pub(super) fn row_done(program: &PreparedProgram, write: Write) -> Option<usize> {
+    let jump = |address: usize| match *programs::at(program, address)? {
+        Insn::Goto { target_pc: target }
+        | Insn::Next {
+            pc_if_next: target, ..
+        } => programs::address(target),
+        _ => None,
+    };
+    // The instruction before it jumps there. It loops back, or steps forward if there is only one row.
+    (write.address + 1..program.insns.len()).rfind(|&address| {
+        jump(address - 1) == Some(address)
+            && jump(address).is_some_and(|next| next < write.address || next == address + 1)
+    })
+}
+
+/// Whether an error code of a Halt is that of a constraint to which conflict clauses apply.
+pub(super) fn is_conflict(error_code: usize) -> bool {
+    matches!(
+        u32::try_from(error_code),
+        Ok(code::CONSTRAINT_PRIMARYKEY
+            | code::CONSTRAINT_UNIQUE
+            | code::CONSTRAINT_NOTNULL
+            | code::CONSTRAINT_CHECK)
+    )
+}

@@ -1,0 +1,179 @@
+//! NULL in `IN (SELECT …)`: the result is NULL only if a row of the subquery differs in no value that is not NULL.
+//!
+//! ```sql
+//! SELECT (NULL, 2) IN (SELECT 1, 3)    -- 0, because 2 and 3 differ
+//! ```
+//!
+//! The engine stores the subquery's rows in an ephemeral index and probes it. If the probe fails, it scans the index for
+//! a row that makes the result NULL. That has two faults:
+//!
+//! - It starts the scan at the first NULL on the left, and compares stale registers in place of the remaining values.
+//! - It scans after every failed probe, so the time is the product of the two row counts.
+//!
+//! The compiled program is edited to compute all values first. It scans only if one of them is NULL or the index
+//! contains NULL, which it determines once each time the index is filled.
+
+use std::collections::HashMap;
+use std::ops::Range;
+
+use limbo_core::PreparedProgram;
+use limbo_core::vdbe::BranchOffset;
+use limbo_core::vdbe::builder::CursorType;
+use limbo_core::vdbe::insn::Insn;
+
+use crate::ast::visit::Result;
+use crate::engine::programs::{self, goto, target};
+
+/// The prefix of the name of the index that holds a subquery's rows.
+const INDEX_PREFIX: &str = "ephemeral_index_where_sub_";
+
+/// The lookup of a row in such an index.
+struct Probe {
+    address: usize,
+    cursor_id: usize,
+    /// The registers of the left side.
+    values: Range<usize>,
+    /// Where the program continues if the row is found.
+    found: BranchOffset,
+    /// The start of the scan for NULL.
+    scan: usize,
+    /// Where the program continues if the result is false.
+    absent: BranchOffset,
+}
+
+pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
+    probes(program).next().is_some()
+}
+
+fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
+    let instructions = programs::instructions(program).enumerate();
+    instructions.filter_map(|(address, instruction)| {
+        let (cursor_id, first, count, found, scan) = match *instruction {
+            Insn::Found {
+                cursor_id,
+                target_pc,
+                record_reg,
+                num_regs,
+            } => (cursor_id, record_reg, num_regs, target_pc, address + 1),
+            Insn::NotFound {
+                cursor_id,
+                target_pc,
+                record_reg,
+                num_regs,
+            } => {
+                let (found, scan) = (target(address + 1).ok()?, programs::address(target_pc)?);
+                (cursor_id, record_reg, num_regs, found, scan)
+            }
+            _ => return None,
+        };
+        let (_, CursorType::BTreeIndex(index)) = program.cursor_ref.get(cursor_id)? else {
+            return None;
+        };
+        let Insn::Rewind {
+            cursor_id: scanned,
+            pc_if_empty: absent,
+        } = *programs::at(program, scan)?
+        else {
+            return None;
+        };
+        let is_probe = index.ephemeral && index.name.starts_with(INDEX_PREFIX);
+        (is_probe && scanned == cursor_id && count > 0).then_some(Probe {
+            address,
+            cursor_id,
+            values: first..first + count,
+            found,
+            scan,
+            absent,
+        })
+    })
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+    let probes: Vec<Probe> = probes(program).collect();
+    let scans: HashMap<usize, &Probe> = probes.iter().map(|it| (it.scan, it)).collect();
+    // For each index, the register that records whether it is free of NULL. It is NULL while that is unknown.
+    let mut known: HashMap<usize, usize> = HashMap::new();
+    let length = program.insns.len();
+    for probe in &probes {
+        let register = || programs::allocate(program, 1);
+        let is_complete = *known.entry(probe.cursor_id).or_insert_with(register);
+        replace_probe(program, probe, is_complete)?;
+    }
+    for address in 0..length {
+        match programs::at(program, address) {
+            Some(&Insn::IsNull { reg, target_pc }) => {
+                let probe = programs::address(target_pc).and_then(|scan| scans.get(&scan));
+                if probe.is_some_and(|probe| probe.values.contains(&reg)) {
+                    programs::replace(program, address, Insn::Noop)?;
+                }
+            }
+            Some(Insn::OpenEphemeral { cursor_id, .. }) => {
+                if let Some(&dest) = known.get(cursor_id) {
+                    let dest_end = None;
+                    programs::insert_before(program, address, [Insn::Null { dest, dest_end }])?;
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn replace_probe(program: &mut PreparedProgram, probe: &Probe, is_complete: usize) -> Result {
+    let Probe {
+        cursor_id, absent, ..
+    } = *probe;
+    let (scan, value) = (target(probe.scan)?, programs::allocate(program, 1));
+    let scan_if_null = |reg| Insn::IsNull {
+        reg,
+        target_pc: scan,
+    };
+    let record = |complete: bool| Insn::Integer {
+        value: complete.into(),
+        dest: is_complete,
+    };
+    programs::replace(program, probe.address, goto(program.insns.len())?)?;
+    programs::append(program, probe.values.clone().map(scan_if_null));
+    let lookup = [
+        Insn::Found {
+            cursor_id,
+            target_pc: probe.found,
+            record_reg: probe.values.start,
+            num_regs: probe.values.len(),
+        },
+        Insn::If {
+            reg: is_complete,
+            target_pc: absent,
+            jump_if_null: false,
+        },
+        Insn::NotNull {
+            reg: is_complete,
+            target_pc: scan,
+        },
+        record(false),
+        Insn::Rewind {
+            cursor_id,
+            pc_if_empty: absent,
+        },
+    ];
+    programs::append(program, lookup);
+    let next_row = target(program.insns.len())?;
+    for column in 0..probe.values.len() {
+        let read = Insn::Column {
+            cursor_id,
+            column,
+            dest: value,
+            default: None,
+        };
+        programs::append(program, [read, scan_if_null(value)]);
+    }
+    let next = Insn::Next {
+        cursor_id,
+        pc_if_next: next_row,
+        fullscan: false,
+        is_index: false,
+    };
+    let done = Insn::Goto { target_pc: absent };
+    programs::append(program, [next, record(true), done]);
+    Ok(())
+}
