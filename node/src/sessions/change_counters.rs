@@ -9,6 +9,7 @@ use ferrolite_sql::{Error, Session, Statement};
 
 use super::client_session::Effect;
 use super::group_commit::queue::Changed;
+use super::result_set::may_change_rows;
 
 /// See the [module](self).
 #[derive(Debug)]
@@ -121,10 +122,13 @@ impl SessionCounters {
         if !self.shares || own != before || (statement.inserts() && rows > 0) {
             self.rowid = own;
         }
-        self.rows = rows;
+        // Other statements leave the count of the last write, which a group commit may have run.
+        if !self.shares || may_change_rows(statement) {
+            self.rows = rows;
+        }
         Effect {
             last_insert_id: self.rowid,
-            rows_affected: rows,
+            rows_affected: self.rows,
         }
     }
 }

@@ -178,6 +178,6 @@ impl RowFormat for ResultSet {
 }
 
 /// Whether a statement is an INSERT, UPDATE or DELETE, or a query that writes as a side effect.
-fn may_change_rows(statement: &Statement) -> bool {
+pub(super) fn may_change_rows(statement: &Statement) -> bool {
     statement.needs_write_lock() && statement.is_ordinary() && !statement.is_transaction_control()
 }
