@@ -34,7 +34,6 @@ INSERT INTO t(a, nope) VALUES (1, 2) => 1 table t has no column named nope
 INSERT INTO t SELECT nope FROM u => 1 no such column: nope
 INSERT INTO t VALUES (nope, 1) => 1 no such column: nope
 INSERT INTO t(a) VALUES (1) ON CONFLICT(nope) DO NOTHING => 1 no such column: nope
--- but: 1 ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint
 INSERT INTO t(a) VALUES (1) ON CONFLICT(a) DO NOTHING => 1 ON CONFLICT clause does not match any PRIMARY KEY or UNIQUE constraint
 INSERT INTO t(a) VALUES (1) RETURNING nope => 1 no such column: nope
 UPDATE nope SET a = 1 => 1 no such table: nope
@@ -134,7 +133,6 @@ SELECT 1 EXCEPT SELECT 1, 2 => 1 SELECTs to the left and right of EXCEPT do not 
 SELECT a FROM t WHERE a IN (SELECT 1, 2) => 1 sub-select returns 2 columns - expected 1
 SELECT a FROM t WHERE (a, b) IN (SELECT 1) => 1 sub-select returns 1 columns - expected 2
 SELECT (SELECT 1, 2) => 1 sub-select returns 2 columns - expected 1
--- but: 1 row value misused
 SELECT (1, 2) => 1 row value misused
 SELECT (1, 2) = 1 => 1 row value misused
 SELECT (1, 2) = (1, 2, 3) => 1 row value misused
@@ -558,3 +556,10 @@ CREATE TABLE Child(X REFERENCES PARENT(A))
 INSERT INTO parent VALUES (1, 1)
 DELETE FROM parent => 1 foreign key mismatch - "Child" referencing "PARENT"
 INSERT INTO CHILD VALUES (1) => 1 foreign key mismatch - "Child" referencing "PARENT"
+
+@ constraints that have a resolution of their own
+CREATE TABLE t(id INTEGER PRIMARY KEY, a UNIQUE ON CONFLICT FAIL, b NOT NULL ON CONFLICT ROLLBACK)
+INSERT INTO t VALUES (1, 1, 1), (2, 2, 2)
+INSERT INTO t VALUES (3, 1, 3) => 2067 UNIQUE constraint failed: t.a
+INSERT INTO t VALUES (3, 3, NULL) => 1299 NOT NULL constraint failed: t.b
+INSERT OR FAIL INTO t VALUES (3, 1, 3) ON CONFLICT (a) DO UPDATE SET id = 2 => 1555 UNIQUE constraint failed: t.id

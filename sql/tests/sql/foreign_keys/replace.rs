@@ -242,6 +242,9 @@ fn a_row_that_comes_again_stays_in_its_index() {
         SELECT id, b FROM t WHERE a IS NULL => 1|3
         PRAGMA integrity_check => ok
         CREATE TABLE u(id INTEGER PRIMARY KEY ON CONFLICT REPLACE, a UNIQUE ON CONFLICT REPLACE, b NOT NULL DEFAULT 1)
+        INSERT INTO u VALUES (1, NULL, 1), (1, NULL, 2)
+        SELECT id, b FROM u WHERE a IS NULL => 1|2
+        CREATE TABLE child(parent REFERENCES u)
         INSERT INTO u VALUES (1, NULL, 2) => !use INSERT OR REPLACE
         INSERT OR REPLACE INTO u VALUES (1, NULL, 2), (1, NULL, 3)
         PRAGMA integrity_check => ok",

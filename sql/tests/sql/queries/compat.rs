@@ -81,7 +81,10 @@ fn upsert_overrides_a_conflict_clause() {
         INSERT INTO t VALUES (5, 4, 5, 0), (6, 4, 6, 0)
         SELECT id FROM t => 2 4 6
         CREATE TABLE w(up UNIQUE ON CONFLICT REPLACE, a UNIQUE ON CONFLICT IGNORE)
-        INSERT INTO w VALUES (1, 1) ON CONFLICT(up) DO NOTHING => !have their own conflict resolution",
+        INSERT INTO w VALUES (1, 1), (1, 2), (2, 1) ON CONFLICT(up) DO NOTHING
+        SELECT * FROM w => 1|1
+        CREATE TABLE x(up UNIQUE ON CONFLICT REPLACE, a NOT NULL ON CONFLICT IGNORE)
+        INSERT INTO x VALUES (1, 1) ON CONFLICT(up) DO NOTHING => !have their own conflict resolution",
     );
 }
 

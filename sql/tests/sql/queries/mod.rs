@@ -6,6 +6,7 @@ mod fuzz_rewriter;
 mod having;
 mod instruction_counts;
 mod min_max;
+mod row_values;
 mod rowids;
 mod top_n;
 mod views;
