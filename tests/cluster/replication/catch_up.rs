@@ -182,7 +182,9 @@ async fn from_a_snapshot_under_small_changes() {
     load.proceed(500).await;
     let away = cluster.follower().await;
     cluster.node(away).kill();
-    // Writes continue, so only a position that is read after the crash bounds the node's log.
+    // The leader publishes its position after it has sent the entries, so only one that includes later writes bounds the
+    // node's log.
+    load.proceed(100).await;
     let leader = cluster.leader().await;
     let status = eventually("the leader reports its status", async || {
         cluster.status(leader).await
@@ -200,7 +202,11 @@ async fn from_a_snapshot_under_small_changes() {
     cluster.promote(4).await;
     cluster.caught_up(4).await;
     for id in [away, 4] {
-        assert!(cluster.node(id).log().contains(RECEIVES), "node {id}");
+        let status = cluster.status(id).await;
+        assert!(
+            cluster.node(id).log().contains(RECEIVES),
+            "no snapshot after entry {has}: {status:?}"
+        );
         wait_for_snapshot_validation(&mut cluster, id).await;
         cluster.node(id).kill();
         load.proceed(100).await;
