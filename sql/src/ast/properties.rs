@@ -7,7 +7,7 @@ use limbo_core::{Func, NamespaceId};
 use turso_parser::ast::{
     As, Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, JoinOperator, JoinType,
     JoinedSelectTable, Literal, Name, OneSelect, Operator, ResultColumn, Select, SelectBody,
-    SelectTable, SortedColumn, UnaryOperator,
+    SelectTable, SortedColumn, Stmt, UnaryOperator, Update, With,
 };
 
 use super::scope::Scope;
@@ -314,6 +314,16 @@ pub(crate) fn sorted_members(
     let order_by = compounds.is_empty().then_some(&mut query.order_by);
     let others = compounds.iter_mut().map(|part| (&mut part.select, None));
     std::iter::once((select, order_by)).chain(others)
+}
+
+/// Returns the place of the WITH that precedes an INSERT, UPDATE or DELETE.
+pub(crate) fn with_of(stmt: &mut Stmt) -> Option<&mut Option<With>> {
+    match stmt {
+        Stmt::Insert { with, .. }
+        | Stmt::Update(Update { with, .. })
+        | Stmt::Delete { with, .. } => Some(with),
+        _ => None,
+    }
 }
 
 /// Builds a query with a single arm.

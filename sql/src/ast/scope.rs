@@ -9,6 +9,7 @@
 //! The [visitor](super::visit) builds scopes that bind a common table expression to its columns, and an alias to its
 //! expression. A rule with a traversal of its own binds other values, such as sizes, and uses the same [`lookup`].
 
+pub(crate) mod affinity;
 mod bindings;
 mod lookup;
 mod source;
@@ -25,6 +26,7 @@ use turso_parser::ast::{
 };
 
 use super::patterns;
+use affinity::ValueType;
 use lookup::explicit_alias;
 use source::Columns;
 
@@ -315,17 +317,45 @@ impl<'a> Scope<'a> {
 
     /// Returns the result columns of a query that appears in this scope.
     pub(crate) fn outputs(&self, select: &Select) -> Rc<[Output]> {
+        let arms = self.arms(select);
+        match arms.as_slice() {
+            [] => Output::unknown(),
+            [only] => Rc::clone(only),
+            [first, ..] => {
+                let typed = first.iter().enumerate().map(|(at, output)| Output {
+                    value: compound_type(&arms, at),
+                    ..output.clone()
+                });
+                typed.collect()
+            }
+        }
+    }
+
+    /// Returns the result columns of each arm of a query that appears in this scope.
+    pub(crate) fn arms(&self, select: &Select) -> Vec<Rc<[Output]>> {
         let mut inner = Scope::within(self);
         if let Some(with) = &select.with {
             inner.define(with);
         }
-        match &select.body.select {
+        let others = select.body.compounds.iter().map(|arm| &arm.select);
+        let arms = std::iter::once(&select.body.select).chain(others);
+        arms.map(|arm| inner.arm(arm)).collect()
+    }
+
+    fn arm(&self, arm: &OneSelect) -> Rc<[Output]> {
+        match arm {
             OneSelect::Values(rows) => {
-                let count = rows.first().map_or(0, Vec::len);
-                let names = (1..=count).map(|nth| format!("column{nth}"));
-                names.map(Output::named).collect()
+                let column = |at: usize| {
+                    let values = rows.iter().map(|row| self.value_type(row.get(at)?));
+                    Output {
+                        value: ValueType::of_compound(values),
+                        ..Output::named(format!("column{}", at + 1))
+                    }
+                };
+                (0..rows.first().map_or(0, Vec::len)).map(column).collect()
             }
             OneSelect::Select { columns, from, .. } => {
+                let mut inner = Scope::within(self);
                 if let Some(from) = from {
                     inner.add_from(from);
                 }
@@ -337,6 +367,14 @@ impl<'a> Scope<'a> {
                 let outputs: Rc<[Output]> = outputs.take(MAX_COLUMNS + 1).collect();
                 if outputs.len() > MAX_COLUMNS {
                     return Output::unknown();
+                }
+                // An unknown column stands for any number of columns, so no type can be found by its position.
+                if outputs.iter().any(|output| output.is_unknown) {
+                    let untyped = outputs.iter().map(|output| Output {
+                        value: None,
+                        ..output.clone()
+                    });
+                    return untyped.collect();
                 }
                 outputs
             }
@@ -355,16 +393,22 @@ impl<'a> Scope<'a> {
             (Some(alias), None) => alias.name().as_str().to_owned(),
             (None, _) => expr.to_string(),
         };
-        let origin = match expr {
-            Expr::Subquery(select) => self
-                .outputs(select)
-                .first()
-                .and_then(|one| one.origin.clone()),
-            _ => column.and_then(|found| found.origin()),
+        let (origin, value) = match expr {
+            Expr::Subquery(select) => {
+                let arms = self.arms(select);
+                let first = arms.first().and_then(|arm| arm.first());
+                let value = arms.last().and_then(|arm| affinity::of_subquery(arm));
+                (first.and_then(|one| one.origin.clone()), value)
+            }
+            _ => (
+                column.and_then(|found| found.origin()),
+                self.value_type(expr),
+            ),
         };
         Output {
             name,
             origin,
+            value,
             is_bare_column,
             is_unknown: false,
         }
@@ -402,6 +446,12 @@ impl<'a> Scope<'a> {
         let mut sources = self.levels().flat_map(|scope| &scope.sources);
         self.find(None, column).is_none()
             && !sources.any(|source| !source.is_row && source.may_have(column))
+    }
+
+    /// Whether no table in scope has this name.
+    pub(crate) fn lacks_table(&self, name: &str) -> bool {
+        let mut levels = self.levels();
+        levels.all(|scope| scope.candidates(Some(name)).next().is_none())
     }
 
     /// Whether an unqualified name could refer to a column of some table.
@@ -471,6 +521,11 @@ impl<'a> Scope<'a> {
             })
             .collect()
     }
+}
+
+/// Returns the type of a column of a compound query in FROM, given the result columns of its [arms](Scope::arms).
+pub(crate) fn compound_type(arms: &[Rc<[Output]>], at: usize) -> Option<ValueType> {
+    ValueType::of_compound(arms.iter().map(|arm| arm.get(at)?.value))
 }
 
 /// Applies the column list of a common table expression to its columns.

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, Name, QualifiedName, Select, SelectTable};
+use turso_parser::ast::{Expr, FromClause, Name, QualifiedName, Select, SelectTable, Stmt, Update};
 
 use super::from_clause;
 use super::scope::Scope;
@@ -22,6 +22,19 @@ impl TableReferences {
         Ok(references)
     }
 
+    /// Counts the references in a statement without a WITH of its own. The table that it changes is not one.
+    pub(crate) fn in_statement(stmt: &mut Stmt, schema: &Schema) -> Result<Self> {
+        let (mut references, scope) = (Self::default(), Scope::of(schema));
+        visit::statement(stmt, &scope, &mut references)?;
+        if let Stmt::Update(Update {
+            from: Some(from), ..
+        }) = stmt
+        {
+            references.note_tables(from, &scope);
+        }
+        Ok(references)
+    }
+
     /// Adds the references of another query.
     pub(crate) fn add(&mut self, query: &mut Select, schema: &Schema) -> Result {
         visit::select(query, &Scope::of(schema), self)
@@ -31,6 +44,14 @@ impl TableReferences {
     pub(crate) fn of(&self, name: &Name) -> usize {
         let name = name.as_str().to_ascii_lowercase();
         self.counts.get(&name).copied().unwrap_or_default()
+    }
+
+    fn note_tables(&mut self, from: &mut FromClause, scope: &Scope<'_>) {
+        from_clause::tables(from, &mut |table| {
+            if let SelectTable::Table(name, ..) = table {
+                self.note(name, scope);
+            }
+        });
     }
 
     fn note(&mut self, name: &QualifiedName, scope: &Scope<'_>) {
@@ -58,11 +79,7 @@ impl Visitor for TableReferences {
             scope.declare(with);
         }
         for from in from_clause::froms(select) {
-            from_clause::tables(from, &mut |table| {
-                if let SelectTable::Table(name, ..) = table {
-                    self.note(name, &scope);
-                }
-            });
+            self.note_tables(from, &scope);
         }
         Ok(())
     }

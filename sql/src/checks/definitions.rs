@@ -28,6 +28,15 @@ const MAX_COLUMNS: usize = 2000;
 
 /// Checks a client's statement, whose text is `sql`.
 pub(crate) fn check(stmt: &Stmt, sql: &str) -> Result {
+    // SQLite accepts this in a stored view.
+    if let Stmt::CreateView { columns, .. } = stmt
+        && let Some(column) = columns
+            .iter()
+            .find(|it| it.order.is_some() || it.collation_name.is_some())
+    {
+        let name = column.col_name.as_str();
+        return refuse(format!("syntax error after column name \"{name}\""));
+    }
     match stmt {
         // An INSTEAD OF trigger has been replaced by this placeholder.
         Stmt::Begin { .. } if schema_text::kept(sql).is_some() => check_stored(sql, false),

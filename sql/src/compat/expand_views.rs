@@ -9,21 +9,23 @@
 //! the statement's own common table expressions are not in its scope, and a permanent view reads no temporary table. A
 //! view that the statement changes is not expanded. A circular view is rejected.
 
-use std::collections::HashSet;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use limbo_core::schema::{Schema, View};
 use limbo_core::{Connection, Dialect, LimboError, NamespaceId, SqliteDialect};
 use turso_parser::ast::{
-    As, Cmd, Expr, FromClause, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable,
-    Stmt, Update,
+    As, Cmd, Expr, FromClause, Indexed, Name, OneSelect, QualifiedName, ResultColumn, Select,
+    SelectTable, Stmt, Update,
 };
 
-use super::expand_in_table::{self, ExpandInTable};
+use super::expand_in_table::ExpandInTable;
+use super::queries::nesting;
+use super::queries::unused_ctes::RemoveUnusedCtes;
 use super::subquery_column_names;
 use crate::ast::from_clause::{froms, tables};
 use crate::ast::properties;
-use crate::ast::scope::{self, Relation, Scope};
+use crate::ast::scope::{self, Output, Relation, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
 use crate::context::temporary;
@@ -38,7 +40,7 @@ struct ExpandViews {
 pub(crate) fn is_view(table: &SelectTable, schema: &Schema) -> bool {
     let has_views =
         || schema.views(NamespaceId::ROOT).next().is_some() || temporary::has_any(schema);
-    matches!(table, SelectTable::Table(name, ..) if has_views() && temporary::view(schema, name, false).is_some())
+    matches!(table, SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) if has_views() && temporary::view(schema, name, false).is_some())
 }
 
 /// Replaces the views of a statement with their queries.
@@ -77,9 +79,8 @@ pub(crate) fn check_view_size(
     }
 }
 
-/// Returns the names of a view's result columns.
-pub(crate) fn columns_of_view(schema: &Schema, view: &str) -> Option<Vec<String>> {
-    let name = QualifiedName::single(Name::exact(view.to_owned()));
+/// Returns a view's result columns, if it is a view and they are known.
+pub(crate) fn columns_of_view(schema: &Schema, name: QualifiedName) -> Option<Rc<[Output]>> {
     expansion::check_view(schema, &name).ok()?;
     let nothing = Scope::of(schema);
     let mut table = SelectTable::Table(name, None, None);
@@ -88,7 +89,7 @@ pub(crate) fn columns_of_view(schema: &Schema, view: &str) -> Option<Vec<String>
         return None;
     };
     let outputs = nothing.outputs(&select);
-    Some(outputs.iter().map(|output| output.name.clone()).collect())
+    Some(outputs).filter(|outputs| !outputs.iter().any(|output| output.is_unknown))
 }
 
 impl Visitor for ExpandViews {
@@ -121,12 +122,25 @@ impl ExpandViews {
     }
 
     fn expand(&mut self, table: &mut SelectTable, scope: &Scope<'_>) -> Result {
-        let SelectTable::Table(name, alias, _) = table else {
+        let misuse = match table {
+            SelectTable::Table(_, _, Some(Indexed::IndexedBy(index))) => {
+                Some(format!("no such index: {}", index.as_str()))
+            }
+            SelectTable::TableCall(name, arguments, _) if !arguments.is_empty() => {
+                Some(format!("'{}' is not a function", name.name.as_str()))
+            }
+            _ => None,
+        };
+        let (SelectTable::Table(name, alias, _) | SelectTable::TableCall(name, _, alias)) = table
+        else {
             return Ok(());
         };
         let Relation::View(view, is_permanent) = scope.relation(name) else {
             return Ok(());
         };
+        if let Some(message) = misuse {
+            return Err(LimboError::ParseError(message));
+        }
         if self.inside.iter().any(|outer| Arc::ptr_eq(outer, &view)) {
             let words = format!("view {} is circularly defined", view.name);
             return Err(LimboError::ParseError(words));
@@ -134,6 +148,8 @@ impl ExpandViews {
         let mut select = view.select_stmt.clone();
         // Only the schema was in scope where the view was defined.
         let nothing = Scope::of(scope.schema);
+        // An unused common table expression may refer to the view itself.
+        visit::select(&mut select, &nothing, &mut RemoveUnusedCtes)?;
         if is_permanent && temporary::has_any(scope.schema) {
             let is_taken = |table: &str| temporary::is_temporary(scope.schema, table);
             visit::select(
@@ -276,23 +292,8 @@ impl<F: Fn(&str) -> bool> Visitor for QualifyTables<F> {
 
 /// Renames the result columns of a query. `outer` is the enclosing scope.
 pub(crate) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<'_>) {
-    // The columns of VALUES cannot have aliases, and ORDER BY and other clauses may use the aliases that a query has.
-    let is_distinct = || {
-        let mut seen = HashSet::new();
-        let outputs = outer.outputs(select);
-        outputs
-            .iter()
-            .all(|output| seen.insert(output.name.to_ascii_lowercase()))
-    };
-    if matches!(select.body.select, OneSelect::Values(_))
-        || uses_own_aliases(select) && is_distinct()
-    {
-        let inner = std::mem::replace(select, properties::alone(OneSelect::Values(Vec::new())));
-        *select = expand_in_table::all_of(SelectTable::Select {
-            select: inner,
-            alias: None,
-            lateral: false,
-        });
+    if needs_outer_query(select, names, outer) {
+        nesting::nest_with(select, outer, |_, column| column);
     }
     let mut scope = Scope::within(outer);
     if let Some(with) = &select.with {
@@ -323,10 +324,42 @@ pub(crate) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<
         .collect();
 }
 
+/// Whether new aliases cannot be written into the query itself.
+fn needs_outer_query(select: &Select, names: &[String], outer: &Scope<'_>) -> bool {
+    // The columns of VALUES cannot have aliases.
+    let OneSelect::Select { columns, from, .. } = &select.body.select else {
+        return true;
+    };
+    // A name in ORDER BY would refer to the new alias instead of the column.
+    let is_captured = |term: &Expr| {
+        let Some(name) = subquery_column_names::written(term) else {
+            return false;
+        };
+        let is_it = |new: &String| new.eq_ignore_ascii_case(name.as_str());
+        names.iter().position(is_it).is_some_and(|at| {
+            subquery_column_names::may_apply(select)
+                || !matches!(columns.get(at), Some(ResultColumn::Expr(expr, _)) if **expr == *term)
+        })
+    };
+    // The columns that `*` returns cannot always be written as `table.column`.
+    let has_opaque_star = |from: &FromClause| {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &select.with {
+            scope.define(with);
+        }
+        scope.add_from(from);
+        properties::has_right(from) || !scope.has_distinct_names()
+    };
+    uses_own_aliases(select)
+        || select.order_by.iter().any(|term| is_captured(&term.expr))
+        || subquery_column_names::may_apply(select) && from.as_ref().is_some_and(has_opaque_star)
+}
+
 /// Whether a query may refer to its result columns by name.
 fn uses_own_aliases(select: &Select) -> bool {
     let is_sorted_compound = !select.body.compounds.is_empty() && !select.order_by.is_empty();
     let OneSelect::Select {
+        from,
         where_clause,
         group_by,
         ..
@@ -334,6 +367,8 @@ fn uses_own_aliases(select: &Select) -> bool {
     else {
         return false;
     };
-    let has_clause = where_clause.is_some() || group_by.is_some() || !select.order_by.is_empty();
+    let has_join = from.as_ref().is_some_and(|from| !from.joins.is_empty());
+    let has_clause =
+        has_join || where_clause.is_some() || group_by.is_some() || !select.order_by.is_empty();
     is_sorted_compound || has_clause && scope::has_aliases(&select.body.select)
 }

@@ -10,6 +10,7 @@ pub(crate) mod instead_of_triggers;
 pub(crate) mod min_max_bare_columns;
 pub(crate) mod on_forward_reference;
 pub(crate) mod order_by_names;
+pub(crate) mod queries;
 pub(crate) mod result_alias_in_subquery;
 pub(crate) mod row_values;
 pub(crate) mod short_circuit;

@@ -7,6 +7,7 @@
 //!
 //! A whole term of ORDER BY, with or without COLLATE, refers to the alias. There the engine agrees with SQLite.
 
+use limbo_core::LimboError;
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
 
 use crate::ast::scope::{self, Scope};
@@ -103,6 +104,10 @@ impl Visitor for Qualify<'_> {
             && found.depth == self.depth
             && !found.source.name.is_empty()
         {
+            if found.column.is_some() && scope.is_ambiguous(name.as_str()) {
+                let message = format!("ambiguous column name: {}", name.as_str());
+                return Err(LimboError::ParseError(message));
+            }
             let table = Name::exact(found.source.name.clone());
             *expr = Expr::Qualified(table, name.clone());
         }

@@ -7,7 +7,7 @@
 //!
 //! Applications that read a row by column name depend on this. The engine uses the table's spelling. In views and in
 //! the outermost result, SQLite does so as well. The difference is visible only through `*`, or through a double-quoted
-//! name, which becomes a string if it is not found.
+//! name, which becomes a string if it is not found. In a trigger, the engine gives no name at all to `NEW.a` and `OLD.a`.
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
@@ -70,6 +70,7 @@ fn name(select: &mut Select, outer: &Scope<'_>) {
             && let Some(found) = scope.column(shown_column(shown))
             && (!std::ptr::eq(shown_column(shown), &**shown)
                 || found.column.is_none()
+                || found.depth > 0
                 || found.source.table().is_none()
                 || found.name() != written.as_str())
         {
@@ -165,7 +166,8 @@ fn shown_column(expr: &Expr) -> &Expr {
     }
 }
 
-fn written(expr: &Expr) -> Option<&Name> {
+/// Returns the name of the column that an expression consists of, as it was written.
+pub(crate) fn written(expr: &Expr) -> Option<&Name> {
     match shown_column(expr) {
         Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) => Some(name),
         _ => None,

@@ -6,11 +6,13 @@ use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 use crate::ast::scope::{self, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, patterns};
+use crate::compat::queries::{aggregate_values, compound_limit, sort_terms};
 use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
     subquery_column_names,
 };
 use crate::optimizer::{keep_correlated_subquery, prefer_filter_index};
+use crate::workarounds::queries::{boolean_columns, compound_in, subquery_column_affinity};
 use crate::workarounds::{blob_concat, expression_column_names, having_subquery};
 
 /// The constructs in a statement that may need a rewrite.
@@ -54,13 +56,29 @@ pub(super) struct Features {
     pub(super) case_affinity: bool,
     /// A row value, or a subquery that may have several columns.
     pub(super) row_values: bool,
+    /// A compound query.
+    pub(super) compound: bool,
+    /// A compound query whose LIMIT or OFFSET is an expression.
+    pub(super) compound_limit: bool,
+    /// An IN whose query has EXCEPT, or UNION and LIMIT.
+    pub(super) compound_in: bool,
+    /// A term of ORDER BY or GROUP BY that may refer to a result column in an unusual way.
+    pub(super) sort_terms: bool,
+    /// An aggregate or a window function in VALUES.
+    pub(super) aggregate_values: bool,
+    /// TRUE or FALSE.
+    pub(super) boolean: bool,
+    /// A result column that is a scalar subquery, unless it is only in the statement's own result.
+    pub(super) subquery_column: bool,
     queries: usize,
     /// A WITH clause.
     pub(super) has_with: bool,
     /// A HAVING clause.
     pub(super) has_having: bool,
     has_aliases: bool,
-    has_queries: bool,
+    /// A subquery in an expression.
+    pub(super) has_queries: bool,
+    is_select: bool,
 }
 
 impl Features {
@@ -72,6 +90,7 @@ impl Features {
                     | Stmt::Delete { with: Some(_), .. }
                     | Stmt::Update(Update { with: Some(_), .. })
             ),
+            is_select: matches!(stmt, Stmt::Select(_)),
             ..Self::default()
         };
         if let Stmt::Update(Update {
@@ -105,6 +124,8 @@ impl Visitor for Features {
         self.case_affinity |= patterns::case_converts_base(expr);
         self.row_values |= crate::ast::row_values::may_be_row(expr);
         self.unnamed_column |= expression_column_names::may_apply(expr);
+        self.compound_in |= compound_in::may_apply(expr);
+        self.boolean |= boolean_columns::word(expr).is_some();
         self.in_table |= matches!(expr, Expr::InTable { .. });
         self.subqueries |= self.in_table
             || matches!(expr, Expr::InSelect { .. })
@@ -122,7 +143,13 @@ impl Visitor for Features {
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         self.indirect |= self.queries > 0;
+        self.subquery_column |=
+            (self.queries > 0 || !self.is_select) && subquery_column_affinity::may_apply(select);
         self.queries += 1;
+        self.compound |= !select.body.compounds.is_empty();
+        self.compound_limit |= compound_limit::may_apply(select);
+        self.sort_terms |= sort_terms::may_apply(select);
+        self.aggregate_values |= aggregate_values::may_apply(select, outer)?;
         self.has_having |= having_subquery::may_apply(select);
         self.has_aliases |= scope::has_aliases(&select.body.select);
         self.alias_reference |= result_alias_in_subquery::may_be_in_on(select, outer)?;

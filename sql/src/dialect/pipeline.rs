@@ -80,17 +80,35 @@ pub(super) const TEXT: &[Rule<Text<'static>>] = &[
 ];
 
 /// Stage 3: recovery from errors of the engine's parser. It also runs for the engine's own statements.
-pub(super) const PARSE: &[Rule<Parse<'static>>] = &[Rule {
-    name: "expression_depth",
-    kind: Compatibility,
-    applies: |it| it.result.as_ref().is_err_and(balance_and_or::is_too_deep),
-    apply: |it| {
-        if let Some(parsed) = balance_and_or::parse_too_deep(it.sql) {
-            it.result = Ok(parsed);
-        }
-        Ok(())
+pub(super) const PARSE: &[Rule<Parse<'static>>] = &[
+    Rule {
+        name: "expression_depth",
+        kind: Compatibility,
+        applies: |it| it.result.as_ref().is_err_and(balance_and_or::is_too_deep),
+        apply: |it| {
+            if let Some(parsed) = balance_and_or::parse_too_deep(it.sql) {
+                it.result = Ok(parsed);
+            }
+            Ok(())
+        },
     },
-}];
+    Rule {
+        name: "empty_in_sort_term",
+        kind: Workaround,
+        applies: |it| matches!(&it.result, Ok((_, end)) if it.sql.get(..*end).is_some_and(crate::workarounds::queries::empty_in_sort_term::may_apply)),
+        apply: |it| {
+            if let Ok((Some(cmd), end)) = &mut it.result
+                && let Some(parsed) = it
+                    .sql
+                    .get(..*end)
+                    .and_then(crate::workarounds::queries::empty_in_sort_term::parse)
+            {
+                *cmd = parsed;
+            }
+            Ok(())
+        },
+    },
+];
 
 /// Stage 4: adjustments to the engine's in-memory schema for a client's statement, and the checks that query the
 /// database. No reference to the schema is held during this stage, because each change would then copy it.
@@ -319,7 +337,11 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "subquery_column_names",
         kind: Compatibility,
-        applies: |it| (it.features.star || it.features.double_quoted) && it.features.subqueries,
+        applies: |it| {
+            let is_in_trigger = !matches!(it.owner, Owner::Session { .. });
+            (it.features.star || it.features.double_quoted || is_in_trigger)
+                && it.features.subqueries
+        },
         apply: |it| it.visit(subquery_column_names::SubqueryColumnNames),
     },
     // Before the remaining rules, so that they reach the queries of views.
@@ -335,6 +357,36 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     },
     // Again, for the queries of views.
     HAVING_WITHOUT_AGGREGATE,
+    // Before the rules that resolve names, because it moves queries to where their names are in scope.
+    Rule {
+        name: "correlated_cte",
+        kind: Workaround,
+        applies: |it| it.features.cte_and_subquery,
+        apply: |it| crate::workarounds::queries::correlated_cte::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "boolean_columns",
+        kind: Workaround,
+        applies: |it| it.features.boolean && !it.is_definition(),
+        apply: |it| it.visit(crate::workarounds::queries::boolean_columns::BooleanColumns),
+    },
+    // Before the rules that read ORDER BY and GROUP BY, which recognize only the usual spellings.
+    Rule {
+        name: "sort_terms",
+        kind: Compatibility,
+        applies: |it| it.features.sort_terms,
+        apply: |it| it.visit(crate::compat::queries::sort_terms::SortTerms),
+    },
+    Rule {
+        name: "aggregate_values",
+        kind: Compatibility,
+        applies: |it| it.features.aggregate_values,
+        apply: |it| {
+            crate::compat::queries::aggregate_values::rewrite(it.stmt, it.scope)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
     // Before the rules that change expressions: a column may be named after the text of its expression.
     Rule {
         name: "expression_column_names",
@@ -440,6 +492,12 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Check,
         applies: |it| it.features.rowid,
         apply: |it| it.visit(without_rowid::NoRowid),
+    },
+    Rule {
+        name: "rowid_scope",
+        kind: Workaround,
+        applies: |it| it.features.rowid && (it.features.has_queries || it.features.subqueries),
+        apply: |it| it.visit(crate::workarounds::queries::rowid_scope::RowidScope),
     },
     // Before `min_max_bare_columns` and the optimizer: the statement as written determines where a column comes from.
     Rule {
@@ -547,12 +605,54 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.optimizes() && (it.features.sorted || it.features.subqueries),
         apply: |it| it.visit(prefer_filter_index::PreferFilterIndex),
     },
+    // After the optimizer, which pushes conditions on the unconverted column into the arms. Before the next three
+    // rules: the queries that they move into FROM keep their values.
+    Rule {
+        name: "compound_real_column",
+        kind: Workaround,
+        applies: |it| it.features.compound && it.features.subqueries,
+        apply: |it| crate::workarounds::queries::compound_real_column::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "compound_limit",
+        kind: Compatibility,
+        applies: |it| it.features.compound_limit,
+        apply: |it| crate::compat::queries::compound_limit::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "compound_subquery",
+        kind: Compatibility,
+        applies: |it| it.features.compound && it.features.has_queries,
+        apply: |it| it.visit(crate::compat::queries::compound_subquery::CompoundSubquery),
+    },
+    Rule {
+        name: "compound_in",
+        kind: Workaround,
+        applies: |it| it.features.compound_in,
+        apply: |it| it.visit(crate::workarounds::queries::compound_in::CompoundIn),
+    },
+    // After the optimizer: a flattened subquery needs no help.
+    Rule {
+        name: "subquery_column_affinity",
+        kind: Workaround,
+        applies: |it| it.features.subquery_column,
+        apply: |it| {
+            crate::workarounds::queries::subquery_column_affinity::rewrite(it.stmt, it.scope)
+        },
+    },
     // After the optimizer, which inlines most common table expressions.
     Rule {
         name: "cte_scope",
         kind: Workaround,
         applies: |it| it.features.cte_and_subquery,
         apply: |it| cte_scope::rewrite(it.stmt, it.scope),
+    },
+    // After `cte_scope`, whose copies may have the names of outer tables.
+    Rule {
+        name: "shadowing_cte",
+        kind: Workaround,
+        applies: |it| it.features.cte_and_subquery,
+        apply: |it| it.visit(crate::workarounds::queries::shadowing_cte::ShadowingCte::default()),
     },
     Rule {
         name: "cte_column_case",

@@ -184,7 +184,7 @@ impl Stage for Parse<'static> {
     type Input<'a> = Parse<'a>;
 
     fn snapshot(input: &Parse<'_>) -> Snapshot {
-        Snapshot::of(input.result.is_ok())
+        Snapshot::of(input.result.as_ref().ok())
     }
 }
 

@@ -9,7 +9,8 @@
 //! and no aggregates, windows, GROUP BY, DISTINCT, LIMIT or compound operators. On the right side of a LEFT JOIN it
 //! must have a single table, and its condition becomes part of ON; other such subqueries
 //! [become LATERAL](super::subquery_to_lateral). Nothing is flattened if there is a RIGHT or FULL JOIN. The outer query
-//! takes over the subquery's ORDER BY if it has none; in a join or a compound query that ORDER BY is dropped.
+//! takes over the subquery's ORDER BY if it has none; in a join that ORDER BY is dropped. An arm of a compound query
+//! cannot have an ORDER BY, so its sorted subquery remains.
 //!
 //! The expression of a column is then evaluated at each reference. A volatile expression therefore stays in its
 //! subquery, and a statement grows by at most [`MAX_GROWTH`]. In a comparison, a subquery column that is an expression
@@ -21,6 +22,8 @@
 mod joins;
 mod substitute;
 mod uses;
+
+use std::collections::HashSet;
 
 use limbo_core::schema::{self, Schema};
 use turso_parser::ast::{
@@ -242,6 +245,10 @@ impl Flatten<'_> {
         }
         let name = alias.name().as_str();
         let uses = uses.get(name);
+        let mut own = HashSet::new();
+        from_clause::tables(from, &mut |table| {
+            own.extend(properties::called(table).map(|name| name.as_str().to_owned()));
+        });
         let mut growth = 0;
         for column in &mut *columns {
             let ResultColumn::Expr(expr, Some(alias)) = column else {
@@ -249,11 +256,16 @@ impl Flatten<'_> {
             };
             let column = alias.name().as_str();
             let used = uses.and_then(|uses| uses.get(column)).copied();
-            let (Some(used), false) = (used, matches!(**expr, Expr::Qualified(..))) else {
+            let is_column =
+                matches!(&**expr, Expr::Qualified(table, _) if own.contains(table.as_str()));
+            let (Some(used), false) = (used, is_column) else {
                 continue;
             };
             let look = ExprProperties::at([&mut **expr], self.schema)?;
+            // A column of an enclosing query does not become NULL in the unmatched rows of a LEFT JOIN, and the engine
+            // does not find it in GROUP BY.
             if is_left
+                || used.is_group && !look.tables.is_subset(&own)
                 || look.collates
                 || self.has_collations && used.is_compared && !is_number(expr)
                 || used.is_group && look.is_constant()
@@ -267,9 +279,7 @@ impl Flatten<'_> {
         };
         self.remaining_growth = remaining_growth;
         let mut order_by = std::mem::take(&mut select.order_by);
-        for term in &mut order_by {
-            resolve_position(&mut term.expr, columns);
-        }
+        order_by.retain_mut(|term| resolve_position(&mut term.expr, columns));
         let columns = std::mem::take(columns).into_iter();
         let columns = columns.filter_map(|column| match column {
             ResultColumn::Expr(expr, Some(alias)) => {
@@ -355,13 +365,18 @@ impl Outer {
         Ok(Self {
             takes_order: is_plain && from.joins.is_empty() && order_by.is_some_and(Vec::is_empty),
             drops_order: is_plain
-                && (!from.joins.is_empty() || order_by.is_none_or(|order_by| !order_by.is_empty())),
+                && (!from.joins.is_empty()
+                    || order_by.is_some_and(|order_by| !order_by.is_empty())),
         })
     }
 }
 
-/// Replaces a term of ORDER BY that is a column position with that column's expression.
-fn resolve_position(term: &mut Expr, columns: &[ResultColumn]) {
+/// Replaces a term of ORDER BY that is a column position with that column's expression. Returns false if that is a
+/// number, which does not affect the order and would be read as another position.
+fn resolve_position(term: &mut Expr, columns: &[ResultColumn]) -> bool {
+    if let Expr::Collate(inner, _) = term {
+        return resolve_position(inner, columns);
+    }
     if let Expr::Literal(Literal::Numeric(place)) = term
         && let Ok(place) = place.parse::<usize>()
         && let Some(ResultColumn::Expr(expr, _)) =
@@ -369,7 +384,14 @@ fn resolve_position(term: &mut Expr, columns: &[ResultColumn]) {
     {
         *term = (**expr).clone();
     }
+    !is_position(term)
 }
+
+/// Whether a term of ORDER BY or GROUP BY may be read as a column position.
+pub(super) fn is_position(term: &Expr) -> bool {
+    matches!(unsigned(term), Expr::Literal(Literal::Numeric(_)))
+}
+
 /// Strips the unary operators, COLLATE and parentheses around an expression; a number inside them is still a column
 /// position.
 fn unsigned(expr: &Expr) -> &Expr {

@@ -25,10 +25,13 @@ use turso_parser::ast::{
     ResultColumn, Select, SortedColumn, Stmt,
 };
 
+use super::flatten_subqueries::is_position;
 use crate::ast::properties;
 use crate::ast::scope::{Bindings, Reference, Scope, Source};
 use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::compat::queries::nesting::number_duplicates;
+use crate::compat::subquery_column_names::written;
 use inline_ctes::Definition;
 
 /// A scope of the names as they were written. Each of its tables has a [new name](Source::new_name).
@@ -133,6 +136,11 @@ impl Names<'_> {
             ..
         } = query;
         let is_single = body.compounds.is_empty();
+        if !is_single && matches!(shown, ColumnNaming::Unique([_, ..])) {
+            for term in &mut *order_by {
+                name_to_position(&mut term.expr, &body.select)?;
+            }
+        }
         let mut none = Vec::new();
         let sorted = if is_single { &mut *order_by } else { &mut none };
         let columns = self.one(&mut body.select, sorted, &frame, shown)?;
@@ -204,7 +212,7 @@ impl Names<'_> {
         self.each(where_clause.as_deref_mut(), &frame)?;
         if let Some(GroupBy { exprs, having }) = group_by {
             for term in exprs {
-                self.expr(term, &frame)?;
+                self.term(term, &frame)?;
             }
             self.each(having.as_deref_mut(), &frame)?;
         }
@@ -233,14 +241,24 @@ impl Names<'_> {
         if let Expr::Id(name) = expr
             && let Some(alias) = frame.aliases.get(name.as_str())
         {
-            *expr = if is_whole {
+            *expr = if is_whole || is_position(&alias.meaning) {
                 Expr::Literal(Literal::Numeric(alias.position.to_string()))
             } else {
                 alias.meaning.clone()
             };
             return Ok(());
         }
-        self.expr(&mut term.expr, frame)
+        self.term(&mut term.expr, frame)
+    }
+
+    /// Qualifies a term of ORDER BY or GROUP BY. An alias of a number must not turn it into a position.
+    fn term(&mut self, term: &mut Expr, frame: &RenamingScope<'_>) -> Result {
+        let was_position = is_position(term);
+        self.expr(term, frame)?;
+        if is_position(term) && !was_position {
+            return ambiguous();
+        }
+        Ok(())
     }
 
     /// Names the result columns, and expands `*`.
@@ -274,6 +292,9 @@ impl Names<'_> {
                         (_, Some(alias)) => alias.name().as_str().to_owned(),
                         (expr, None) => expr.to_string(),
                     });
+                    if alias.is_some() {
+                        boolean_to_number(&mut expr);
+                    }
                     named.push(ResultColumn::Expr(expr, alias));
                     continue;
                 }
@@ -305,16 +326,7 @@ impl Names<'_> {
                 .map(|column| column.col_name.as_str().to_owned())
                 .collect();
         }
-        // SQLite numbers duplicate column names in this way.
-        let mut taken = HashSet::new();
-        for name in &mut names {
-            let plain = name.clone();
-            let mut nth = 0;
-            while !taken.insert(name.to_ascii_lowercase()) {
-                nth += 1;
-                *name = format!("{plain}:{nth}");
-            }
-        }
+        number_duplicates(&mut names);
         for (column, name) in columns.iter_mut().zip(&names) {
             if let ResultColumn::Expr(_, alias) = column {
                 *alias = Some(As::As(Name::exact(name.clone())));
@@ -336,6 +348,45 @@ impl Names<'_> {
     ) -> Result {
         let mut exprs = exprs.into_iter();
         exprs.try_for_each(|expr| self.expr(expr, frame))
+    }
+}
+
+/// Replaces a name in the ORDER BY of a compound query with its position, before a column list renames the columns.
+fn name_to_position(term: &mut Expr, first_arm: &OneSelect) -> Result {
+    let name = match term {
+        Expr::Collate(inner, _) => return name_to_position(inner, first_arm),
+        Expr::Id(name) => name.as_str(),
+        _ => return Ok(()),
+    };
+    let OneSelect::Select { columns, .. } = first_arm else {
+        return ambiguous();
+    };
+    let mut matching = Vec::new();
+    for (column, position) in columns.iter().zip(1_usize..) {
+        let ResultColumn::Expr(expr, alias) = column else {
+            return ambiguous();
+        };
+        let alias = alias.as_ref().filter(|it| it.is_explicit()).map(As::name);
+        let mut names = alias.into_iter().chain(written(expr));
+        if names.any(|it| it.as_str().eq_ignore_ascii_case(name)) {
+            matching.push(position);
+        }
+    }
+    let [position] = matching.as_slice() else {
+        return ambiguous();
+    };
+    *term = Expr::Literal(Literal::Numeric(position.to_string()));
+    Ok(())
+}
+
+/// Replaces a result column TRUE or FALSE with its value. In place of the column, `x IS TRUE` would be another operator.
+fn boolean_to_number(expr: &mut Expr) {
+    match expr {
+        Expr::Literal(it @ Literal::True) => *it = Literal::Numeric("1".to_owned()),
+        Expr::Literal(it @ Literal::False) => *it = Literal::Numeric("0".to_owned()),
+        Expr::Collate(inner, _) => boolean_to_number(inner),
+        Expr::Parenthesized(list) => list.iter_mut().for_each(|it| boolean_to_number(it)),
+        _ => {}
     }
 }
 

@@ -13,6 +13,7 @@ pub(crate) mod foreign_key_check;
 mod names;
 pub(crate) mod schema_functions;
 mod setting_functions;
+mod view_columns;
 
 use std::borrow::Cow;
 

@@ -13,7 +13,6 @@ use turso_parser::ast::{
 };
 
 use crate::ast::tables::has_rowid;
-use crate::compat::expand_views::columns_of_view;
 use crate::context::current;
 use crate::context::temporary::database_of;
 use crate::parser::{definition, schema_text};
@@ -108,25 +107,6 @@ pub(super) fn show_tables(rows: &mut [Vec<Value>], connection: &Arc<Connection>)
         }
     }
     Ok(())
-}
-
-/// Gives a view's columns in the rows of `table_info` the names that they have in query results.
-pub(super) fn show_columns_of_view(
-    rows: &mut [Vec<Value>],
-    database: &str,
-    view: &str,
-    connection: &Arc<Connection>,
-) {
-    let Some(columns) = columns_of_view(&schema_of(database, connection), view) else {
-        return;
-    };
-    for (row, own) in rows.iter_mut().zip(columns) {
-        if let Some(name) = row.get_mut(1)
-            && name.to_string().eq_ignore_ascii_case(&own)
-        {
-            *name = Value::from_text(own);
-        }
-    }
 }
 
 /// Gives the columns in the rows of `index_info` their names as written.

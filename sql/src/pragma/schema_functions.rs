@@ -377,11 +377,17 @@ impl Listed {
         let database = names::database(requested.schema.as_deref(), about);
         match function.name {
             "table_info" | "table_xinfo" => {
+                super::view_columns::replace(
+                    &mut rows,
+                    function.name,
+                    database,
+                    about,
+                    connection,
+                )?;
                 let written = defaults::written(connection, about, requested.schema.as_deref())?;
                 for row in &mut rows {
                     show_column(row, &written);
                 }
-                names::show_columns_of_view(&mut rows, database, about, connection);
             }
             "foreign_key_list" => names::show_keys(&mut rows, database, about, connection)?,
             "function_list" => {

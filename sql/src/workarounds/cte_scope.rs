@@ -1,5 +1,5 @@
-//! Scope of common table expressions: a subquery in ON, or on the left side of IN, gets its own copy of those that it
-//! uses.
+//! Scope of common table expressions: a subquery in ON, in LIMIT, in the arguments of a table-valued function or on the
+//! left side of IN gets its own copy of those that it uses.
 //!
 //! ```sql
 //! WITH w AS MATERIALIZED (SELECT …) SELECT * FROM a JOIN b ON b.id IN (SELECT id FROM w)
@@ -10,7 +10,7 @@
 //! [optimizer](crate::optimizer) has inlined most common table expressions.
 
 use turso_parser::ast::{
-    CommonTableExpr, Expr, FromClause, JoinConstraint, Select, SelectTable, Stmt, With,
+    CommonTableExpr, Expr, FromClause, JoinConstraint, Select, SelectTable, Stmt, Update, With,
 };
 
 use crate::ast::from_clause;
@@ -19,7 +19,18 @@ use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    visit::statement(stmt, scope, &mut CteScope::default())
+    let mut rule = CteScope::default();
+    if let Stmt::Update(Update {
+        with: Some(with),
+        from: Some(from),
+        ..
+    }) = stmt
+    {
+        let mut scope = Scope::within(scope);
+        scope.declare_copies(with);
+        rule.joins(from, &scope)?;
+    }
+    visit::statement(stmt, scope, &mut rule)
 }
 
 /// The maximum number of subqueries that get copies in one statement. A recursive table that refers to itself in such a
@@ -29,8 +40,7 @@ const MAX_COPIES: usize = 64;
 /// Finds the positions in which the engine does not see an enclosing WITH.
 #[derive(Default)]
 struct CteScope {
-    /// The number of subqueries that have received copies.
-    times: usize,
+    copier: CopyCtes,
 }
 
 impl Visitor for CteScope {
@@ -53,6 +63,11 @@ impl Visitor for CteScope {
         if !scope.defines() {
             return Ok(());
         }
+        if let Some(limit) = &mut select.limit {
+            for operand in std::iter::once(&mut limit.expr).chain(&mut limit.offset) {
+                self.give(operand, &scope)?;
+            }
+        }
         let mut froms = from_clause::froms(select);
         froms.try_for_each(|from| self.joins(from, &scope))
     }
@@ -62,8 +77,13 @@ impl CteScope {
     fn joins(&mut self, from: &mut FromClause, scope: &Scope<'_>) -> Result {
         let joined = from.joins.iter_mut().map(|join| &mut join.table);
         for table in std::iter::once(&mut from.select).chain(joined) {
-            if let SelectTable::Sub(inner, _) = &mut **table {
-                self.joins(inner, scope)?;
+            match &mut **table {
+                SelectTable::Sub(inner, _) => self.joins(inner, scope)?,
+                SelectTable::TableCall(_, arguments, _) => {
+                    let mut arguments = arguments.iter_mut();
+                    arguments.try_for_each(|argument| self.give(argument, scope))?;
+                }
+                SelectTable::Table(..) | SelectTable::Select { .. } => {}
             }
         }
         for join in &mut from.joins {
@@ -76,18 +96,19 @@ impl CteScope {
 
     /// Copies the needed common table expressions into the subqueries of an expression.
     fn give(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result {
-        let mut giving = CopyCtes {
-            times: &mut self.times,
-        };
-        visit::expr(expr, scope, &mut giving)
+        visit::expr(expr, scope, &mut self.copier)
     }
 }
 
-struct CopyCtes<'w> {
-    times: &'w mut usize,
+/// Copies the common table expressions in scope into the outermost subqueries of expressions that use them.
+#[derive(Default)]
+pub(super) struct CopyCtes {
+    /// The number of subqueries that have received copies.
+    times: usize,
 }
 
-impl Visitor for CopyCtes<'_> {
+impl Visitor for CopyCtes {
+    const NEEDS_CTE_NAMES: bool = true;
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
@@ -104,7 +125,7 @@ impl Visitor for CopyCtes<'_> {
     }
 }
 
-impl CopyCtes<'_> {
+impl CopyCtes {
     fn bring(&mut self, query: &mut Select, scope: &Scope<'_>) -> Result {
         let mut references = TableReferences::within(query, scope.schema)?;
         // A later definition may refer to an earlier one.
@@ -129,10 +150,10 @@ impl CopyCtes<'_> {
             inner.declare(own);
         }
         brought.retain(|table| !inner.is_defined(table.tbl_name.as_str()));
-        if brought.is_empty() || *self.times == MAX_COPIES {
+        if brought.is_empty() || self.times == MAX_COPIES {
             return Ok(());
         }
-        *self.times += 1;
+        self.times += 1;
         brought.reverse();
         let with = query.with.get_or_insert_with(|| With {
             recursive,

@@ -8,6 +8,7 @@ pub(crate) mod ephemeral_counts;
 pub(crate) mod expression_column_names;
 pub(crate) mod having_subquery;
 pub(crate) mod in_subquery_nulls;
+pub(crate) mod queries;
 pub(crate) mod replace_index_entry;
 pub(crate) mod rowid_auto_index;
 pub(crate) mod upsert_replace_constraint;

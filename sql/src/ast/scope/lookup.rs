@@ -122,6 +122,18 @@ impl<C, A> Scope<'_, C, A> {
         None
     }
 
+    /// Whether an unqualified column name matches several tables of the nearest query in which it matches any.
+    pub(crate) fn is_ambiguous(&self, column: &str) -> bool {
+        let mut counts = self.levels().map(|scope| {
+            let sources = scope.candidates(None).filter(|it| !it.is_merged(column));
+            match sources.clone().filter_map(|it| it.position(column)).count() {
+                0 => sources.filter_map(|it| it.rowid(column, 0)).count(),
+                declared => declared,
+            }
+        });
+        counts.find(|count| *count > 0).is_some_and(|it| it > 1)
+    }
+
     /// Resolves a column name or result alias. Returns `None` unless it has exactly one meaning. The columns of all
     /// tables must be known.
     pub(crate) fn resolve(&self, table: Option<&str>, column: &str) -> Option<Reference<'_, A>> {

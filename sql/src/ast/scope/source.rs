@@ -4,8 +4,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use limbo_core::schema::Table;
+use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::Name;
 
+use super::affinity::ValueType;
 use super::is_rowid;
 use crate::ast::tables;
 
@@ -35,6 +37,8 @@ pub(crate) struct Output {
     pub(crate) name: String,
     /// The table column that it returns unchanged, if any.
     pub(crate) origin: Option<Origin>,
+    /// Its type, if that is known.
+    pub(crate) value: Option<ValueType>,
     /// It is a [bare column](crate::compat::min_max_bare_columns) that has been rewritten to a function call.
     pub(super) is_bare_column: bool,
     /// It represents any number of columns whose names are unknown.
@@ -46,6 +50,7 @@ impl Output {
         Self {
             name,
             origin: None,
+            value: None,
             is_bare_column: false,
             is_unknown: false,
         }
@@ -193,10 +198,18 @@ impl Source {
             .map(|(column, name)| Output {
                 name: name.to_owned(),
                 origin: self.origin(Some(column)),
+                value: self.affinity(column).map(ValueType::of_column),
                 is_bare_column: self.is_bare_column(Some(column)),
                 is_unknown: name == "*" && self.is_unknown(),
             })
             .collect()
+    }
+
+    fn affinity(&self, column: usize) -> Option<Affinity> {
+        match &self.columns {
+            Columns::Of(table) => Some(table.columns().get(column)?.affinity()),
+            Columns::Made(outputs) => Some(outputs.get(column)?.value?.affinity),
+        }
     }
 
     fn is_bare_column(&self, column: Option<usize>) -> bool {
@@ -237,6 +250,12 @@ impl ResolvedColumn<'_> {
     /// Returns the underlying column of the schema.
     pub(crate) fn origin(&self) -> Option<Origin> {
         self.source.origin(self.column)
+    }
+
+    /// Returns the column's affinity, if that is known.
+    pub(crate) fn affinity(&self) -> Option<Affinity> {
+        let declared = |column| self.source.affinity(column);
+        self.column.map_or(Some(Affinity::Integer), declared)
     }
 
     /// Whether the value passes through a function, and so lacks the column's affinity in comparisons.

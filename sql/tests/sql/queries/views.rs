@@ -115,3 +115,28 @@ fn a_parameter_that_a_rewrite_removes_is_counted() {
     let values = [ferrolite_sql::ValueRef::Integer(1)];
     statement.bind(values.into_iter()).unwrap();
 }
+
+/// SQLite derives these types since version 3.41. The column without a type is reported as in 3.40.
+#[test]
+fn columns_of_views_have_the_type_of_their_affinity() {
+    play(
+        "CREATE TABLE t(n BIGINT, s VARCHAR(9), x)
+        CREATE VIEW plain(a, b, c, d, e) AS SELECT n, s COLLATE NOCASE, x, CAST(x AS DOUBLE), +n FROM t
+        SELECT group_concat(name || ':' || type) FROM pragma_table_info('plain') => a:BIGINT,b:TEXT,c:,d:REAL,e:
+        CREATE VIEW mixed AS SELECT n AS a, s AS b, NULL AS c, CAST(x AS REAL) AS d, 1 AS e FROM t UNION SELECT 1, 1, s, 1, 1 FROM t
+        SELECT group_concat(name || ':' || type) FROM pragma_table_info('mixed') => a:BIGINT,b:BLOB,c:TEXT,d:NUM,e:
+        CREATE VIEW listed AS VALUES (CAST(1 AS TEXT), CAST(1 AS INT)), ('a', 2)
+        SELECT group_concat(name || ':' || type) FROM pragma_table_info('listed') => column1:TEXT,column2:NUM",
+    );
+}
+
+/// SQLite 3.40 flattens this subquery and returns the outer column; later versions return NULL.
+#[test]
+fn outer_column_is_null_in_unmatched_rows() {
+    play(
+        "CREATE TABLE t(x)
+        INSERT INTO t VALUES (1)
+        SELECT (SELECT s.v IS NULL FROM t AS a LEFT JOIN (SELECT o.x AS v FROM t AS b) AS s ON s.v = 9) FROM t AS o => 1
+        SELECT (SELECT count(s.v) FROM t AS a LEFT JOIN (SELECT o.x AS v FROM t AS b, t AS c) AS s ON s.v = a.x + 1) FROM t AS o => 0",
+    );
+}

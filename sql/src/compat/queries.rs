@@ -1,0 +1,8 @@
+//! Forms of queries that the engine lacks.
+
+pub(crate) mod aggregate_values;
+pub(crate) mod compound_limit;
+pub(crate) mod compound_subquery;
+pub(crate) mod nesting;
+pub(crate) mod sort_terms;
+pub(crate) mod unused_ctes;

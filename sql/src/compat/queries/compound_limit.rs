@@ -1,0 +1,112 @@
+//! LIMIT and OFFSET of a compound query may be any expression.
+//!
+//! ```sql
+//! SELECT a FROM t UNION SELECT b FROM u LIMIT (SELECT n FROM page)
+//! SELECT a AS a FROM (SELECT a FROM t UNION SELECT b FROM u) LIMIT (SELECT n FROM page)
+//! ```
+//!
+//! The engine evaluates no subquery there, and reads only decimal numbers. The outer query keeps the order of the
+//! compound query, and stops it at the limit. A recursive common table expression must remain a compound query, so it
+//! moves into a WITH of its own.
+
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, Limit, Literal, QualifiedName, Select, SelectTable, Stmt, With};
+
+use super::compound_subquery::{is_compound, nest_operand};
+use super::nesting::nest_with;
+use crate::ast::from_clause;
+use crate::ast::properties::{self, ExprProperties};
+use crate::ast::scope::Scope;
+use crate::ast::table_references::TableReferences;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::compat::expand_in_table::all_of;
+
+/// Whether a compound query has a LIMIT or OFFSET other than a decimal number or a parameter.
+pub(crate) fn may_apply(query: &Select) -> bool {
+    let is_simple = |expr: &Expr| match expr {
+        Expr::Literal(Literal::Numeric(number)) => number.parse::<f64>().is_ok(),
+        other => matches!(other, Expr::Variable(_)),
+    };
+    let is_simple = |it: &Limit| is_simple(&it.expr) && it.offset.as_deref().is_none_or(is_simple);
+    is_compound(query) && !query.limit.as_ref().is_none_or(is_simple)
+}
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    if let Some(Some(with)) = properties::with_of(stmt) {
+        nest_recursive(with, scope.schema)?;
+    }
+    visit::statement(stmt, scope, &mut CompoundLimit)
+}
+
+struct CompoundLimit;
+
+impl Visitor for CompoundLimit {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Subquery(query) | Expr::InSelect { rhs: query, .. } = expr
+            && has_subquery_in_limit(query, scope.schema)?
+        {
+            move_limit_out(query, |query| nest_operand(query, scope));
+        }
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+        if let Some(with) = &mut query.with {
+            nest_recursive(with, outer.schema)?;
+        }
+        if has_subquery_in_limit(query, outer.schema)? {
+            move_limit_out(query, |query| nest_with(query, outer, |_, column| column));
+        } else if may_apply(query) {
+            for operand in operands(query) {
+                if matches!(operand, Expr::Literal(_)) {
+                    *operand = Expr::Parenthesized(vec![Box::new(std::mem::take(operand))]);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+fn operands(query: &mut Select) -> impl Iterator<Item = &mut Expr> {
+    let limits = query.limit.iter_mut();
+    limits.flat_map(|it| std::iter::once(&mut *it.expr).chain(it.offset.as_deref_mut()))
+}
+
+fn has_subquery_in_limit(query: &mut Select, schema: &Schema) -> Result<bool> {
+    Ok(may_apply(query) && ExprProperties::at(operands(query), schema)?.queries)
+}
+
+/// Nests a query, and moves its LIMIT to the outer query, together with the WITH that LIMIT may use.
+fn move_limit_out(query: &mut Select, nest: impl FnOnce(&mut Select)) {
+    let limit = query.limit.take();
+    nest(query);
+    query.limit = limit;
+    let mut with = None;
+    for from in from_clause::froms(query) {
+        if let SelectTable::Select { select, .. } = &mut *from.select {
+            with = select.with.take();
+        }
+    }
+    query.with = with;
+}
+
+/// Rewrites `c AS (query LIMIT …)` to `c AS (WITH c AS (query) SELECT * FROM c LIMIT …)` where `c` is recursive.
+fn nest_recursive(with: &mut With, schema: &Schema) -> Result {
+    for table in &mut with.ctes {
+        if has_subquery_in_limit(&mut table.select, schema)?
+            && TableReferences::within(&mut table.select, schema)?.of(&table.tbl_name) > 0
+        {
+            let limit = table.select.limit.take();
+            let name = QualifiedName::single(table.tbl_name.clone());
+            table.select = Select {
+                with: Some(With {
+                    recursive: true,
+                    ctes: vec![table.clone()],
+                }),
+                limit,
+                ..all_of(SelectTable::Table(name, None, None))
+            };
+        }
+    }
+    Ok(())
+}
