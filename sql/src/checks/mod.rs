@@ -5,4 +5,5 @@ pub(crate) mod drop_column;
 pub(crate) mod expansion;
 pub(crate) mod row_value_misuse;
 pub(crate) mod statements;
+pub(crate) mod trigger_definition;
 pub(crate) mod upsert_target_names;

@@ -81,6 +81,12 @@ pub(crate) fn check_view_size(
 
 /// Returns a view's result columns, if it is a view and they are known.
 pub(crate) fn columns_of_view(schema: &Schema, name: QualifiedName) -> Option<Rc<[Output]>> {
+    let outputs = Scope::of(schema).outputs(&query_of_view(schema, name)?);
+    Some(outputs).filter(|outputs| !outputs.iter().any(|output| output.is_unknown))
+}
+
+/// Returns the query of a view, with the views in it expanded.
+pub(crate) fn query_of_view(schema: &Schema, name: QualifiedName) -> Option<Select> {
     expansion::check_view(schema, &name).ok()?;
     let nothing = Scope::of(schema);
     let mut table = SelectTable::Table(name, None, None);
@@ -88,8 +94,7 @@ pub(crate) fn columns_of_view(schema: &Schema, name: QualifiedName) -> Option<Rc
     let SelectTable::Select { select, .. } = table else {
         return None;
     };
-    let outputs = nothing.outputs(&select);
-    Some(outputs).filter(|outputs| !outputs.iter().any(|output| output.is_unknown))
+    Some(select)
 }
 
 impl Visitor for ExpandViews {

@@ -10,6 +10,7 @@ use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{QualifiedName, Stmt, TransactionType, TriggerTime};
 
 use crate::ast::visit::Result;
+use crate::context::temporary::{self, Schemas};
 use crate::parser::schema_text;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -17,6 +18,7 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 /// A change of a view's triggers.
 #[derive(Debug, Clone)]
 pub(crate) struct ViewTriggers {
+    /// Whether the trigger to create, or the view to drop, is temporary.
     pub(crate) is_temporary: bool,
     pub(crate) change: Change,
 }
@@ -27,22 +29,28 @@ pub(crate) enum Change {
         name: String,
         /// The view, as the statement spells it.
         view: String,
+        on_temporary: bool,
         if_not_exists: bool,
         sql: String,
     },
     /// Drops the triggers, and then the view.
-    Drop { view: String, triggers: Vec<String> },
+    Drop {
+        view: String,
+        /// Their names, and whether they are temporary.
+        triggers: Vec<(String, bool)>,
+    },
 }
 
-/// If the statement is such a change, returns it and leaves a placeholder for the engine, which is never run. `schema`
-/// holds the statement's view; `is_temporary` is whether that is the temporary schema.
+/// If the statement is such a change, returns it and leaves a placeholder for the engine, which is never run.
+/// `on_temporary` is whether the statement's view is temporary.
 pub(crate) fn take(
     stmt: &mut Stmt,
     sql: &str,
-    schema: &Schema,
-    is_temporary: bool,
+    schemas: &Schemas,
+    on_temporary: bool,
 ) -> Result<Option<ViewTriggers>> {
-    let change = change(stmt, sql, schema, is_temporary)?;
+    let is_temporary = on_temporary || temporary::creates(stmt);
+    let change = change(stmt, sql, schemas, on_temporary)?;
     Ok(change.map(|change| {
         *stmt = nothing();
         ViewTriggers {
@@ -52,13 +60,23 @@ pub(crate) fn take(
     }))
 }
 
-fn change(stmt: &Stmt, sql: &str, schema: &Schema, on_temporary: bool) -> Result<Option<Change>> {
+fn change(stmt: &Stmt, sql: &str, schemas: &Schemas, on_temporary: bool) -> Result<Option<Change>> {
+    let schema = schemas.of_target(stmt);
     if let Stmt::DropView { view_name, .. } = stmt
         && let Some(view) = schema.get_view(MAIN, view_name.name.as_str())
         && (on_temporary || !is_elsewhere(view_name))
     {
-        let triggers = schema.get_triggers_for_table(MAIN, &view.name);
-        let triggers: Vec<String> = triggers.map(|trigger| trigger.name.clone()).collect();
+        let further = schemas
+            .temporary()
+            .filter(|own| !temporary::defines(own, &view.name));
+        let owners = [(schema, on_temporary)]
+            .into_iter()
+            .chain(further.map(|own| (own, true)));
+        let triggers = owners.flat_map(|(owner, is_temporary)| {
+            let triggers = owner.get_triggers_for_table(MAIN, &view.name);
+            triggers.map(move |trigger| (trigger.name.clone(), is_temporary))
+        });
+        let triggers: Vec<_> = triggers.collect();
         if triggers.is_empty() {
             return Ok(None);
         }
@@ -68,7 +86,6 @@ fn change(stmt: &Stmt, sql: &str, schema: &Schema, on_temporary: bool) -> Result
         }));
     }
     let Stmt::CreateTrigger {
-        temporary,
         if_not_exists,
         trigger_name,
         time: Some(TriggerTime::InsteadOf),
@@ -78,17 +95,21 @@ fn change(stmt: &Stmt, sql: &str, schema: &Schema, on_temporary: bool) -> Result
     else {
         return Ok(None);
     };
-    if !on_temporary && (*temporary || is_elsewhere(trigger_name) || is_elsewhere(tbl_name)) {
-        return Err(LimboError::ParseError(
-            "a temporary INSTEAD OF trigger needs a temporary view".to_owned(),
-        ));
-    }
+    let is_temporary = on_temporary || temporary::creates(stmt);
     let name = trigger_name.name.as_str();
     let (view, if_not_exists) = (tbl_name.name.as_str().to_owned(), *if_not_exists);
-    find(schema, name, &view, if_not_exists)?;
+    if !on_temporary && (is_elsewhere(tbl_name) || !is_temporary && is_elsewhere(trigger_name)) {
+        return Err(LimboError::ParseError(format!("no such table: {tbl_name}")));
+    }
+    let owner = match is_temporary {
+        true => schemas.temporary(),
+        false => Some(schema),
+    };
+    find(owner, schema, name, &view, if_not_exists)?;
     Ok(Some(Change::Create {
         name: name.to_owned(),
         view,
+        on_temporary,
         if_not_exists,
         sql: schema_text::kept(sql).unwrap_or_else(|| stmt.to_string()),
     }))
@@ -108,14 +129,16 @@ pub(crate) fn nothing() -> Stmt {
 }
 
 /// Returns the name of a new trigger's view as the schema spells it, or `None` if there is nothing to create.
+/// `owner` is the schema of the trigger, unless that is empty, and `schema` is that of the view.
 pub(crate) fn find(
+    owner: Option<&Schema>,
     schema: &Schema,
     name: &str,
     view: &str,
     if_not_exists: bool,
 ) -> Result<Option<String>> {
     let refuse = |message: String| Err(LimboError::ParseError(message));
-    let mut triggers = schema.triggers(MAIN);
+    let mut triggers = owner.into_iter().flat_map(|it| it.triggers(MAIN));
     if triggers.any(|trigger| trigger.name.eq_ignore_ascii_case(name)) {
         if if_not_exists {
             return Ok(None);

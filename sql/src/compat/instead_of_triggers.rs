@@ -2,38 +2,49 @@
 //!
 //! ```sql
 //! UPDATE v SET b = 9 WHERE a = 1
-//! INSERT INTO "v instead of update" SELECT 1, v.a, v.b, v.a, 9 FROM v WHERE a = 1
+//! INSERT INTO "v instead of update" SELECT ',1,', v.a, v.b, v.a, 9 FROM v WHERE a = 1
 //! ```
 //!
 //! SQLite collects the affected rows, runs the triggers for each with the old values as OLD and the new values as NEW,
 //! and changes nothing else. The engine runs triggers only for rows of tables. It is therefore given a *stand-in table*
 //! for each event of such a view, which exists only in memory and never has a row. Its columns `o0`, `o1`, … hold the
-//! old values and `n0`, `n1`, … the new ones. For UPDATE they are preceded by one column per trigger, which is true if
-//! that trigger fires (`UPDATE OF`). The triggers run before a row is inserted, and a final trigger discards the row.
+//! old values and `n0`, `n1`, … the new ones. For UPDATE they are preceded by a list of the positions of the assigned
+//! columns, for `UPDATE OF`. The triggers run before a row is inserted, and a final trigger discards the row.
 //!
 //! The stand-in tables exist while the engine compiles an INSERT, UPDATE or DELETE. Other statements, which may list
 //! all tables, do not see them. Only the engine's ASTs are changed: `sqlite_schema` keeps the triggers as they were
-//! written.
+//! written. A temporary trigger on a permanent view becomes a temporary trigger on the permanent stand-in table.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Schema, Table, Trigger, View};
+use limbo_core::vdbe::affinity::Affinity;
 use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
     Expr, Literal, Name, OneSelect, Operator, ResolveType, ResultColumn, Select, SelectBody, Stmt,
     TriggerCmd, TriggerEvent, TriggerTime,
 };
 
+use super::view_columns::{self, ColumnType};
+use crate::ast::properties::{self, bracketed};
 use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::triggers::as_statement;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::context::SessionContext;
+use crate::context::{SessionContext, temporary};
+use crate::functions;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The infix in the name of a stand-in table.
 const INSTEAD: &str = " instead of ";
+
+/// The column of a stand-in table that lists the assigned columns.
+const ASSIGNED: &str = "assigned";
+
+/// The prefix of the name of the trigger that discards a row.
+const DISCARD: &str = "end of ";
 
 /// What a statement does to a view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,6 +103,20 @@ pub(crate) fn columns(view: &View) -> Vec<&str> {
 
 /// The views that have INSTEAD OF triggers.
 pub(crate) fn viewed(schema: &Schema) -> Vec<Arc<View>> {
+    let views = targets(schema).into_iter();
+    views
+        .filter_map(|name| schema.get_view(MAIN, name))
+        .collect()
+}
+
+/// The permanent views that have temporary INSTEAD OF triggers.
+pub(crate) fn viewed_temporarily(main: &Schema, own: &Schema) -> Vec<Arc<View>> {
+    let views = targets(own).into_iter();
+    let views = views.filter(|name| !temporary::defines(own, name));
+    views.filter_map(|name| main.get_view(MAIN, name)).collect()
+}
+
+fn targets(schema: &Schema) -> Vec<&str> {
     let mut names: Vec<&str> = schema
         .triggers(MAIN)
         .filter(|trigger| trigger.time == TriggerTime::InsteadOf)
@@ -100,9 +125,6 @@ pub(crate) fn viewed(schema: &Schema) -> Vec<Arc<View>> {
     names.sort_unstable();
     names.dedup();
     names
-        .into_iter()
-        .filter_map(|name| schema.get_view(MAIN, name))
-        .collect()
 }
 
 /// Adds or removes the stand-in tables, so that the engine knows them exactly when a statement may change rows.
@@ -117,19 +139,27 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
 /// Adds the stand-in tables of all permanent views, or removes them.
 pub(crate) fn set_stand_ins(client: &SessionContext, are_needed: bool) -> Result {
     let schema = client.connection.current_schema();
-    let views = viewed(&schema);
-    let Some(first) = views.first() else {
-        return Ok(());
+    let is_outdated = |view: &Arc<View>| {
+        schema.has_table(MAIN, &Event::Insert.stand_in(&view.name)) != are_needed
     };
-    let is_there = schema.has_table(MAIN, &Event::Insert.stand_in(&first.name));
-    if is_there == are_needed {
+    // The views with permanent triggers always change together.
+    let mut views = viewed(&schema);
+    if !views.first().is_some_and(is_outdated) {
+        views.clear();
+    }
+    if let Some(own) = client.temporary.schema() {
+        let further = viewed_temporarily(&schema, &own);
+        views.extend(further.into_iter().filter(is_outdated));
+    }
+    if views.is_empty() {
         return Ok(());
     }
     drop(schema);
     client.connection.with_schema_mut(|schema| {
         for view in views {
             if are_needed {
-                add_stand_ins(schema, &view)?;
+                let types = view_columns::types(schema, "main", &view);
+                add_stand_ins(schema, &view, &types)?;
                 continue;
             }
             for name in stand_ins(&view.name) {
@@ -151,43 +181,22 @@ pub(crate) fn stand_ins(view: &str) -> impl Iterator<Item = String> {
 }
 
 /// Adds a view's stand-in tables.
-pub(crate) fn add_stand_ins(schema: &mut Schema, view: &View) -> Result {
+pub(crate) fn add_stand_ins(schema: &mut Schema, view: &View, types: &[ColumnType]) -> Result {
     let mut events = Event::ALL.into_iter();
-    events.try_for_each(|event| stand_in(schema, view, event))
+    events.try_for_each(|event| stand_in(schema, view, types, event))
 }
 
 /// Adds the stand-in table for one event, with its triggers.
-fn stand_in(schema: &mut Schema, view: &View, event: Event) -> Result {
+fn stand_in(schema: &mut Schema, view: &View, types: &[ColumnType], event: Event) -> Result {
     let name = event.stand_in(&view.name);
-    let originals = triggers(schema, view, event);
     let mut columns = Vec::new();
-    for (letter, count) in [
-        (
-            "t",
-            if event == Event::Update {
-                originals.len()
-            } else {
-                0
-            },
-        ),
-        (
-            "o",
-            if event.has_old() {
-                view.columns.len()
-            } else {
-                0
-            },
-        ),
-        (
-            "n",
-            if event.has_new() {
-                view.columns.len()
-            } else {
-                0
-            },
-        ),
-    ] {
-        columns.extend((0..count).map(|nth| format!("{letter}{nth}")));
+    if event == Event::Update {
+        columns.push(ASSIGNED.to_owned());
+    }
+    for (row, exists) in [("o", event.has_old()), ("n", event.has_new())] {
+        let converts = row == "n" && event == Event::Update;
+        let types = types.iter().enumerate().filter(|_| exists);
+        columns.extend(types.map(|(nth, it)| format!("{row}{nth}{}", declaration(it, converts))));
     }
     // Its page is never read. If a row ever passed the triggers, the CHECK would still reject it.
     let sql = format!(
@@ -197,8 +206,8 @@ fn stand_in(schema: &mut Schema, view: &View, event: Event) -> Result {
     );
     let table = BTreeTable::from_sql(&sql, 1)?;
     let mut converted = VecDeque::new();
-    for (nth, original) in originals.iter().enumerate() {
-        converted.push_back(Arc::new(convert(schema, original, view, nth, &name)?));
+    for original in triggers(schema, view, event) {
+        converted.push_back(Arc::new(convert(schema, &original, view, types)?));
     }
     converted.push_back(Arc::new(discard_trigger(&name)));
     schema.insert_table(MAIN, name.clone(), Arc::new(Table::BTree(Arc::new(table))));
@@ -207,20 +216,50 @@ fn stand_in(schema: &mut Schema, view: &View, event: Event) -> Result {
     Ok(())
 }
 
+/// Returns what follows the name of a stand-in table's column. SQLite converts only the new values of an UPDATE.
+fn declaration(column: &ColumnType, converts: bool) -> String {
+    let affinity = match column.affinity.filter(|_| converts) {
+        Some(Affinity::Integer) => " INT",
+        Some(Affinity::Real) => " REAL",
+        Some(Affinity::Numeric) => " NUMERIC",
+        Some(Affinity::Text) => " TEXT",
+        _ => "",
+    };
+    // An unknown collation fails the statements that read the view.
+    let collation = column.collation.as_ref();
+    match collation.filter(|name| functions::Collation::named(name).is_some()) {
+        Some(name) => format!("{affinity} COLLATE {}", literal::identifier(name)),
+        None => affinity.to_owned(),
+    }
+}
+
+/// Returns the text that lists these positions of assigned columns.
+pub(crate) fn assigned(positions: impl IntoIterator<Item = usize>) -> Expr {
+    let items: String = positions.into_iter().map(|it| format!("{it},")).collect();
+    Expr::Literal(Literal::String(format!("',{items}'")))
+}
+
+/// Returns the position of a view's column.
+pub(crate) fn position(view: &View, column: &Name) -> Option<usize> {
+    let mut columns = columns(view).into_iter();
+    columns.position(|it| it.eq_ignore_ascii_case(column.as_str()))
+}
+
 /// Converts a trigger on a view into a trigger on the stand-in table.
-fn convert(
+pub(crate) fn convert(
     schema: &Schema,
     trigger: &Trigger,
     view: &View,
-    nth: usize,
-    table: &str,
+    types: &[ColumnType],
 ) -> Result<Trigger> {
+    let event = Event::of(trigger);
+    let table = event.stand_in(&view.name);
     let mut converted = trigger.clone();
     let mut scope = Scope::of(schema);
     for row in ["old", "new"] {
         scope.add_derived(row, columns(view).into_iter().map(str::to_owned));
     }
-    let mut rows = MapOldAndNew;
+    let mut rows = MapOldAndNew { event, types };
     let commands = std::mem::take(&mut converted.commands).into_iter();
     let commands = commands.map(|command| {
         let converted = as_statement(command, |stmt| visit::statement(stmt, &scope, &mut rows));
@@ -230,20 +269,19 @@ fn convert(
     if let Some(when) = &mut converted.when_clause {
         visit::expr(when, &scope, &mut rows)?;
     }
-    if Event::of(trigger) == Event::Update {
-        let fires_trigger = new(format!("t{nth}"));
-        converted.when_clause = Some(match converted.when_clause.take() {
-            None => fires_trigger,
-            Some(when) => {
-                let when = Expr::Parenthesized(vec![Box::new(when)]);
-                Expr::Binary(Box::new(fires_trigger), Operator::And, Box::new(when))
-            }
-        });
+    if let TriggerEvent::UpdateOf(columns) = &trigger.event {
+        let positions = columns.iter().filter_map(|column| position(view, column));
+        let is_assigned = positions
+            .map(|nth| functions::expr("instr", vec![new(ASSIGNED.to_owned()), assigned([nth])]))
+            .reduce(|one, other| Expr::Binary(Box::new(one), Operator::Or, Box::new(other)));
+        let is_assigned = bracketed(is_assigned.unwrap_or_else(properties::nothing));
+        let when = properties::both(Some(is_assigned), converted.when_clause.map(bracketed));
+        converted.when_clause = when.map(|when| *when);
     }
     converted.name = format!("{} of {table}", trigger.name);
     // These ASTs have no source text.
     converted.sql.clear();
-    table.clone_into(&mut converted.table_name);
+    converted.table_name = table;
     converted.time = TriggerTime::Before;
     converted.event = TriggerEvent::Insert;
     Ok(converted)
@@ -254,9 +292,27 @@ fn new(column: String) -> Expr {
 }
 
 /// Replaces the columns of OLD and NEW with those of the stand-in table.
-struct MapOldAndNew;
+struct MapOldAndNew<'a> {
+    event: Event,
+    types: &'a [ColumnType],
+}
 
-impl Visitor for MapOldAndNew {
+/// Returns a value with an integer converted to REAL. In an INSERT, SQLite applies no other affinity.
+fn as_real(value: Expr) -> Expr {
+    let literal = |literal| Box::new(Expr::Literal(literal));
+    let zero = literal(Literal::Numeric("0.0".to_owned()));
+    let real = Expr::Binary(Box::new(value.clone()), Operator::Add, zero);
+    Expr::Case {
+        base: Some(Box::new(functions::expr("typeof", vec![value.clone()]))),
+        when_then_pairs: vec![(
+            literal(Literal::String("'integer'".to_owned())),
+            Box::new(real),
+        )],
+        else_expr: Some(Box::new(value)),
+    }
+}
+
+impl Visitor for MapOldAndNew<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let Expr::Qualified(row, column) = expr else {
             return Ok(Descend::Yes);
@@ -271,7 +327,13 @@ impl Visitor for MapOldAndNew {
             if found.source.table().is_none()
                 && let Some(nth) = found.column
             {
-                *expr = new(format!("{short}{nth}"));
+                let value = new(format!("{short}{nth}"));
+                let affinity = self.types.get(nth).and_then(|it| it.affinity);
+                *expr = match (self.event, affinity) {
+                    (Event::Insert, Some(Affinity::Real)) => as_real(value),
+                    _ => value,
+                };
+                return Ok(Descend::No);
             }
         } else if is_rowid(column.as_str()) {
             *expr = Expr::Literal(Literal::Null);
@@ -280,11 +342,16 @@ impl Visitor for MapOldAndNew {
     }
 }
 
+/// Whether a trigger is the one that discards the rows of a stand-in table.
+pub(crate) fn is_discard_trigger(trigger: &Trigger) -> bool {
+    trigger.name.strip_prefix(DISCARD) == Some(&trigger.table_name)
+}
+
 /// Builds the trigger that discards each row of a stand-in table.
 fn discard_trigger(table: &str) -> Trigger {
     let ignore = Expr::Raise(ResolveType::Ignore, None);
     Trigger::new(
-        format!("end of {table}"),
+        format!("{DISCARD}{table}"),
         String::new(),
         table.to_owned(),
         Some(TriggerTime::Before),

@@ -17,4 +17,5 @@ pub(crate) mod short_circuit;
 pub(crate) mod split_aggregate;
 pub(crate) mod subquery_column_names;
 pub(crate) mod upsert_subquery;
+pub(crate) mod view_columns;
 pub(crate) mod view_dml;

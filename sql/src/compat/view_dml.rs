@@ -1,17 +1,20 @@
 //! DML on views: INSERT, UPDATE and DELETE become an INSERT into the view's
-//! [stand-in table](super::instead_of_triggers).
+//! [stand-in table](super::instead_of_triggers). RETURNING reads the row that would be inserted; see
+//! [`triggers`](crate::workarounds::triggers) for how the row reaches it.
 
 use std::sync::Arc;
 
 use limbo_core::schema::{Schema, Trigger, View};
 use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
-    As, Expr, FromClause, InsertBody, JoinOperator, JoinedSelectTable, Literal, Name, OneSelect,
+    As, Expr, FromClause, InsertBody, JoinOperator, JoinedSelectTable, Name, OneSelect,
     QualifiedName, ResultColumn, Select, SelectBody, SelectTable, Set, Stmt, TriggerEvent, Update,
 };
 
-use super::instead_of_triggers::{self, Event, columns, select};
-use crate::ast::visit::Result;
+use super::instead_of_triggers::{self, Event, columns, position, select};
+use crate::ast::properties::ExprProperties;
+use crate::ast::scope::{Scope, is_rowid};
+use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::context::temporary;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -28,9 +31,18 @@ struct Target {
 
 impl Target {
     /// Returns `None` if the target is a table, or a view without a trigger for the event.
-    fn of(schema: &Schema, name: &Name, alias: Option<Name>, event: Event) -> Option<Self> {
+    fn of(
+        schema: &Schema,
+        temporary: Option<&Schema>,
+        name: &Name,
+        alias: Option<Name>,
+        event: Event,
+    ) -> Option<Self> {
         let view = schema.get_view(MAIN, name.as_str())?;
-        let triggers = instead_of_triggers::triggers(schema, &view, event);
+        let mut triggers = instead_of_triggers::triggers(schema, &view, event);
+        if let Some(own) = temporary.filter(|own| !temporary::defines(own, &view.name)) {
+            triggers.extend(instead_of_triggers::triggers(own, &view, event));
+        }
         (!triggers.is_empty()).then(|| Self {
             table: Name::exact(event.stand_in(&view.name)),
             database: temporary::database_of(schema),
@@ -107,29 +119,25 @@ impl Target {
             let mut named = named.filter(|(column, ..)| column.as_str().eq_ignore_ascii_case(name));
             named.next_back()
         };
-        let columns = columns(&self.view);
+        let mut assigned = Vec::new();
         for name in sets.iter().flat_map(|set| &set.col_names) {
-            if !columns
-                .iter()
-                .any(|column| column.eq_ignore_ascii_case(name.as_str()))
-            {
-                return Err(refusal(format!("no such column: {}", name.as_str())));
+            match position(&self.view, name) {
+                Some(position) => assigned.push(position),
+                // SQLite ignores it.
+                None if is_rowid(name.as_str()) => {}
+                None => return Err(refusal(format!("no such column: {}", name.as_str()))),
             }
         }
         let fires_trigger = |trigger: &Arc<Trigger>| match &trigger.event {
             TriggerEvent::UpdateOf(of) => of.iter().any(|name| set(name.as_str()).is_some()),
             _ => true,
         };
-        let set_off: Vec<bool> = self.triggers.iter().map(fires_trigger).collect();
-        if !set_off.contains(&true) {
+        if !self.triggers.iter().any(fires_trigger) {
             return Err(no_trigger(&self.view));
         }
-        let set_off = set_off
-            .into_iter()
-            .map(|fires_trigger| number(i32::from(fires_trigger)));
-        let mut shown: Vec<Expr> = set_off.collect();
+        let mut shown = vec![instead_of_triggers::assigned(assigned)];
         shown.extend(self.old());
-        for column in columns {
+        for column in columns(&self.view) {
             shown.push(match set(column) {
                 Some((_, nth, set)) => value(set, nth)?,
                 None => self.column(column),
@@ -156,17 +164,86 @@ impl Target {
 
     /// Maps the column list of an INSERT to columns of the stand-in table.
     fn inserted(&self, named: &[Name]) -> Result<Vec<Name>> {
-        let columns = columns(&self.view);
-        let own = |name: &Name| {
-            let mut columns = columns.iter();
-            let position = columns.position(|column| column.eq_ignore_ascii_case(name.as_str()));
-            let position = position.ok_or_else(|| {
+        let own = |name: &Name| match position(&self.view, name) {
+            Some(position) => Ok(Name::exact(format!("n{position}"))),
+            None if is_rowid(name.as_str()) => Ok(name.clone()),
+            None => {
                 let (view, name) = (&self.view.name, name.as_str());
-                refusal(format!("table {view} has no column named {name}"))
-            })?;
-            Ok(Name::exact(format!("n{position}")))
+                Err(refusal(format!("table {view} has no column named {name}")))
+            }
         };
         named.iter().map(own).collect()
+    }
+
+    /// Makes RETURNING read the stand-in table: the old values for DELETE, and otherwise the new ones.
+    fn map_returning(
+        &self,
+        returning: &mut Vec<ResultColumn>,
+        event: Event,
+        outer: &Scope<'_>,
+    ) -> Result {
+        let names = columns(&self.view);
+        let mut scope = Scope::within(outer);
+        scope.add_derived(&self.view.name, names.iter().map(|it| (*it).to_owned()));
+        let mut mapper = MapReturning {
+            view: &scope,
+            // A stand-in table has the root page of the schema table, and the engine accepts only that table's name for it.
+            table: Name::exact(match self.database {
+                "main" => "sqlite_schema".to_owned(),
+                _ => "sqlite_temp_schema".to_owned(),
+            }),
+            row: if event == Event::Delete { "o" } else { "n" },
+        };
+        let expanded = returning.drain(..).flat_map(|column| match column {
+            ResultColumn::Star => scope.starred(None),
+            other => vec![other],
+        });
+        *returning = expanded.collect();
+        for column in returning {
+            let ResultColumn::Expr(expr, alias) = column else {
+                return Err(refusal(
+                    "RETURNING may not use \"TABLE.*\" wildcards".to_owned(),
+                ));
+            };
+            if !alias.as_ref().is_some_and(As::is_explicit)
+                && let Some(found) = scope.column(expr)
+            {
+                *alias = Some(As::As(Name::exact(found.name().to_owned())));
+            }
+            visit::expr(expr, &scope, &mut mapper)?;
+        }
+        Ok(())
+    }
+}
+
+/// Replaces the columns of a view with those of its stand-in table.
+struct MapReturning<'a> {
+    /// The scope whose only table is the view.
+    view: &'a Scope<'a>,
+    table: Name,
+    /// The prefix of the stand-in table's columns.
+    row: &'static str,
+}
+
+impl Visitor for MapReturning<'_> {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Id(name) | Expr::Name(name) = expr {
+            let name = name.as_str();
+            if scope.is_alias(name) {
+                return Ok(Descend::No);
+            }
+            // The engine would find the rowid of the stand-in table.
+            if is_rowid(name) && scope.lacks(name) {
+                return Err(refusal(format!("no such column: {name}")));
+            }
+        }
+        let found = scope.column(expr).filter(|it| self.view.has(it.source));
+        if let Some(nth) = found.and_then(|it| it.column) {
+            let column = Name::exact(format!("{}{nth}", self.row));
+            *expr = Expr::Qualified(self.table.clone(), column);
+            return Ok(Descend::No);
+        }
+        Ok(Descend::Yes)
     }
 }
 
@@ -176,10 +253,6 @@ fn refusal(message: String) -> LimboError {
 
 fn no_trigger(view: &View) -> LimboError {
     refusal(format!("cannot modify {} because it is a view", view.name))
-}
-
-fn number(number: i32) -> Expr {
-    Expr::Literal(Literal::Numeric(number.to_string()))
 }
 
 /// Returns the value that an assignment gives to its `nth` column.
@@ -220,40 +293,63 @@ fn value(set: &Set, nth: usize) -> Result<Expr> {
     }
 }
 
-/// Rewrites a statement that changes a view so that it runs the view's INSTEAD OF triggers.
-pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
-    let (name, event, returns) = match stmt {
+/// Rejects an aggregate or a window function in SET, which would be valid in the query for the affected rows.
+fn check_assignments(update: &mut Update, schema: &Schema) -> Result {
+    let values = update.sets.iter_mut().map(|set| &mut *set.expr);
+    let found = ExprProperties::at(values, schema)?;
+    match update.from.is_none() && !found.queries && (found.aggregates || found.windows) {
+        true => Err(refusal(
+            "misuse of aggregate or window function in SET".to_owned(),
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Rewrites a statement that changes a view so that it runs the view's INSTEAD OF triggers. `schema` holds the view,
+/// and `temporary` may hold further triggers on it. Returns whether it was such a statement and has RETURNING.
+pub(crate) fn rewrite(
+    stmt: &mut Stmt,
+    schema: &Schema,
+    temporary: Option<&Schema>,
+    scope: &Scope<'_>,
+) -> Result<bool> {
+    let (name, event, with, returning) = match stmt {
         Stmt::Insert {
             tbl_name,
+            with,
             returning,
             ..
-        } => (tbl_name, Event::Insert, !returning.is_empty()),
+        } => (tbl_name, Event::Insert, with, returning),
         Stmt::Update(Update {
             tbl_name,
+            with,
             returning,
             ..
-        }) => (tbl_name, Event::Update, !returning.is_empty()),
+        }) => (tbl_name, Event::Update, with, returning),
         Stmt::Delete {
             tbl_name,
+            with,
             returning,
             ..
-        } => (tbl_name, Event::Delete, !returning.is_empty()),
-        _ => return Ok(()),
+        } => (tbl_name, Event::Delete, with, returning),
+        _ => return Ok(false),
     };
     let Some(view) = schema.get_view(MAIN, name.name.as_str()) else {
-        return Ok(());
+        return Ok(false);
     };
-    let Some(target) = Target::of(schema, &name.name, name.alias.clone(), event) else {
+    let Some(target) = Target::of(schema, temporary, &name.name, name.alias.clone(), event) else {
         return Err(no_trigger(&view));
     };
+    let returns = !returning.is_empty();
     if returns {
-        return Err(refusal(format!(
-            "RETURNING is not supported where triggers change rows instead of the view {}",
-            view.name
-        )));
+        let mut scope = Scope::within(scope);
+        if let Some(with) = with {
+            scope.define(with);
+        }
+        target.map_returning(returning, event, &scope)?;
     }
     let table = QualifiedName::single(target.table.clone());
-    let (with, or_conflict, select) = match stmt {
+    let (with, or_conflict, select, returning) = match stmt {
         Stmt::Insert {
             tbl_name,
             columns,
@@ -268,17 +364,31 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
             }
             *columns = target.inserted(columns)?;
             *tbl_name = table;
-            return Ok(());
+            return Ok(returns);
         }
         Stmt::Update(update) => {
+            check_assignments(update, scope.schema)?;
             let (from, filter) = (update.from.take(), update.where_clause.take());
             let select = target.updated(&update.sets, from, filter)?;
-            (update.with.take(), update.or_conflict, select)
+            (
+                update.with.take(),
+                update.or_conflict,
+                select,
+                &mut update.returning,
+            )
         }
         Stmt::Delete {
-            with, where_clause, ..
-        } => (with.take(), None, target.deleted(where_clause.take())),
-        _ => return Ok(()),
+            with,
+            where_clause,
+            returning,
+            ..
+        } => (
+            with.take(),
+            None,
+            target.deleted(where_clause.take()),
+            returning,
+        ),
+        _ => return Ok(false),
     };
     *stmt = Stmt::Insert {
         with,
@@ -286,7 +396,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         tbl_name: table,
         columns: Vec::new(),
         body: InsertBody::Select(select, None),
-        returning: Vec::new(),
+        returning: std::mem::take(returning),
     };
-    Ok(())
+    Ok(returns)
 }

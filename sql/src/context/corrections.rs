@@ -23,6 +23,7 @@ pub(crate) struct Corrections {
     /// The names and texts of the internal triggers.
     pub(crate) helpers: Vec<(String, String)>,
     pub(crate) has_stand_ins: bool,
+    pub(crate) has_carriers: bool,
 }
 
 /// The form in which the engine receives the client's triggers.

@@ -32,38 +32,52 @@ impl ViewTriggers {
     /// Applies the change in the open transaction.
     pub(crate) fn run(&self, client: &SessionContext) -> Result {
         let connection = &client.connection;
-        let temporary = client.temporary.schema().filter(|_| self.is_temporary);
-        let schema = temporary.unwrap_or_else(|| connection.current_schema());
-        let database = crate::context::temporary::database_of(&schema);
+        let database = |is_temporary| if is_temporary { "temp" } else { "main" };
         match &self.change {
             Change::Create {
                 name,
                 view,
+                on_temporary,
                 if_not_exists,
                 sql,
             } => {
-                let Some(view) = find(&schema, name, view, *if_not_exists)? else {
+                let (main, temporary) = (connection.current_schema(), client.temporary.schema());
+                let schema = temporary
+                    .as_deref()
+                    .filter(|_| *on_temporary)
+                    .unwrap_or(&main);
+                let owner = match self.is_temporary {
+                    true => temporary.as_deref(),
+                    false => Some(schema),
+                };
+                let Some(view) = find(owner, schema, name, view, *if_not_exists)? else {
                     return Ok(());
                 };
-                insert(connection, database, [name, &view, sql])?;
+                if self.is_temporary {
+                    // A rollback restores the engine's temporary schema only if the engine itself has changed it.
+                    connection.execute("CREATE TEMP VIEW ferrolite_changed AS SELECT 1")?;
+                    connection.execute("DROP VIEW temp.ferrolite_changed")?;
+                }
+                insert(connection, database(self.is_temporary), [name, &view, sql])?;
                 if !self.is_temporary {
                     let version = connection.read_schema_version()?;
                     return connection.write_schema_version(version.wrapping_add(1));
                 }
-                // A rollback restores the engine's temporary schema only if the engine itself has changed it.
-                connection.execute("CREATE TEMP VIEW ferrolite_changed AS SELECT 1")?;
-                connection.execute("DROP VIEW temp.ferrolite_changed")?;
                 crate::dialect::reload_temporary(client, &[])
             }
             Change::Drop { view, triggers } => {
-                drop(schema);
-                let triggers = triggers.iter().map(|trigger| ("trigger", trigger));
-                for (kind, name) in triggers.chain([("view", view)]) {
+                let triggers = triggers
+                    .iter()
+                    .map(|(name, is_temporary)| ("trigger", name, *is_temporary));
+                for (kind, name, is_temporary) in
+                    triggers.chain([("view", view, self.is_temporary)])
+                {
                     connection.execute(format!(
-                        "DROP {kind} {database}.{}",
+                        "DROP {kind} {}.{}",
+                        database(is_temporary),
                         literal::identifier(name)
                     ))?;
-                    schema_rows::remove(connection, kind, name, self.is_temporary)?;
+                    schema_rows::remove(connection, kind, name, is_temporary)?;
                 }
                 Ok(())
             }

@@ -41,6 +41,7 @@ use crate::foreign_keys::{quoted_names, replace_reinsert};
 use crate::parser::{balance_and_or, definition, schema_text};
 use crate::pragma::schema_functions;
 use crate::schema::{autoincrement, create_table_text, without_rowid};
+use crate::workarounds::triggers;
 use crate::{context, functions};
 
 pub(crate) use crate::ast::tables::has_rowid;
@@ -158,8 +159,13 @@ pub(crate) fn finish(
     statement: Statement,
     info: &StatementInfo,
 ) -> Result<Statement> {
-    let statement = stages::for_program(statement, info, client.trace.get())?;
-    temporary_reload::undoable(guard_functions(statement)?)
+    let adjust = |statement, info: &StatementInfo| {
+        guard_functions(stages::for_program(statement, info, client.trace.get())?)
+    };
+    // Last of the edits that reach subprograms. It may compile further ones, which need the same edits.
+    let further = |statement| adjust(statement, &StatementInfo::default());
+    let statement = triggers::apply(client, adjust(statement, info)?, &info.edits, &further)?;
+    temporary_reload::undoable(statement)
 }
 
 impl Dialect {

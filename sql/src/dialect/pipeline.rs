@@ -39,6 +39,7 @@ use crate::rule::{Rule, RuleInfo};
 use crate::schema::{autoincrement, create_table_text, without_rowid};
 use crate::workarounds::conflicts::upsert_resolution::{self, Allowed};
 use crate::workarounds::conflicts::{do_update_aborts, resolution_program, upsert_target};
+use crate::workarounds::triggers;
 use crate::workarounds::{
     blob_concat, case_affinity, cte_scope, expression_column_names, having_subquery,
     replace_index_entry, rowid_auto_index, upsert_replace_constraint,
@@ -119,6 +120,13 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         applies: |_| true,
         apply: |it| statements::check_schema_table(it.stmt),
     },
+    // Before `temporary_objects`, which would look for the trigger's table in the schema that qualifies its name.
+    Rule {
+        name: "temporary_trigger_name",
+        kind: Compatibility,
+        applies: |it| matches!(it.stmt, Stmt::CreateTrigger { .. }),
+        apply: |it| crate::checks::trigger_definition::unqualify(it.stmt),
+    },
     // Before every rule that resolves a name: a temporary object hides a permanent one.
     Rule {
         name: "temporary_objects",
@@ -173,6 +181,12 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         apply: |it| instead_of_triggers::prepare(it.session, it.stmt),
     },
     Rule {
+        name: "temporary_trigger_table",
+        kind: Check,
+        applies: |it| matches!(it.stmt, Stmt::CreateTrigger { .. }),
+        apply: |it| crate::checks::trigger_definition::check_table(it.stmt, it.session),
+    },
+    Rule {
         name: "missing_table",
         kind: Check,
         applies: |_| true,
@@ -184,6 +198,13 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         kind: ForeignKeys,
         applies: |it| !it.on_temporary,
         apply: |it| parent_affinity::before_replace(it.session, it.stmt),
+    },
+    // After `stored_asts` and `replace_triggers`, which remove the internal triggers that they do not expect.
+    Rule {
+        name: "trigger_carriers",
+        kind: Compatibility,
+        applies: |it| it.session.is_on(settings::RECURSIVE_TRIGGERS),
+        apply: |it| triggers::carriers::install(it.session, it.stmt),
     },
     // After the other changes of the schema: it remembers the address of the schema that it leaves.
     Rule {
@@ -206,13 +227,29 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         name: "replace_reinsert",
         kind: Workaround,
         applies: |_| true,
-        apply: |it| replace_reinsert::check(it.target, it.stmt),
+        apply: |it| {
+            it.info.edits.written_back = replace_reinsert::endangered(it.target, it.stmt);
+            Ok(())
+        },
     },
     Rule {
-        name: "recursive_triggers",
+        name: "trigger_new_row",
         kind: Workaround,
-        applies: |it| it.session.is_on(settings::RECURSIVE_TRIGGERS),
-        apply: |it| replace_reinsert::check_recursion(it.target, it.stmt),
+        applies: |it| triggers::may_fire(it.stmt, it.schemas),
+        apply: |it| {
+            it.info.edits.converts_new_row = true;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "returning_before_triggers",
+        kind: Workaround,
+        applies: |it| triggers::may_fire(it.stmt, it.schemas),
+        apply: |it| {
+            let is_observable = triggers::returning_order::is_observable(it.stmt)?;
+            it.info.edits.returns_before_triggers = is_observable;
+            Ok(())
+        },
     },
     Rule {
         name: "temporary_corrections",
@@ -245,7 +282,7 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: Compatibility,
         applies: |_| true,
         apply: |it| {
-            it.info.triggers = instead_of_ddl::take(it.stmt, it.sent, it.target, it.on_temporary)?;
+            it.info.triggers = instead_of_ddl::take(it.stmt, it.sent, it.schemas, it.on_temporary)?;
             Ok(())
         },
     },
@@ -301,7 +338,17 @@ pub(super) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
         name: "view_dml",
         kind: Compatibility,
         applies: |_| true,
-        apply: |it| view_dml::rewrite(it.stmt, it.target),
+        apply: |it| {
+            let temporary = match it.owner {
+                Owner::Schema => None,
+                Owner::TemporaryTrigger(schemas, ..) | Owner::Session { schemas, .. } => {
+                    schemas.temporary()
+                }
+            };
+            it.info.edits.returns_view_rows =
+                view_dml::rewrite(it.stmt, it.target, temporary, it.scope)?;
+            Ok(())
+        },
     },
     Rule {
         name: "expansion_limit",
@@ -428,6 +475,12 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             it.features = Features::of(it.stmt, it.scope)?;
             Ok(())
         },
+    },
+    Rule {
+        name: "trigger_rowid_affinity",
+        kind: Workaround,
+        applies: |it| !it.scope.sources.is_empty(),
+        apply: |it| it.visit(triggers::rowid_affinity::RowidAffinity),
     },
     Rule {
         name: "case_affinity",
@@ -598,6 +651,13 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.subqueries && it.optimizes(),
         apply: |it| optimizer::rewrite(it.stmt, it.scope, it.measured, it.trace),
     },
+    // After the optimizer, which would remove the subqueries that it adds.
+    Rule {
+        name: "trigger_when_names",
+        kind: Workaround,
+        applies: |it| !matches!(it.owner, Owner::Session { .. }),
+        apply: |it| triggers::when_names::rewrite(it.stmt, it.scope),
+    },
     // After the optimizer: a flattened view may have brought the condition.
     Rule {
         name: "prefer_filter_index",
@@ -717,6 +777,19 @@ pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.is_on(settings::CASE_SENSITIVE_LIKE),
         apply: |it| it.visit(case_sensitive_like::CaseSensitive),
     },
+    // After the rules that change the statement's conflict clause.
+    Rule {
+        name: "recursive_triggers",
+        kind: Compatibility,
+        applies: |it| {
+            it.is_on(settings::RECURSIVE_TRIGGERS)
+                && matches!(it.owner, Owner::Session { schemas, .. } if triggers::may_fire(it.stmt, schemas))
+        },
+        apply: |it| {
+            it.info.edits.recursion = Some(triggers::recursion::Recursion::of(it.stmt));
+            Ok(())
+        },
+    },
     Rule {
         name: "join_order_for_limit",
         kind: Optimization,
@@ -771,6 +844,17 @@ pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         apply: |it| match &it.info.conflicts {
             Some(plan) => resolution_program::edit(Arc::make_mut(&mut it.program), plan),
             None => Ok(()),
+        },
+    },
+    Rule {
+        name: "trigger_conflict_clause",
+        kind: Workaround,
+        applies: |it| triggers::conflict_clause::may_apply(&it.program),
+        apply: |it| {
+            programs::edit_all(&mut it.program, &mut |program| {
+                triggers::conflict_clause::edit(program);
+                Ok(())
+            })
         },
     },
     Rule {

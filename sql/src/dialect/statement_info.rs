@@ -38,6 +38,8 @@ pub(crate) struct StatementInfo {
     pub(crate) changes_counters: bool,
     /// The conflict resolution that is added to the program of an INSERT.
     pub(crate) conflicts: Option<crate::workarounds::conflicts::upsert_resolution::Plan>,
+    /// What must be changed in the calls of triggers once the statement is compiled.
+    pub(crate) edits: crate::workarounds::triggers::Edits,
 }
 
 /// Restores the result of the enclosing call, also when the engine panics.

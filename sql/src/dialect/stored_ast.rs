@@ -182,7 +182,11 @@ fn other_triggers(
     schema: &Schema,
     wanted: impl Fn(&Trigger) -> Option<Trigger>,
 ) -> Vec<(String, Trigger)> {
-    let triggers = schema.triggers(MAIN).filter_map(|kept| {
+    // Internal triggers are written for the engine as it is.
+    let declared = schema
+        .triggers(MAIN)
+        .filter(|it| !parent_affinity::is_internal(it));
+    let triggers = declared.filter_map(|kept| {
         let wanted = wanted(kept)?;
         (!trigger_bodies::is_same(kept, &wanted)).then(|| (kept.name.clone(), wanted))
     });

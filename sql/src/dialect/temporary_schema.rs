@@ -15,13 +15,13 @@ use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table, Trigger};
 use limbo_core::{
     Connection, LimboError, MAIN_DB_ID, NamespaceId, PrepareContext, SymbolTable, Value,
 };
-use turso_parser::ast::{AlterTable, AlterTableBody, Name, QualifiedName, Stmt};
+use turso_parser::ast::{AlterTable, AlterTableBody, Name, QualifiedName, Stmt, TriggerTime};
 
 use super::stages::{self, Validity};
 use super::temporary_reload::Reload;
 use super::{SessionContext, stored_ast, temporary_triggers};
 use crate::ast::visit::Result;
-use crate::compat::{instead_of_ddl, instead_of_triggers};
+use crate::compat::{instead_of_ddl, instead_of_triggers, view_columns};
 use crate::context::corrections::{Corrections, KeyId, TriggerForm};
 use crate::context::settings;
 use crate::context::temporary::{COPY, Cache, ROOT, Schemas, Temporary, creates, defines};
@@ -30,6 +30,7 @@ use crate::foreign_keys::{mismatch, parent_affinity};
 use crate::parser::unresolved_view;
 use crate::rule::Trace;
 use crate::transaction::Nested;
+use crate::workarounds::triggers::carriers;
 
 /// Runs before a client's statement is compiled.
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -> Result {
@@ -41,6 +42,11 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
     // A reload takes a snapshot, and a transaction that takes one too early cannot write. Its BEGIN has prepared for it.
     let may_read = || connection.get_auto_commit() || connection.get_pager().holds_read_lock();
     let is_reached = || own.triggers(ROOT).any(|it| !defines(own, &it.table_name));
+    let lacks_carriers = || {
+        let last = &client.temporary.loaded().last;
+        client.is_on(settings::RECURSIVE_TRIGGERS)
+            && !last.as_ref().is_some_and(|(it, _)| it.has_carriers)
+    };
     let for_writes = |stmt| -> Result<Corrections> {
         Ok(Corrections {
             expanded: temporary_triggers::expanded(client, schemas)?,
@@ -52,7 +58,10 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
             for_writes(Some(stmt))?
         }
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-            if is_reached() && (may_read() || temporary_triggers::are_stale(client, schemas)?) =>
+            if is_reached()
+                && (may_read()
+                    || lacks_carriers()
+                    || temporary_triggers::are_stale(client, schemas)?) =>
         {
             for_writes(None)?
         }
@@ -166,7 +175,10 @@ fn for_writes(
     let mut corrections = Corrections {
         hidden_keys,
         defers_keys: has_keys && client.defers_keys(),
-        has_stand_ins: !instead_of_triggers::viewed(own).is_empty(),
+        has_carriers: client.is_on(settings::RECURSIVE_TRIGGERS),
+        has_stand_ins: own
+            .triggers(ROOT)
+            .any(|it| it.time == TriggerTime::InsteadOf),
         ..Corrections::default()
     };
     if has_keys {
@@ -315,7 +327,10 @@ impl Corrections {
                         Some(database) => database == MAIN_DB_ID,
                         None => !older.iter().any(|it| it.eq_ignore_ascii_case(table)),
                     };
-                    reload.trigger(&trigger.name, &text(&trigger), is_on_permanent);
+                    self.add_trigger(&mut reload, &trigger, is_on_permanent);
+                    if is_on_permanent && trigger.time == TriggerTime::InsteadOf {
+                        self.add_to_stand_in(&mut reload, &trigger, schemas)?;
+                    }
                     let mut known = schema.take_triggers(ROOT, table).unwrap_or_default();
                     known.retain(|it| it.name != name);
                     known.push_front(Arc::new(trigger));
@@ -331,7 +346,8 @@ impl Corrections {
             .iter()
             .filter(|_| self.has_stand_ins)
         {
-            instead_of_triggers::add_stand_ins(&mut schema, view)?;
+            let types = view_columns::types(schemas.visible(), "temp", view);
+            instead_of_triggers::add_stand_ins(&mut schema, view, &types)?;
             for name in instead_of_triggers::stand_ins(&view.name) {
                 reload.table(
                     schema
@@ -340,11 +356,31 @@ impl Corrections {
                 );
                 let triggers = schema.take_triggers(ROOT, &name).unwrap_or_default();
                 for trigger in triggers.iter().rev() {
-                    reload.trigger(&trigger.name, &text(trigger), false);
+                    self.add_trigger(&mut reload, trigger, false);
                 }
             }
         }
         Ok(reload)
+    }
+
+    /// Adds a trigger on a permanent view to the view's stand-in table.
+    fn add_to_stand_in(&self, reload: &mut Reload, trigger: &Trigger, schemas: &Schemas) -> Result {
+        instead_of_triggers::stand_ins(&trigger.table_name).for_each(|it| reload.forget_table(&it));
+        let view = schemas.main().get_view(ROOT, &trigger.table_name);
+        if let Some(view) = view.filter(|_| self.has_stand_ins) {
+            let types = view_columns::types(schemas.visible(), "main", &view);
+            let converted =
+                instead_of_triggers::convert(schemas.visible(), trigger, &view, &types)?;
+            self.add_trigger(reload, &converted, true);
+        }
+        Ok(())
+    }
+
+    fn add_trigger(&self, reload: &mut Reload, trigger: &Trigger, is_on_permanent: bool) {
+        reload.trigger(&trigger.name, &text(trigger), is_on_permanent);
+        for carrier in carriers::of(trigger).take_while(|_| self.has_carriers) {
+            reload.trigger(&carrier.name, &text(&carrier), is_on_permanent);
+        }
     }
 
     /// Builds one of the client's triggers in the form that the engine needs.

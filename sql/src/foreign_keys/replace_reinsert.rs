@@ -4,12 +4,12 @@
 //! those, and a trigger may write a row with the very key that was to be freed. SQLite checks again, and the statement
 //! fails. The engine checks only once, and leaves two rows with the same key in a unique index.
 //!
-//! Whether that happens depends on the data. A statement is therefore rejected if it replaces rows of a table that
-//! triggers can write back to in this way. The analysis follows triggers from table to table and ignores their
+//! Whether that happens depends on the data. If triggers can write back to a table in this way, the statement's program is
+//! [edited](crate::workarounds::triggers) so that it cannot happen. The analysis follows triggers from table to table and ignores their
 //! conditions. It is repeated whenever the statement is compiled again after a schema change.
 
+use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
     InsertBody, Name, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
 };
@@ -17,6 +17,7 @@ use turso_parser::ast::{
 use super::parent_affinity::is_internal;
 use super::{defer_pragma, deferred_violations, mismatch};
 use crate::ast::tables::replaces_always;
+use crate::context::{self, settings};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -83,62 +84,37 @@ impl Write {
     }
 }
 
-/// Rejects a statement that may leave two rows with the same key.
-pub(crate) fn check(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
+/// Returns the tables, in lowercase, in which the statement may leave two rows with the same key.
+pub(crate) fn endangered(schema: &Schema, stmt: &Stmt) -> Vec<String> {
     let Some(statement) = written(schema, stmt) else {
-        return Ok(());
+        return Vec::new();
     };
     if schema.triggers(MAIN).all(|trigger| is_internal(trigger)) {
-        return Ok(());
+        return Vec::new();
     }
-    for write in with_consequences(schema, vec![statement]) {
-        if !write.replaces {
-            continue;
-        }
-        let table = &write.table;
+    let is_written_back = |table: &String| {
         let caused = with_consequences(schema, actions(schema, table, Operation::Delete));
-        if caused
-            .iter()
-            .any(|back| back.gives_key && back.table == *table)
-        {
-            return Err(LimboError::ParseError(format!(
-                "REPLACE is not allowed for rows of {table}: deleting them runs foreign key actions or triggers that \
-                 affect the same table, which could leave duplicate keys; use ON CONFLICT … DO UPDATE instead"
-            )));
-        }
-    }
-    Ok(())
+        let mut caused = caused.iter();
+        caused.any(|back| back.gives_key && back.table == *table)
+    };
+    let writes = with_consequences(schema, vec![statement]).into_iter();
+    let replaced = writes.filter(|it| it.replaces).map(|it| it.table);
+    replaced.filter(is_written_back).collect()
 }
 
-/// With `PRAGMA recursive_triggers`, rejects a statement that fires triggers which can fire themselves again. The
-/// engine runs no trigger recursively, and none for the rows that REPLACE deletes.
-pub(crate) fn check_recursion(schema: &Schema, stmt: &Stmt) -> Result<(), LimboError> {
-    let refuse = |trigger: &Trigger| {
-        Err(LimboError::ParseError(format!(
-            "PRAGMA recursive_triggers is on, and the statement may fire the trigger {} from a trigger or through \
-             REPLACE, which the SQL engine does not support; turn the pragma off if the trigger need not run again",
-            trigger.name
-        )))
-    };
-    for write in with_consequences(schema, written(schema, stmt).into_iter().collect()) {
-        let triggers = || schema.get_triggers_for_table(MAIN, &write.table);
-        if write.replaces
-            && let Some(deleted) =
-                triggers().find(|it| it.event == TriggerEvent::Delete && !is_internal(it))
-        {
-            return refuse(deleted);
-        }
-        for trigger in triggers().filter(|trigger| write.fires(trigger)) {
-            let commands = trigger.commands.iter();
-            let commands = commands.filter_map(|it| command(schema, it, write.on_conflict));
-            let commands = commands.collect();
-            let caused = with_consequences(schema, commands);
-            if caused.iter().any(|write| write.fires(trigger)) {
-                return refuse(trigger);
-            }
-        }
+/// Returns the writes of the DELETE triggers for a row that REPLACE deletes. They fire only if triggers are recursive.
+fn fired_by_replace(schema: &Schema, table: &str) -> Vec<Write> {
+    if !context::current().is_some_and(|client| client.is_on(settings::RECURSIVE_TRIGGERS)) {
+        return Vec::new();
     }
-    Ok(())
+    let deletion = Write::new(table, Operation::Delete);
+    let triggers = schema.get_triggers_for_table(MAIN, table);
+    let commands = triggers
+        .filter(|it| deletion.fires(it))
+        .flat_map(|it| &it.commands);
+    commands
+        .filter_map(|it| command(schema, it, Some(ResolveType::Replace)))
+        .collect()
 }
 
 /// Returns the writes of a statement, including indirect ones, that may replace rows.
@@ -410,6 +386,7 @@ fn with_consequences(schema: &Schema, writes: Vec<Write>) -> Vec<Write> {
         let mut caused = actions(schema, &write.table, write.operation);
         if write.replaces {
             caused.extend(actions(schema, &write.table, Operation::Delete));
+            caused.extend(fired_by_replace(schema, &write.table));
         }
         let triggers = schema.get_triggers_for_table(MAIN, &write.table);
         for trigger in triggers.filter(|trigger| write.fires(trigger)) {

@@ -37,7 +37,7 @@ pub(super) struct Shape {
     program: Arc<PreparedProgram>,
     /// It has a loop, a trigger or a foreign key action, so its duration depends on the data.
     repeats: bool,
-    /// It may trigger a recursive foreign key action.
+    /// It may run a recursive trigger or foreign key action.
     may_recurse: bool,
     needs_journal: bool,
 }
@@ -72,6 +72,7 @@ impl Statement {
             may_recurse: (transaction::calls(program)
                 || self.kind == Kind::Other && guard::frees_space(&program.sql))
                 && (program.write_databases.get(TEMP_DB_ID)
+                    || self.findings.edits.recursion.is_some()
                     || cascades::has_cycle(&self.inner.get_program().connection.current_schema())),
             // A client that does not accept all rows of RETURNING stops the statement after its changes.
             needs_journal: self.marks.returning || transaction::needs_journal(program),

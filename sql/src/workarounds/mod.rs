@@ -11,4 +11,5 @@ pub(crate) mod in_subquery_nulls;
 pub(crate) mod queries;
 pub(crate) mod replace_index_entry;
 pub(crate) mod rowid_auto_index;
+pub(crate) mod triggers;
 pub(crate) mod upsert_replace_constraint;

@@ -217,25 +217,6 @@ fn foreign_key_check() {
     );
 }
 
-/// With `recursive_triggers`, statements that would need recursion are refused.
-#[test]
-fn recursive_triggers() {
-    play(
-        "CREATE TABLE t(a)
-        CREATE TABLE log(a)
-        CREATE TRIGGER far AFTER INSERT ON log BEGIN INSERT INTO t VALUES (1); END
-        PRAGMA recursive_triggers = ON
-        PRAGMA recursive_triggers => 1
-        INSERT INTO log VALUES (1)
-        SELECT count(*) FROM t => 1
-        CREATE TRIGGER again AFTER INSERT ON t WHEN NEW.a < 5 BEGIN INSERT INTO t VALUES (NEW.a + 1); END
-        INSERT INTO t VALUES (1) => !recursive_triggers is on
-        INSERT INTO log VALUES (1) => !recursive_triggers is on
-        PRAGMA recursive_triggers = OFF
-        INSERT INTO t VALUES (1)",
-    );
-}
-
 /// The order of indexes does not change when another table is altered. Schema comparison tools depend on it.
 #[test]
 fn indexes_keep_their_order() {

@@ -268,25 +268,27 @@ fn replace_and_triggers_that_put_a_row_back() {
         CREATE TABLE c(id INTEGER PRIMARY KEY, p REFERENCES p(k) ON DELETE CASCADE)
         INSERT INTO p VALUES (1, 'a', 1)
         INSERT INTO c VALUES (1, 'a')";
-    for (back, statement) in [
+    for (back, statement, error) in [
         (
             "CREATE TRIGGER back AFTER DELETE ON c BEGIN INSERT INTO p VALUES (50, old.p, 0); END",
             "REPLACE INTO p VALUES (2, 'a', 2)",
+            "UNIQUE constraint failed: p.k",
         ),
         (
             "CREATE TRIGGER back AFTER DELETE ON c BEGIN UPDATE p SET k = old.p; END",
-            "UPDATE OR REPLACE p SET k = 'a' WHERE id = 1",
+            "UPDATE OR REPLACE p SET k = 'a' WHERE id = 3",
+            "REPLACE is not allowed for rows of p",
         ),
     ] {
         play(&format!(
             "{schema}
             {back}
-            {statement} => !REPLACE is not allowed for rows of p
             INSERT INTO p VALUES (3, 'b', 3)
+            {statement} => !{error}
             SELECT k FROM p => a b
             CREATE TABLE q(a)
             CREATE TRIGGER far AFTER INSERT ON q BEGIN INSERT OR REPLACE INTO p VALUES (new.a, 'a', 4); END
-            INSERT INTO q VALUES (9) => !REPLACE is not allowed for rows of p
+            INSERT INTO q VALUES (9) => !UNIQUE constraint failed: p.k
             PRAGMA integrity_check => ok"
         ));
     }
@@ -323,7 +325,9 @@ fn a_trigger_that_comes_after_the_statement_was_prepared() {
     session.take_write_lock(database.write_queue().try_take().unwrap());
     let refused = session.step(&mut prepared).unwrap_err();
     assert!(
-        refused.to_string().contains("REPLACE is not allowed"),
+        refused
+            .to_string()
+            .contains("UNIQUE constraint failed: p.k"),
         "{refused}"
     );
     session.settle(drop);

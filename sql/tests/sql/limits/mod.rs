@@ -1,4 +1,5 @@
 //! Limits on the time, memory and size of a statement.
 
 mod expansion;
+mod recursive_triggers;
 mod resources;
