@@ -1,5 +1,6 @@
 //! Traversal, name resolution and properties of abstract syntax trees (ASTs).
 
+pub(crate) mod aggregates;
 pub(crate) mod chains;
 pub(crate) mod from_clause;
 pub(crate) mod patterns;

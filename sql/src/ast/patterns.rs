@@ -19,7 +19,11 @@ pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
     let (BESIDE, [extreme]) = arguments(expr)? else {
         return None;
     };
-    let (_, [packed]) = arguments(extreme)? else {
+    // With FILTER, a second aggregate stands in if no row passes.
+    let (_, [packed]) = (match arguments(extreme)? {
+        ("coalesce", [filtered, _]) => arguments(filtered)?,
+        call => call,
+    }) else {
         return None;
     };
     let (_, [_key, value, ..]) = arguments(packed)? else {

@@ -409,7 +409,11 @@ pub(crate) fn each(
     Ok(())
 }
 
-fn conditions(from: &mut FromClause, act: &mut dyn FnMut(&mut Expr, Clause) -> Result) -> Result {
+/// Calls `act` for each ON of a FROM clause, and for the arguments of its table-valued functions.
+pub(crate) fn conditions(
+    from: &mut FromClause,
+    act: &mut dyn FnMut(&mut Expr, Clause) -> Result,
+) -> Result {
     let mut inside = |table: &mut SelectTable| match table {
         SelectTable::TableCall(_, arguments, _) => arguments
             .iter_mut()

@@ -1,5 +1,6 @@
 //! Checks for statements that SQLite rejects and the engine would accept.
 
+pub(crate) mod aggregate_misuse;
 pub(crate) mod definitions;
 pub(crate) mod drop_column;
 pub(crate) mod expansion;
@@ -7,3 +8,4 @@ pub(crate) mod row_value_misuse;
 pub(crate) mod statements;
 pub(crate) mod trigger_definition;
 pub(crate) mod upsert_target_names;
+pub(crate) mod window_misuse;

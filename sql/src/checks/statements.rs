@@ -2,68 +2,20 @@
 //! execute incorrectly.
 //!
 //! ```sql
-//! SELECT a FROM t HAVING a > 1                    -- HAVING clause on a non-aggregate query
 //! CREATE INDEX IF NOT EXISTS i ON missing(a)      -- no such table, also where there is an index i; triggers are alike
 //! ```
 
 use std::sync::Arc;
 
 use limbo_core::schema::{Column, Schema};
-use limbo_core::{Connection, Dialect, Func, LimboError, NamespaceId, SqliteDialect};
-use turso_parser::ast::{
-    AlterTableBody, Expr, GroupBy, Name, OneSelect, ResultColumn, Select, Stmt, TriggerCmd, Update,
-};
+use limbo_core::{Connection, LimboError, NamespaceId};
+use turso_parser::ast::{AlterTableBody, Name, Stmt, TriggerCmd, Update};
 
-use crate::ast::properties;
-use crate::ast::scope::Scope;
-use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::visit::Result;
 use crate::functions::Collation;
 use crate::schema::temporary_tables;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-
-/// Rejects HAVING in a query that has neither GROUP BY nor an aggregate in its result.
-pub(crate) struct HavingWithoutAggregate;
-
-impl Visitor for HavingWithoutAggregate {
-    const NEEDS_NAMES: bool = false;
-
-    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        having(select, outer)
-    }
-}
-
-fn having(select: &mut Select, scope: &Scope<'_>) -> Result {
-    for part in properties::members(select) {
-        let OneSelect::Select {
-            columns,
-            group_by:
-                Some(GroupBy {
-                    exprs,
-                    having: Some(_),
-                }),
-            ..
-        } = part
-        else {
-            continue;
-        };
-        if !exprs.is_empty() {
-            continue;
-        }
-        let mut aggregates = Aggregates(false);
-        for column in columns {
-            if let ResultColumn::Expr(shown, _) = column {
-                visit::expr(shown, scope, &mut aggregates)?;
-            }
-        }
-        if !aggregates.0 {
-            return Err(LimboError::ParseError(
-                "HAVING clause on a non-aggregate query".to_owned(),
-            ));
-        }
-    }
-    Ok(())
-}
 
 /// Rejects DELETE with RETURNING if a generated column precedes a stored one. The engine would return wrong values.
 pub(crate) fn deleted_row(stmt: &Stmt, schema: &Schema) -> Result {
@@ -119,31 +71,6 @@ pub(crate) fn reindexed(stmt: &Stmt, schema: &Schema) -> Result {
         }
     }
     Ok(())
-}
-
-struct Aggregates(bool);
-
-impl Visitor for Aggregates {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        let called = match expr {
-            Expr::FunctionCall {
-                name,
-                args,
-                filter_over,
-                ..
-            } => Some((name, args.len(), filter_over)),
-            Expr::FunctionCallStar { name, filter_over } => Some((name, 0, filter_over)),
-            _ => None,
-        };
-        self.0 |= called.is_some_and(|(name, arguments, tail)| {
-            let function = || SqliteDialect.resolve_function(name.as_str(), arguments);
-            tail.over_clause.is_none() && matches!(function(), Ok(Some(Func::Agg(_))))
-        });
-        let is_query = matches!(expr, Expr::Exists(_) | Expr::Subquery(_));
-        Ok(if is_query { Descend::No } else { Descend::Yes })
-    }
 }
 
 /// Rejects CREATE INDEX and CREATE TRIGGER on a missing table, even with IF NOT EXISTS and an existing object of that

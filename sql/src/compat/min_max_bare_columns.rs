@@ -6,29 +6,82 @@
 //! ```
 //!
 //! SQLite's rule covers columns that are neither inside an aggregate nor grouped by, wherever they appear: in the
-//! result, HAVING, ORDER BY, or a subquery of these. If there are several such aggregates, one of them selects the row.
+//! result, HAVING, ORDER BY, or a subquery of these, which [has been separated](super::aggregates::outer_aggregates)
+//! from the aggregation. If there are several such aggregates, the last one selects the row. If no row passes its
+//! FILTER, the first row is selected, or without GROUP BY that of an aggregate without FILTER.
+//!
 //! The rule does not apply to the scalar function `max(a, b)` or the window function `max(a) OVER (…)`.
 
-use limbo_core::Func;
 use turso_parser::ast::{
     As, Expr, GroupBy, Literal, Name, OneSelect, Operator, ResultColumn, Select, SortedColumn,
     UnaryOperator,
 };
 
-use super::split_aggregate;
-use crate::ast::patterns::extreme;
+use super::aggregates::split;
+use crate::ast::aggregates::contents::{self, is_aggregate};
+use crate::ast::aggregates::ownership::is_of;
+use crate::ast::patterns::{extreme, is_column};
 use crate::ast::properties;
-use crate::ast::scope::{Origin, ResolvedColumn, Scope, Source, aliased_in};
+use crate::ast::scope::{Origin, ResolvedColumn, Scope, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::functions::{self, Collation, Extreme};
 
 pub(crate) struct MinMaxBareColumns;
 
 /// A `max()` or `min()` that is an aggregate.
+#[derive(PartialEq)]
 struct Aggregate {
     extreme: Extreme,
     argument: Expr,
     filter: Option<Box<Expr>>,
+}
+
+/// Selects the first row, because all keys are equal.
+const FIRST_ROW: Aggregate = Aggregate {
+    extreme: Extreme::Max,
+    argument: Expr::Literal(Literal::True),
+    filter: None,
+};
+
+/// An aggregate that selects the row, and the collation of its argument.
+struct Selector {
+    aggregate: Aggregate,
+    collation: Collation,
+}
+
+impl Selector {
+    /// Returns `None` if the collation is not one of SQLite's.
+    fn of(mut aggregate: Aggregate, scope: &Scope<'_>) -> Result<Option<Self>> {
+        let collation = match contents::explicit_collation(&mut aggregate.argument)? {
+            Some(name) => Collation::named(name.as_str()),
+            None => collation(&aggregate.argument, scope),
+        };
+        Ok(collation.map(|collation| Self {
+            aggregate,
+            collation,
+        }))
+    }
+
+    /// Returns an aggregate that computes the packed `value` of the selected row.
+    fn select(&self, value: Expr) -> Expr {
+        let Aggregate {
+            extreme,
+            argument,
+            filter,
+        } = &self.aggregate;
+        // A COLLATE in the key would apply to the value too.
+        let mut packed = vec![properties::without_collation(argument).clone(), value];
+        if self.collation != Collation::Binary {
+            let name = Name::exact(self.collation.name().to_owned());
+            packed.push(Expr::Literal(Literal::String(name.as_literal())));
+        }
+        let packed = functions::expr(extreme.packing(), packed);
+        let mut found = functions::expr(extreme.name(), vec![packed]);
+        if let Expr::FunctionCall { filter_over, .. } = &mut found {
+            filter_over.filter_clause.clone_from(filter);
+        }
+        found
+    }
 }
 
 impl Visitor for MinMaxBareColumns {
@@ -51,9 +104,8 @@ impl Visitor for MinMaxBareColumns {
         if let Some(with) = &select.with {
             scope.define(with);
         }
-        properties::sorted_members(select).try_for_each(|(part, order_by)| {
-            one_select(part, order_by.unwrap_or(&mut Vec::new()), &scope)
-        })
+        split::sort_compound_by_position(select);
+        contents::arms(select).try_for_each(|(part, order_by)| one_select(part, order_by, &scope))
     }
 }
 
@@ -69,7 +121,7 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
         return Ok(());
     };
     let nothing = Scope::of(outer.schema);
-    let mut last = Last(None);
+    let mut last = Extremes(Vec::new());
     for column in &mut *columns {
         if let ResultColumn::Expr(shown, _) = column {
             visit::expr(shown, &nothing, &mut last)?;
@@ -81,24 +133,27 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
     if let Some(having) = group_by.as_mut().and_then(|group| group.having.as_mut()) {
         visit::expr(having, &nothing, &mut last)?;
     }
-    let Some(aggregate) = last.0 else {
+    let Some(aggregate) = last.0.pop() else {
         return Ok(());
     };
 
     let mut scope = Scope::within(outer);
     scope.add_from(from);
-    let Some(collation) = collation(&aggregate.argument, &scope) else {
+    let is_grouped = group_by.as_ref().is_some_and(|it| !it.exprs.is_empty());
+    let fallback = aggregate.filter.is_some().then(|| {
+        let unfiltered = last.0.into_iter().rfind(|it| it.filter.is_none());
+        unfiltered.filter(|_| !is_grouped).unwrap_or(FIRST_ROW)
+    });
+    let Some(selector) = Selector::of(aggregate, &scope)? else {
         return Ok(());
     };
+    let fallback = fallback.map(|it| Selector::of(it, &scope)).transpose()?;
     show_each(columns, &scope);
     let mut beside = BareColumns {
-        extreme: aggregate.extreme,
-        key: aggregate.argument,
-        filter: aggregate.filter,
-        collation,
+        selector,
+        fallback: fallback.flatten(),
         grouped: Vec::new(),
         scope: &scope,
-        is_in_subquery: false,
     };
     if let Some(GroupBy { exprs, .. }) = group_by {
         for term in exprs {
@@ -112,38 +167,34 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
         }
     }
     for term in &mut *order_by {
-        if !is_of_result(&term.expr, columns) {
+        if !is_of_result(contents::unwrapped(&mut term.expr), columns) {
             visit::expr(&mut term.expr, &scope, &mut beside)?;
         }
     }
     if let Some(having) = group_by.as_mut().and_then(|group| group.having.as_mut()) {
         visit::expr(having, &scope, &mut beside)?;
     }
-    for definition in window_clause {
-        let window = &mut definition.window;
-        let parts = window.partition_by.iter_mut().map(|part| &mut **part);
-        let order = window.order_by.iter_mut().map(|term| &mut *term.expr);
-        for term in parts.chain(order) {
-            visit::expr(term, &scope, &mut beside)?;
-        }
-    }
-    if beside.is_in_subquery {
-        split_aggregate::split(one, order_by, &scope, |expr, scope| {
-            beside.of_group(expr, scope)
-        })?;
+    for term in contents::window_terms(window_clause) {
+        visit::expr(term, &scope, &mut beside)?;
     }
     Ok(())
 }
 
-/// Finds the aggregate that selects the row.
-struct Last(Option<Aggregate>);
+/// Collects the distinct calls of `max()` and `min()`.
+struct Extremes(Vec<Aggregate>);
 
-impl Visitor for Last {
+impl Visitor for Extremes {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         if let Expr::InSelect { lhs, .. } = expr {
             visit::expr(lhs, scope, self)?;
+            return Ok(Descend::No);
+        }
+        // The traversal would visit the right operand first.
+        if let Expr::Binary(left, _, right) = expr {
+            visit::expr(left, scope, self)?;
+            visit::expr(right, scope, self)?;
             return Ok(Descend::No);
         }
         let is_other = match expr {
@@ -160,21 +211,23 @@ impl Visitor for Last {
             } = expr
             && let [argument] = args.as_slice()
         {
-            self.0 = Some(Aggregate {
+            let aggregate = Aggregate {
                 extreme,
                 argument: (**argument).clone(),
                 filter: filter_over.filter_clause.clone(),
-            });
+            };
+            if !self.0.contains(&aggregate) {
+                self.0.push(aggregate);
+            }
             return Ok(Descend::No);
         }
         Ok(Descend::Yes)
     }
 }
 
-/// Returns the collation of an expression, or `None` if it is not one of SQLite's.
+/// Returns the collation of an expression without COLLATE, or `None` if it is not one of SQLite's.
 fn collation(expr: &Expr, scope: &Scope<'_>) -> Option<Collation> {
     match expr {
-        Expr::Collate(_, name) => Collation::named(name.as_str()),
         Expr::Cast { expr: inner, .. } | Expr::Unary(UnaryOperator::Positive, inner) => {
             collation(inner, scope)
         }
@@ -192,7 +245,10 @@ pub(crate) fn show_each(columns: &mut Vec<ResultColumn>, scope: &Scope<'_>) {
     *columns = shown
         .flat_map(|column| match column {
             ResultColumn::Expr(..) => vec![column],
-            ResultColumn::Star => scope.starred(None),
+            ResultColumn::Star => {
+                let columns = scope.starred(None).into_iter();
+                columns.map(|column| merged(column, scope)).collect()
+            }
             ResultColumn::TableStar(table) => scope.starred(Some(&table)),
         })
         .collect();
@@ -206,26 +262,37 @@ pub(crate) fn show_each(columns: &mut Vec<ResultColumn>, scope: &Scope<'_>) {
     }
 }
 
+/// Removes the qualifier from a column of `*` that USING has merged. After a RIGHT or FULL JOIN its value may come from
+/// either table.
+fn merged(column: ResultColumn, scope: &Scope<'_>) -> ResultColumn {
+    let mut names = scope.sources.iter().flat_map(|source| &source.merged);
+    if let ResultColumn::Expr(shown, _) = &column
+        && let Expr::Qualified(_, name) = &**shown
+        && names.any(|it| it.eq_ignore_ascii_case(name.as_str()))
+        && scope.resolve(None, name.as_str()).is_some()
+    {
+        return ResultColumn::Expr(Box::new(Expr::Id(name.clone())), None);
+    }
+    column
+}
+
 /// Replaces a term of GROUP BY that is the position or alias of a result column with that column's expression.
 pub(crate) fn spell_out(term: &mut Expr, columns: &[ResultColumn], scope: &Scope<'_>) {
+    let position = contents::position(term);
+    let term = contents::unwrapped(term);
     let column = match term {
-        Expr::Literal(Literal::Numeric(number)) => {
-            number.parse::<usize>().ok().and_then(|number| {
-                match columns.get(number.checked_sub(1)?)? {
-                    ResultColumn::Expr(shown, _) => Some(&**shown),
-                    _ => None,
-                }
-            })
-        }
         Expr::Id(name) | Expr::Name(name) => {
             let found = scope.find(None, name.as_str());
             let is_here = found.is_some_and(|found| found.depth == 0);
             aliased_in(columns, name.as_str()).filter(|_| !is_here)
         }
-        _ => None,
+        _ => match position.and_then(|index| columns.get(index)) {
+            Some(ResultColumn::Expr(shown, _)) => Some(&**shown),
+            _ => None,
+        },
     };
     if let Some(shown) = column {
-        *term = shown.clone();
+        *term = split::copied(shown);
     }
 }
 
@@ -253,49 +320,34 @@ impl ResolvedColumn<'_> {
 
 /// Replaces each bare column with its value in the row that has the extreme key.
 struct BareColumns<'s> {
-    extreme: Extreme,
-    key: Expr,
-    /// The aggregate's FILTER.
-    filter: Option<Box<Expr>>,
-    /// The collation of the key.
-    collation: Collation,
+    selector: Selector,
+    /// Selects the row if none passes the FILTER of `selector`.
+    fallback: Option<Selector>,
     grouped: Vec<Expr>,
     scope: &'s Scope<'s>,
-    /// A bare column was found in a subquery.
-    is_in_subquery: bool,
 }
 
 impl Visitor for BareColumns<'_> {
+    const NEEDS_NAMES: bool = false;
+
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        let is_here = std::ptr::eq(scope, self.scope);
-        if is_here && self.grouped.contains(expr)
-            || is_aggregate(expr) && (is_here || self.owns(expr, scope)?)
-        {
+        if self.grouped.contains(expr) || is_aggregate(expr) {
             return Ok(Descend::No);
         }
-        convert(expr, |column| self.conversion(column, scope));
-        if !is_column(expr) {
-            return Ok(Descend::Yes);
+        if let Expr::InSelect { lhs, .. } = expr {
+            visit::expr(lhs, scope, self)?;
         }
-        let Some(found) = scope.column(expr).filter(|found| self.has(found.source)) else {
+        if contents::is_subquery(expr) {
+            return Ok(Descend::No);
+        }
+        convert(expr, |column| self.conversion(column));
+        let Some(found) = is_column(expr).then(|| self.own_column(expr)).flatten() else {
             return Ok(Descend::Yes);
         };
         let Some(collation) = found.collation() else {
-            return Ok(Descend::Yes);
-        };
-        let is_grouped = |term: &Expr| {
-            let term = self.scope.column(term);
-            term.is_some_and(|term| {
-                std::ptr::eq(term.source, found.source) && term.column == found.column
-            })
-        };
-        // Under another collation, the strings of one group need not be identical.
-        if collation == Collation::Binary && self.grouped.iter().any(is_grouped) {
             return Ok(Descend::No);
-        }
-        if !is_here {
-            // The names in the key may resolve differently there.
-            self.is_in_subquery = true;
+        };
+        if is_group_key(&found, &self.grouped, self.scope) {
             return Ok(Descend::No);
         }
         let value = std::mem::replace(expr, Expr::Literal(Literal::Null));
@@ -346,127 +398,50 @@ fn convert(comparison: &mut Expr, conversion: impl Fn(&Expr) -> Option<&'static 
     };
     for other in others {
         // An operand with an affinity of its own needs no explicit conversion.
-        if matches!(
-            other,
-            Expr::Literal(_) | Expr::Variable(_) | Expr::FunctionCall { .. }
-        ) {
+        if !has_affinity(other) {
             let value = std::mem::replace(other, Expr::Literal(Literal::Null));
             *other = functions::expr(conversion, vec![value]);
         }
     }
 }
 
+/// Whether an expression may have an affinity. A row value counts too, because it cannot be converted as a whole.
+fn has_affinity(expr: &Expr) -> bool {
+    match expr {
+        Expr::Parenthesized(inner) => !matches!(&**inner, [inner] if !has_affinity(inner)),
+        Expr::Collate(inner, _) => has_affinity(inner),
+        Expr::Cast { .. } | Expr::Subquery(_) => true,
+        _ => is_column(expr),
+    }
+}
+
 impl BareColumns<'_> {
     fn call(&self, value: Expr) -> Expr {
-        let mut packed = vec![self.key.clone(), value];
-        if self.collation != Collation::Binary {
-            let name = Name::exact(self.collation.name().to_owned());
-            packed.push(Expr::Literal(Literal::String(name.as_literal())));
-        }
-        let packed = functions::expr(self.extreme.packing(), packed);
-        let mut found = functions::expr(self.extreme.name(), vec![packed]);
-        if let Expr::FunctionCall { filter_over, .. } = &mut found {
-            filter_over.filter_clause.clone_from(&self.filter);
-        }
+        let found = match &self.fallback {
+            Some(fallback) => {
+                let both = vec![self.selector.select(value.clone()), fallback.select(value)];
+                functions::expr("coalesce", both)
+            }
+            None => self.selector.select(value),
+        };
         functions::expr(functions::BESIDE, vec![found])
     }
 
-    fn conversion(&self, expr: &Expr, scope: &Scope<'_>) -> Option<&'static str> {
-        let found = scope.column(expr).filter(|found| self.has(found.source))?;
-        let Origin { table, column } = found.origin()?;
+    fn own_column(&self, expr: &Expr) -> Option<ResolvedColumn<'_>> {
+        let found = self.scope.column(expr);
+        found.filter(|found| is_of(self.scope, found.source))
+    }
+
+    fn conversion(&self, expr: &Expr) -> Option<&'static str> {
+        let Origin { table, column } = self.own_column(expr)?.origin()?;
         functions::conversion(table.columns().get(column?)?)
     }
-
-    /// Returns the form of an expression in the aggregating subquery, if it depends on the rows of a group.
-    fn of_group(&mut self, expr: &Expr, scope: &Scope<'_>) -> Result<Option<Expr>> {
-        let is_here = std::ptr::eq(scope, self.scope);
-        let is_bare_column =
-            matches!(expr, Expr::FunctionCall { name, .. } if name.as_str() == functions::BESIDE);
-        if is_bare_column || is_aggregate(expr) {
-            let is_own = is_here || self.owns(expr, scope)?;
-            return Ok(is_own.then(|| expr.clone()));
-        }
-        let is_own = is_own_column(self.scope, expr, scope);
-        if !(is_own || is_here && self.grouped.contains(expr)) {
-            return Ok(None);
-        }
-        let mut value = expr.clone();
-        visit::expr(&mut value, self.scope, self)?;
-        Ok(Some(value))
-    }
-
-    fn has(&self, source: &Source) -> bool {
-        is_of(self.scope, source)
-    }
-
-    fn owns(&self, aggregate: &Expr, scope: &Scope<'_>) -> Result<bool> {
-        owns(self.scope, aggregate, scope)
-    }
 }
 
-/// Whether `source` is one of the query's own tables.
-fn is_of(query: &Scope<'_>, source: &Source) -> bool {
-    let mut own = query.sources.iter();
-    own.any(|own| std::ptr::eq(own, source))
-}
-
-/// Whether an aggregate in a subquery belongs to `query`, because it refers only to columns of `query`.
-pub(crate) fn owns(query: &Scope<'_>, aggregate: &Expr, scope: &Scope<'_>) -> Result<bool> {
-    let mut columns = Columns {
-        query,
-        own: false,
-        others: false,
-    };
-    visit::expr(&mut aggregate.clone(), scope, &mut columns)?;
-    Ok(columns.own && !columns.others)
-}
-
-/// Whether an expression is a column of the query itself.
-pub(crate) fn is_own_column(query: &Scope<'_>, expr: &Expr, scope: &Scope<'_>) -> bool {
-    let found = is_column(expr).then(|| scope.column(expr)).flatten();
-    found.is_some_and(|found| is_of(query, found.source))
-}
-
-/// Determines whether an expression refers to columns of the query, to other columns, or to both.
-struct Columns<'b> {
-    query: &'b Scope<'b>,
-    own: bool,
-    others: bool,
-}
-
-impl Visitor for Columns<'_> {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Some(ResolvedColumn { source, .. }) = scope.column(expr) {
-            let is_own = is_of(self.query, source);
-            self.own |= is_own;
-            self.others |= !is_own;
-        }
-        Ok(Descend::Yes)
-    }
-}
-
-fn is_column(expr: &Expr) -> bool {
-    matches!(
-        expr,
-        Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..)
-    )
-}
-
-pub(crate) fn is_aggregate(expr: &Expr) -> bool {
-    let (name, arguments, tail) = match expr {
-        Expr::FunctionCall {
-            name,
-            args,
-            filter_over,
-            ..
-        } => (name, args.len(), filter_over),
-        Expr::FunctionCallStar { name, filter_over } => (name, 0, filter_over),
-        _ => return false,
-    };
-    let name = name.as_str();
-    tail.over_clause.is_none()
-        && matches!(
-            Func::resolve_function(name, arguments),
-            Ok(Some(Func::Agg(_)))
-        )
+/// Whether a column is a term of GROUP BY, and has the same value in all rows of a group. Under a collation other than
+/// BINARY, the strings of one group need not be identical.
+pub(crate) fn is_group_key(found: &ResolvedColumn<'_>, terms: &[Expr], scope: &Scope<'_>) -> bool {
+    let mut keys = terms.iter().filter_map(|term| scope.column(term));
+    found.collation() == Some(Collation::Binary)
+        && keys.any(|key| std::ptr::eq(key.source, found.source) && key.column == found.column)
 }

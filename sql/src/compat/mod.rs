@@ -1,5 +1,6 @@
 //! Compatibility rewrites for SQLite features that the engine lacks.
 
+pub(crate) mod aggregates;
 pub(crate) mod case_sensitive_like;
 pub(crate) mod declared_types;
 pub(crate) mod double_quoted_strings;
@@ -14,7 +15,6 @@ pub(crate) mod queries;
 pub(crate) mod result_alias_in_subquery;
 pub(crate) mod row_values;
 pub(crate) mod short_circuit;
-pub(crate) mod split_aggregate;
 pub(crate) mod subquery_column_names;
 pub(crate) mod upsert_subquery;
 pub(crate) mod view_columns;

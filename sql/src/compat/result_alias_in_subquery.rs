@@ -15,7 +15,7 @@
 
 use turso_parser::ast::{Expr, JoinConstraint, Name, OneSelect, ResultColumn, Select};
 
-use super::min_max_bare_columns::is_aggregate;
+use crate::ast::aggregates::contents::is_aggregate;
 use crate::ast::properties;
 use crate::ast::scope::{Scope, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};

@@ -13,7 +13,7 @@ use crate::compat::{
 };
 use crate::optimizer::{keep_correlated_subquery, prefer_filter_index};
 use crate::workarounds::queries::{boolean_columns, compound_in, subquery_column_affinity};
-use crate::workarounds::{blob_concat, expression_column_names, having_subquery};
+use crate::workarounds::{blob_concat, expression_column_names};
 
 /// The constructs in a statement that may need a rewrite.
 #[derive(Debug, Default, Clone, Copy)]
@@ -48,8 +48,8 @@ pub(super) struct Features {
     pub(super) order_by_names: bool,
     /// A result alias together with a subquery, `max()` or `min()`; or a result alias in ON.
     pub(super) alias_reference: bool,
-    /// HAVING together with a subquery in an expression.
-    pub(super) having_subquery: bool,
+    /// Aggregates, window functions, and what they appear with.
+    pub(super) aggregates: crate::ast::aggregates::contents::Usage,
     /// A WITH together with a subquery in an expression.
     pub(super) cte_and_subquery: bool,
     /// A CASE that compares its base value with columns.
@@ -73,8 +73,6 @@ pub(super) struct Features {
     queries: usize,
     /// A WITH clause.
     pub(super) has_with: bool,
-    /// A HAVING clause.
-    pub(super) has_having: bool,
     has_aliases: bool,
     /// A subquery in an expression.
     pub(super) has_queries: bool,
@@ -136,7 +134,7 @@ impl Visitor for Features {
             Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)
         );
         self.cte_and_subquery = self.has_with && self.has_queries;
-        self.having_subquery = self.has_having && self.has_queries;
+        self.aggregates.add_expr(expr);
         self.alias_reference |= self.has_aliases && (self.has_queries || self.min_max);
         Ok(Descend::Yes)
     }
@@ -150,7 +148,7 @@ impl Visitor for Features {
         self.compound_limit |= compound_limit::may_apply(select);
         self.sort_terms |= sort_terms::may_apply(select);
         self.aggregate_values |= aggregate_values::may_apply(select, outer)?;
-        self.has_having |= having_subquery::may_apply(select);
+        self.aggregates.add_select(select);
         self.has_aliases |= scope::has_aliases(&select.body.select);
         self.alias_reference |= result_alias_in_subquery::may_be_in_on(select, outer)?;
         self.has_with |= select.with.is_some();

@@ -41,8 +41,8 @@ use crate::workarounds::conflicts::upsert_resolution::{self, Allowed};
 use crate::workarounds::conflicts::{do_update_aborts, resolution_program, upsert_target};
 use crate::workarounds::triggers;
 use crate::workarounds::{
-    blob_concat, case_affinity, cte_scope, expression_column_names, having_subquery,
-    replace_index_entry, rowid_auto_index, upsert_replace_constraint,
+    blob_concat, case_affinity, cte_scope, expression_column_names, replace_index_entry,
+    rowid_auto_index, upsert_replace_constraint,
 };
 
 /// Stage 1: edits that the session makes before it calls the engine. The later stages, and the text that the engine
@@ -379,7 +379,6 @@ pub(super) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
 
 /// Stage 7: rewrites of the AST. The statement's [`Features`] determine which of them apply.
 pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
-    HAVING_WITHOUT_AGGREGATE,
     // Before `expand_views`: the columns of a view are named differently from those of a subquery.
     Rule {
         name: "subquery_column_names",
@@ -402,8 +401,6 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             Ok(())
         },
     },
-    // Again, for the queries of views.
-    HAVING_WITHOUT_AGGREGATE,
     // Before the rules that resolve names, because it moves queries to where their names are in scope.
     Rule {
         name: "correlated_cte",
@@ -434,12 +431,18 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             Ok(())
         },
     },
+    Rule {
+        name: "unused_windows",
+        kind: Compatibility,
+        applies: |it| it.features.aggregates.window_clause,
+        apply: |it| it.visit(crate::compat::aggregates::unused_windows::UnusedWindows),
+    },
     // Before the rules that change expressions: a column may be named after the text of its expression.
     Rule {
         name: "expression_column_names",
         kind: Workaround,
         applies: |it| it.features.unnamed_column,
-        apply: |it| it.visit(expression_column_names::ExpressionColumnNames::default()),
+        apply: |it| it.visit(expression_column_names::ExpressionColumnNames::new(it.stmt)),
     },
     // `expand_views` has done this already, except in a temporary trigger.
     Rule {
@@ -556,9 +559,27 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "declared_types",
         kind: Compatibility,
-        applies: |it| it.features.indirect || it.features.min_max,
+        applies: |it| {
+            it.features.indirect
+                || it.features.min_max
+                || it.features.aggregates.may_show_bare_column()
+        },
         apply: |it| {
             it.info.declared = declared_types::types(it.stmt, it.scope);
+            Ok(())
+        },
+    },
+    // After `without_rowid_reference`, which would reject the rowid that this adds.
+    Rule {
+        name: "aggregate_in_update",
+        kind: Compatibility,
+        applies: |it| {
+            it.features.aggregates.has_call()
+                && crate::compat::aggregates::aggregate_in_update::may_apply(it.stmt)
+        },
+        apply: |it| {
+            crate::compat::aggregates::aggregate_in_update::rewrite(it.stmt, it.scope)?;
+            it.features = Features::of(it.stmt, it.scope)?;
             Ok(())
         },
     },
@@ -618,24 +639,40 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
         apply: |it| replace_index_entry::rewrite(it.stmt, it.target),
     },
+    // Before the rules that add or move aggregates.
+    Rule {
+        name: "aggregate_misuse",
+        kind: Check,
+        applies: |it| it.features.aggregates.may_be_misplaced(),
+        apply: |it| crate::checks::aggregate_misuse::check(it.stmt, it.scope),
+    },
+    Rule {
+        name: "window_misuse",
+        kind: Check,
+        applies: |it| it.features.aggregates.window || it.features.aggregates.window_clause,
+        apply: |it| {
+            let has_subqueries = it.features.aggregates.subquery;
+            it.visit(crate::checks::window_misuse::WindowMisuse { has_subqueries })
+        },
+    },
+    // Before the remaining rules, which assume that an aggregate belongs to the query that contains it.
+    Rule {
+        name: "outer_aggregates",
+        kind: Compatibility,
+        applies: |it| it.features.aggregates.has_groups() && it.features.aggregates.subquery,
+        apply: |it| it.visit(crate::compat::aggregates::outer_aggregates::visitor()),
+    },
     Rule {
         name: "min_max_bare_columns",
         kind: Compatibility,
         applies: |it| it.features.min_max,
         apply: |it| it.visit(min_max_bare_columns::MinMaxBareColumns),
     },
-    // Before `having_subquery`, which moves HAVING into another query, where its names resolve differently.
     Rule {
         name: "order_by_names",
         kind: Compatibility,
         applies: |it| it.features.order_by_names,
         apply: |it| it.visit(order_by_names::OrderByNames::default()),
-    },
-    Rule {
-        name: "having_subquery",
-        kind: Workaround,
-        applies: |it| it.features.having_subquery,
-        apply: |it| it.visit(having_subquery::HavingSubquery),
     },
     // Before the optimizer, which pushes the new conditions down and orders joins by them.
     Rule {
@@ -700,6 +737,49 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             crate::workarounds::queries::subquery_column_affinity::rewrite(it.stmt, it.scope)
         },
     },
+    // This rule and the next five follow the optimizer, which can move subqueries and outer columns into aggregates,
+    // windows, HAVING and ORDER BY.
+    Rule {
+        name: "window_collation",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.window && it.features.aggregates.collate,
+        apply: |it| it.visit(crate::workarounds::aggregates::window_collation::WindowCollation),
+    },
+    Rule {
+        name: "outer_group_terms",
+        kind: Compatibility,
+        applies: |it| it.features.aggregates.group_by && it.features.aggregates.subquery,
+        apply: |it| {
+            it.visit(crate::compat::aggregates::outer_group_terms::OuterGroupTerms::default())
+        },
+    },
+    Rule {
+        name: "grouped_subquery",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.has_groups() && it.features.aggregates.subquery,
+        apply: |it| it.visit(crate::workarounds::aggregates::grouped_subquery::visitor()),
+    },
+    Rule {
+        name: "ungrouped_bare_columns",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.aggregate,
+        apply: |it| it.visit(crate::workarounds::aggregates::ungrouped_bare_columns::visitor()),
+    },
+    // After `grouped_subquery`, which separates the aggregates from the windows.
+    Rule {
+        name: "window_subquery",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.window && it.features.aggregates.subquery,
+        apply: |it| it.visit(crate::workarounds::aggregates::window_subquery::visitor()),
+    },
+    Rule {
+        name: "inner_aggregates",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.aggregate && it.features.aggregates.subquery,
+        apply: |it| {
+            it.visit(crate::workarounds::aggregates::inner_aggregates::InnerAggregates::default())
+        },
+    },
     // After the optimizer, which inlines most common table expressions.
     Rule {
         name: "cte_scope",
@@ -760,13 +840,6 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         },
     },
 ];
-
-const HAVING_WITHOUT_AGGREGATE: Rule<Rewrite<'static>> = Rule {
-    name: "having_without_aggregate",
-    kind: Check,
-    applies: |it| it.features.has_having,
-    apply: |it| it.visit(statements::HavingWithoutAggregate),
-};
 
 /// Stage 8: rewrites for a client's own statement only. They depend on the session's settings, or on the statement
 /// being the outermost query.

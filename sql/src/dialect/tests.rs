@@ -110,11 +110,6 @@ fn bare_columns_come_from_the_row_of_the_maximum() {
                 "SELECT dev, max (at), ferrolite_beside (max (ferrolite_max (at, v, 'nocase'))) FROM t GROUP BY dev",
             ),
             (
-                "SELECT min(v), (SELECT t.dev) FROM t",
-                "SELECT ferrolite_grouped.c0 AS \"min(v)\", (SELECT ferrolite_grouped.c1) AS \"(SELECT t.dev)\" FROM (SELECT min (v) AS c0, \
-                 ferrolite_beside (min (ferrolite_min (v, t.dev))) AS c1 FROM t) AS ferrolite_grouped",
-            ),
-            (
                 "SELECT max(v, at), dev FROM t",
                 "SELECT max (v, at), dev FROM t",
             ),

@@ -14,6 +14,13 @@ use crate::value::ValueRef;
 /// The positions that the rows of a group name may differ by less than this.
 const TOLERANCE: f64 = 0.001;
 
+const FUNCTIONS: [(&str, i32, Function); 4] = [
+    ("median", 1, Function::Median),
+    ("percentile", 2, Function::Percent),
+    ("percentile_cont", 2, Function::Continuous),
+    ("percentile_disc", 2, Function::Discrete),
+];
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Function {
     Median,
@@ -25,15 +32,14 @@ enum Function {
     Discrete,
 }
 
+/// Whether one of these aggregates has this name.
+pub(crate) fn is_named(name: &str) -> bool {
+    FUNCTIONS.iter().any(|it| it.0.eq_ignore_ascii_case(name))
+}
+
 /// Replaces the engine's functions in a database that is about to be opened.
 pub(crate) fn register(options: OpenOptions) -> OpenOptions {
-    let functions = [
-        ("median", 1, Function::Median),
-        ("percentile", 2, Function::Percent),
-        ("percentile_cont", 2, Function::Continuous),
-        ("percentile_disc", 2, Function::Discrete),
-    ];
-    let functions = functions
+    let functions = FUNCTIONS
         .into_iter()
         .flat_map(|(name, arguments, function)| {
             // This fails only for an invalid number of arguments.

@@ -8,15 +8,27 @@
 //! The engine does this itself, except where it turns a subquery into a join; the column is then called `max(b)`. In a
 //! subquery it even drops unnamed aggregates that appear next to a window function.
 
-use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select};
+use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, Stmt};
 
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
-#[derive(Default)]
 pub(crate) struct ExpressionColumnNames {
     /// The current depth of queries.
     depth: usize,
+}
+
+impl ExpressionColumnNames {
+    pub(crate) fn new(stmt: &Stmt) -> Self {
+        let is_write = matches!(
+            stmt,
+            Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
+        );
+        // All queries of a write are subqueries.
+        Self {
+            depth: usize::from(is_write),
+        }
+    }
 }
 
 pub(crate) fn may_apply(expr: &Expr) -> bool {
@@ -60,6 +72,9 @@ impl Visitor for ExpressionColumnNames {
             if let ResultColumn::Expr(shown, _) = column {
                 visit::expr(shown, outer, &mut windows)?;
             }
+        }
+        for term in &mut select.order_by {
+            visit::expr(&mut term.expr, outer, &mut windows)?;
         }
         let needs_all = self.depth > 1 && windows.0;
         name(columns, |shown| {

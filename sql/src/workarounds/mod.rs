@@ -1,12 +1,12 @@
 //! Workarounds for features that the engine implements incorrectly.
 
+pub(crate) mod aggregates;
 pub(crate) mod blob_concat;
 pub(crate) mod case_affinity;
 pub(crate) mod conflicts;
 pub(crate) mod cte_scope;
 pub(crate) mod ephemeral_counts;
 pub(crate) mod expression_column_names;
-pub(crate) mod having_subquery;
 pub(crate) mod in_subquery_nulls;
 pub(crate) mod queries;
 pub(crate) mod replace_index_entry;

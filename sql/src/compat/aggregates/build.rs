@@ -1,0 +1,38 @@
+//! Builders for the subqueries that the rules on aggregates add.
+
+use turso_parser::ast::{As, Expr, FromClause, Name, OneSelect, ResultColumn, Select, SelectTable};
+
+/// Returns the name of a column of such a subquery. It must not hide a name of the client's.
+pub(super) fn column(index: usize) -> Name {
+    Name::exact(format!("ferrolite_{index}"))
+}
+
+/// Returns result columns that are named by [`column()`].
+pub(super) fn columns(values: Vec<Expr>) -> Vec<ResultColumn> {
+    let named = |(index, value)| ResultColumn::Expr(Box::new(value), Some(As::As(column(index))));
+    values.into_iter().enumerate().map(named).collect()
+}
+
+/// Returns a query without further clauses.
+pub(super) fn select(columns: Vec<ResultColumn>, from: Option<FromClause>) -> OneSelect {
+    OneSelect::Select {
+        distinctness: None,
+        columns,
+        from,
+        where_clause: None,
+        group_by: None,
+        window_clause: Vec::new(),
+    }
+}
+
+/// Returns a FROM clause that consists of one subquery.
+pub(super) fn from_subquery(select: Select, name: Name) -> FromClause {
+    FromClause {
+        select: Box::new(SelectTable::Select {
+            select,
+            alias: Some(As::As(name)),
+            lateral: false,
+        }),
+        joins: Vec::new(),
+    }
+}

@@ -1,0 +1,41 @@
+//! Bare columns in an aggregate query without GROUP BY: with HAVING, or in one expression with an aggregate.
+//!
+//! ```sql
+//! SELECT sum(n) FROM t HAVING n > 0
+//! SELECT g.c0 FROM (SELECT sum(n) AS c0, n AS c1 FROM t) AS g WHERE g.c1 > 0
+//! ```
+//!
+//! SQLite takes all bare columns from the first row. The engine does so only for a result column without aggregates, in a
+//! query without HAVING. Otherwise it reads them after the scan, when the table is at another row or at none. The bare
+//! columns therefore become result columns [of a separate query](crate::compat::aggregates::split).
+
+use turso_parser::ast::{OneSelect, SortedColumn};
+
+use crate::ast::aggregates::contents::{self, Shape};
+use crate::ast::scope::Scope;
+use crate::ast::visit::Result;
+use crate::compat::aggregates::split::{Split, Stage};
+
+pub(crate) fn visitor() -> Split {
+    Split::new("ferrolite_totals", choose)
+}
+
+fn choose(
+    one: &mut OneSelect,
+    order_by: &mut [SortedColumn],
+    _: &Scope<'_>,
+) -> Result<Option<Stage>> {
+    if contents::is_grouped(one) {
+        return Ok(None);
+    }
+    let shape = Shape::of(one, order_by)?;
+    let has_having = matches!(
+        one,
+        OneSelect::Select {
+            group_by: Some(_),
+            ..
+        }
+    );
+    let is_needed = shape.is_mixed || has_having;
+    Ok((is_needed && shape.is_aggregate()).then_some(Stage::Groups))
+}
