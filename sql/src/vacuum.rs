@@ -11,6 +11,9 @@ use limbo_core::Connection;
 
 use crate::error::{Error, code};
 
+/// An upper estimate of the pages that are written for each page of definitions: names, partly filled pages and interior pages.
+const SCHEMA_GROWTH: u64 = 8;
+
 /// Refuses a VACUUM that cannot succeed.
 pub(crate) fn check(connection: &Arc<Connection>, view: &WalView) -> Result<(), Error> {
     let number = |pragma| -> Result<u64, Error> {
@@ -19,7 +22,13 @@ pub(crate) fn check(connection: &Arc<Connection>, view: &WalView) -> Result<(), 
         Ok(value.and_then(|pages| pages.try_into().ok()).unwrap_or(0))
     };
     let pages = number("page_count")?.saturating_sub(number("freelist_count")?);
-    let bytes = pages * (u64::from(view.page_size()) + FRAME_HEADER_BYTES as u64);
+    // The definitions are written again afterwards. That must not fail, because the engine does not copy INSTEAD OF triggers.
+    let query = "SELECT sum(length(CAST(sql AS BLOB))) FROM main.sqlite_schema";
+    let rows = connection.prepare(query)?.run_collect_rows()?;
+    let text_bytes = rows.first().and_then(|row| row.first()?.as_int());
+    let page_size = u64::from(view.page_size());
+    let schema_pages = SCHEMA_GROWTH * text_bytes.unwrap_or(0).unsigned_abs().div_ceil(page_size);
+    let bytes = (pages + schema_pages) * (page_size + FRAME_HEADER_BYTES as u64);
     if bytes <= view.limit_bytes() {
         return Ok(());
     }

@@ -13,7 +13,6 @@ ALTER TABLE items ADD COLUMN Extra DECIMAL (8, 2) DEFAULT 'x' NOT NULL ; SELECT 
 ALTER TABLE items RENAME TO ITEMS;
 ALTER TABLE items RENAME "order" TO name;
 -- @ children follow their parent's name
--- accepts when temporary: the node drops a column that a FOREIGN KEY constraint of a temporary table uses
 CREATE TABLE p(id INTEGER PRIMARY KEY, "Code" TEXT UNIQUE); CREATE TABLE c(x REFERENCES P("Code"), y INT REFERENCES p ON DELETE CASCADE, FOREIGN KEY (x, y) REFERENCES "p"(Code, id)); ALTER TABLE p RENAME TO parent; ALTER TABLE parent RENAME COLUMN code TO "Key"; ALTER TABLE c RENAME COLUMN y TO z; ALTER TABLE c RENAME TO Child; ALTER TABLE child ADD COLUMN w REFERENCES PARENT(id); SELECT sql FROM sqlite_schema; ALTER TABLE child DROP COLUMN w; SELECT sql FROM sqlite_schema;
 ALTER TABLE child DROP COLUMN z;
 -- @ not null behind a foreign key

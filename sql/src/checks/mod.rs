@@ -2,7 +2,6 @@
 
 pub(crate) mod aggregate_misuse;
 pub(crate) mod definitions;
-pub(crate) mod drop_column;
 pub(crate) mod expansion;
 pub(crate) mod row_value_misuse;
 pub(crate) mod statements;

@@ -9,11 +9,10 @@ use std::sync::Arc;
 
 use limbo_core::schema::{Column, Schema};
 use limbo_core::{Connection, LimboError, NamespaceId};
-use turso_parser::ast::{AlterTableBody, Name, Stmt, TriggerCmd, Update};
+use turso_parser::ast::{Name, Stmt, TriggerCmd, Update};
 
 use crate::ast::visit::Result;
 use crate::functions::Collation;
-use crate::schema::temporary_tables;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -108,37 +107,6 @@ pub(crate) fn table(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
     Err(LimboError::ParseError(format!(
         "no such table: main.{table}"
     )))
-}
-
-/// Rejects two forms of ALTER TABLE. The engine would panic on renaming a table-valued function, and leave the index of
-/// a redefined key column behind.
-pub(crate) fn altered(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
-    let Stmt::AlterTable(alter) = stmt else {
-        return Ok(());
-    };
-    let name = &alter.name;
-    let schema = connection.current_schema();
-    let Some(table) = schema.get_table(MAIN, name.name.as_str()) else {
-        return Ok(());
-    };
-    let refusal = match (table.btree(), &alter.body) {
-        (None, _) => format!("table {} may not be altered", table.get_name()),
-        (Some(table), AlterTableBody::AlterColumn { old, .. }) => {
-            let column = table.get_column(old.as_str());
-            if !column.is_some_and(|(_, column)| column.primary_key() || column.unique()) {
-                return Ok(());
-            }
-            format!(
-                "cannot alter column \"{}\": PRIMARY KEY or UNIQUE",
-                old.as_str()
-            )
-        }
-        _ => return Ok(()),
-    };
-    match temporary_tables::temporary_table(connection, name.namespace.as_ref(), &name.name)? {
-        Some(_) => Ok(()),
-        None => Err(LimboError::ParseError(refusal)),
-    }
 }
 
 /// Refuses a write to the temporary schema table. The engine protects the schema table only under its permanent names.

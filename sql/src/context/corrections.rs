@@ -33,10 +33,6 @@ pub(crate) enum TriggerForm {
     Rewritten,
     /// Rewritten, and named as in the schema table. DROP TABLE finds the rows of triggers by their exact names.
     ExactlyNamed,
-    /// As written, because ALTER TABLE generates their texts from the ASTs.
-    Written,
-    /// As written, but with strings in single quotes. The engine treats every word in double quotes as a column.
-    WithStrings,
 }
 
 /// The corrections that the engine's temporary schema currently has.

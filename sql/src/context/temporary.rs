@@ -240,7 +240,9 @@ fn overlay(main: &Schema, own: &Schema) -> Result<Schema> {
 /// Whether an unqualified name refers to a temporary table or view of a visible schema.
 pub(crate) fn is_temporary(schema: &Schema, name: &str) -> bool {
     let temporary = schema.namespace_named(TEMPORARY);
-    temporary.is_some_and(|id| schema.has_table(id, name) || schema.get_view(id, name).is_some())
+    temporary.is_some_and(|id| {
+        schema.get_table(id, name).is_some() || schema.get_view(id, name).is_some()
+    })
 }
 
 /// The name that qualifies the tables of the main or the temporary schema in SQL.

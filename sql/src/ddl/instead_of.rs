@@ -54,9 +54,7 @@ impl ViewTriggers {
                     return Ok(());
                 };
                 if self.is_temporary {
-                    // A rollback restores the engine's temporary schema only if the engine itself has changed it.
-                    connection.execute("CREATE TEMP VIEW ferrolite_changed AS SELECT 1")?;
-                    connection.execute("DROP VIEW temp.ferrolite_changed")?;
+                    schema_rows::begin_temporary_change(connection)?;
                 }
                 insert(connection, database(self.is_temporary), [name, &view, sql])?;
                 if !self.is_temporary {

@@ -1,7 +1,7 @@
 //! Schema changes (DDL), with the same contents in `sqlite_schema` as SQLite would store.
 //!
 //! SQLite stores the text of a definition [from its name on](schema_text::kept), and all names as they were written.
-//! ALTER TABLE edits that text: ADD COLUMN appends, DROP COLUMN removes, and RENAME replaces names. The engine instead
+//! [ALTER TABLE](alter_table) edits that text. The engine instead
 //! stores lower-case names and its own formatting. A schema change therefore runs in a transaction, its own if the
 //! client has none open, and restores the names and texts before that transaction ends. An error rolls all of it back.
 //!
@@ -9,36 +9,31 @@
 //! from the change that it has just made, its own text is kept. A text that stock SQLite could not load fails the
 //! change.
 
-mod alter_table;
-mod dependents;
+pub(crate) mod alter_table;
 mod instead_of;
-mod multi_step;
 pub(crate) mod name_case;
-mod qualifiers;
 mod stored_text;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, LimboError, NamespaceId};
+use limbo_core::{Connection, LimboError};
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, QualifiedName, Stmt, TableConstraint};
 
 use crate::context::{SessionContext, temporary};
-use crate::dialect;
 use crate::error::Error;
 use crate::parser::schema_text;
 use crate::schema::schema_rows::{
-    Row, begun, has_counters, last_row, nested, put, remove, rows, table_name, temporary_rows,
+    self, Row, begun, has_counters, last_row, nested, put, remove, rows, table_name, temporary_rows,
 };
 use crate::schema::sqlite_sequence;
 use crate::step::Step;
+use crate::{budget, dialect};
 use alter_table::Alteration;
-use multi_step::Steps;
 
-pub(crate) use multi_step::is_set_aside;
 pub(crate) use stored_text::is_equivalent_renamed;
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
 /// The name prefix of indexes that a constraint creates.
 const AUTOMATIC: &str = "sqlite_autoindex_";
 
@@ -57,8 +52,6 @@ pub(crate) enum Definition {
         counts: bool,
     },
     Alter(Alteration),
-    /// A change that the engine cannot make in one step.
-    Steps(Steps),
     /// DROP VIEW or DROP TRIGGER.
     Drop {
         kind: &'static str,
@@ -71,12 +64,7 @@ pub(crate) enum Definition {
 impl Definition {
     /// Returns the schema change that a client's statement makes. `sql` is the statement's text, and `schema` holds the
     /// object that it changes.
-    pub(crate) fn of(
-        stmt: &Stmt,
-        sql: &str,
-        client: &SessionContext,
-        schema: &Schema,
-    ) -> Option<Self> {
+    pub(crate) fn of(stmt: &Stmt, sql: &str, schema: &Schema) -> Option<Self> {
         let is_temporary = temporary::database_of(schema) == "temp";
         let create = |name: &QualifiedName, on: Option<&QualifiedName>, counts| {
             Some(Self::Create {
@@ -95,10 +83,6 @@ impl Definition {
                 tbl_name,
                 ..
             } => create(trigger_name, Some(tbl_name), false),
-            Stmt::AlterTable(alter) => Some(match Steps::of(alter, sql, client, schema) {
-                Some(steps) => Self::Steps(steps),
-                None => Self::Alter(Alteration::new(alter, sql)),
-            }),
             Stmt::DropView { view_name, .. } => Some(Self::Drop {
                 kind: "view",
                 name: view_name.name.as_str().to_owned(),
@@ -114,15 +98,17 @@ impl Definition {
         }
     }
 
-    /// Returns whether the change runs in steps, in place of the engine's statement.
-    pub(crate) fn is_in_steps(&self) -> bool {
-        matches!(self, Self::Steps(_))
+    /// Returns whether the change runs in place of the engine's statement.
+    pub(crate) fn replaces_statement(&self) -> bool {
+        matches!(self, Self::Alter(_))
     }
 
-    /// Runs the statement with `act`, and then restores the names and texts.
+    /// Runs the statement with `act`, and then restores the names and texts. `explain` finds the cause of an error in
+    /// ALTER TABLE, which runs statements of its own.
     pub(crate) fn run(
         &self,
         client: &Arc<SessionContext>,
+        explain: impl FnOnce(LimboError) -> Error,
         act: impl FnOnce() -> std::result::Result<Step, Error>,
     ) -> std::result::Result<Step, Error> {
         let connection = &client.connection;
@@ -132,8 +118,9 @@ impl Definition {
         let is_autocommit = connection.get_auto_commit();
         begun(connection, "BEGIN", || {
             let done = match self {
-                Self::Steps(steps) => steps.run(client),
-                Self::Alter(alteration) => alteration.run(client, act),
+                Self::Alter(alteration) => {
+                    alteration.run(client).map(|()| Step::Done).map_err(explain)
+                }
                 _ => self.run_within(client, act),
             }?;
             // In a client's transaction more changes may follow, so this is deferred until the next write or the
@@ -267,42 +254,36 @@ fn counts(body: &CreateTableBody) -> bool {
     })
 }
 
-/// Runs `act` in the open transaction. If it fails, only its own changes are rolled back.
-fn with_savepoint<T>(
-    connection: &Arc<Connection>,
-    act: impl FnOnce() -> std::result::Result<T, Error>,
-) -> std::result::Result<T, Error> {
-    connection.execute("SAVEPOINT ferrolite_definition")?;
-    let done = act();
-    if !connection.get_auto_commit() {
-        if done.is_err() {
-            connection.execute("ROLLBACK TO ferrolite_definition")?;
-        }
-        connection.execute("RELEASE ferrolite_definition")?;
-    }
-    done
-}
-
-/// Runs VACUUM, which rewrites the schema in the engine's formatting, and restores the texts. VACUUM cannot run in a
+/// Runs VACUUM, which rewrites the schema in the engine's formatting, and restores the texts and the triggers that it has skipped. VACUUM cannot run in a
 /// transaction; the one that follows it reaches the log together with it.
 fn vacuum<T>(
     connection: &Arc<Connection>,
     act: impl FnOnce() -> std::result::Result<T, Error>,
 ) -> std::result::Result<T, Error> {
     let before = rows(connection, 0)?;
-    let done = act()?;
+    let done = dialect::replaying(act)?;
     let put_back = || {
         sqlite_sequence::drop_counters(connection)?;
-        for now in rows(connection, 0)? {
-            let is_it =
-                |row: &&Row| row.kind == now.kind && row.name.eq_ignore_ascii_case(&now.name);
-            if let Some(row) = before.iter().find(is_it) {
-                put(connection, &now, row)?;
+        let key = |row: &Row| (row.kind.clone(), row.name.to_ascii_lowercase());
+        let copied = rows(connection, 0)?;
+        let copied: HashMap<_, _> = copied.iter().map(|row| (key(row), row)).collect();
+        let mut has_skipped = false;
+        for row in &before {
+            match copied.get(&key(row)) {
+                Some(now) => put(connection, now, row)?,
+                None if row.kind == "trigger" => {
+                    schema_rows::insert_trigger(connection, row)?;
+                    has_skipped = true;
+                }
+                None => {}
             }
+        }
+        if has_skipped {
+            schema_rows::reload_schema(connection)?;
         }
         Ok(done)
     };
-    begun(connection, "BEGIN IMMEDIATE", put_back)
+    budget::unstoppable(|| begun(connection, "BEGIN IMMEDIATE", put_back))
 }
 
 /// Returns the name that a constraint's index has if its table is named `table`. Other names are returned unchanged.

@@ -1,14 +1,11 @@
 //! The stored text of a definition after a schema change: the original text with minimal edits.
 
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
-use ferrolite_sql_text::literal;
 use limbo_core::SqliteDialect;
 use limbo_core::schema::Schema;
-use turso_parser::ast::{
-    AlterTableBody, Cmd, ColumnConstraint, CreateTableBody, Name, Stmt, TableConstraint,
-};
+use turso_parser::ast::{Cmd, ColumnConstraint, CreateTableBody, Stmt, TableConstraint};
 
-use crate::dialect::{self, RenamedColumn};
+use crate::dialect;
 use crate::parser::schema_text;
 
 /// Returns the text for a new schema row: the original, unless the engine could not parse it again.
@@ -44,73 +41,6 @@ pub(super) fn with_texts_of(written: &str, engine_text: &str) -> Option<String> 
     let word = |_: &Lexeme<'_>, new: &Lexeme<'_>| new.text.to_owned();
     let (before, after) = (normalized(written)?, normalized(engine_text)?);
     schema_text::carried(written, &before, &after, is_other, word)
-}
-
-/// The text of a view after a table of the main schema has been renamed; see [`dialect::rename_table`].
-pub(super) fn of_view(written: &str, old: &str, new: &Name, is_hidden: bool) -> Option<String> {
-    let mut stmt = parsed(written)?;
-    if let Stmt::CreateView { select, .. } = &mut stmt {
-        dialect::rename_table(select, old, new, is_hidden).ok()?;
-    }
-    let change = AlterTableBody::RenameTo(new.clone());
-    Some(altered(written, &stmt.to_string(), "", &change))
-}
-
-/// The text of a temporary trigger after a column has been renamed.
-pub(super) fn of_trigger(
-    written: &str,
-    renamed: &RenamedColumn<'_>,
-    is_on_table: bool,
-) -> Option<String> {
-    let mut stmt = parsed(written)?;
-    renamed.in_trigger(&mut stmt, is_on_table).ok()?;
-    let change = AlterTableBody::RenameColumn {
-        old: Name::exact(renamed.old.to_owned()),
-        new: renamed.new.clone(),
-    };
-    Some(altered(written, &stmt.to_string(), "", &change))
-}
-
-/// Applies to `written` the change that the engine has made in its own text, `engines`. `sql` is the ALTER TABLE
-/// statement.
-pub(super) fn altered(
-    written: &str,
-    engine_text: &str,
-    sql: &str,
-    change: &AlterTableBody,
-) -> String {
-    let text = edited(written, engine_text, sql, change);
-    let text = text.filter(|text| is_equivalent(text, engine_text));
-    text.unwrap_or_else(|| engine_text.to_owned())
-}
-
-fn edited(written: &str, engine_text: &str, sql: &str, change: &AlterTableBody) -> Option<String> {
-    let quoted = |name: &Name| literal::identifier(name.as_str());
-    let renamed = |name: &Name, word: &dyn Fn(&Lexeme<'_>) -> String| {
-        let (before, after) = (normalized(written)?, normalized(engine_text)?);
-        // The engine writes some names in lower case, and does not quote them consistently.
-        let is_other = |old: &Lexeme<'_>, new: &Lexeme<'_>| {
-            let (old, new) = (old.value(), new.value());
-            !old.eq_ignore_ascii_case(&new) || old != new && new == name.as_str()
-        };
-        schema_text::carried(written, &before, &after, is_other, |old, _| word(old))
-    };
-    match change {
-        AlterTableBody::AddColumn(_) => {
-            schema_text::Columns::of(written)?.with(schema_text::added_column(sql)?)
-        }
-        AlterTableBody::DropColumn(name) => {
-            schema_text::Columns::of(written)?.without(name.as_str())
-        }
-        AlterTableBody::RenameTo(new) => renamed(new, &|_| quoted(new)),
-        AlterTableBody::RenameColumn { new, .. } => {
-            renamed(new, &|old| match new.quoted() || old.is_quoted() {
-                true => quoted(new),
-                false => new.as_str().to_owned(),
-            })
-        }
-        AlterTableBody::AlterColumn { .. } => None,
-    }
 }
 
 /// Parses a definition, without the source text that the parser retains.
@@ -182,11 +112,6 @@ fn without_sources(body: &mut CreateTableBody) {
 
 fn normalized(text: &str) -> Option<String> {
     Some(parsed(text)?.to_string())
-}
-
-/// Returns whether two definitions are equivalent.
-fn is_equivalent(one: &str, other: &str) -> bool {
-    is_equivalent_renamed(one, other, |_, _| false)
 }
 
 /// Returns whether two definitions are equivalent apart from renamed identifiers.

@@ -19,6 +19,7 @@ mod features;
 mod inspect;
 mod pipeline;
 mod recompile;
+mod replay;
 mod stages;
 mod statement_info;
 mod stored_ast;
@@ -66,15 +67,14 @@ pub(crate) use crate::foreign_keys::self_referencing::Orphans;
 pub(crate) use crate::functions::guard_functions;
 pub(crate) use pipeline::rules;
 pub(crate) use recompile::step as step_guarded;
+pub(crate) use replay::replaying;
 pub(crate) use stages::edit_input;
 pub(crate) use statement_info::StatementInfo;
-pub(crate) use stored_ast::{
-    RenamedColumn, after_change, before_change, on_open, rename_table, rewritten_table,
-    with_string_literals,
-};
+pub(crate) use stored_ast::{after_change, on_open, rewritten_table, with_string_literals};
+pub(crate) use temporary_reload::edited;
 pub(crate) use temporary_schema::{
-    before_emptying as before_emptying_temporary, reload as reload_temporary,
-    without_keys as without_temporary_keys,
+    before_dropping_column, before_emptying as before_emptying_temporary,
+    reload as reload_temporary, without_keys as without_temporary_keys,
 };
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -195,7 +195,9 @@ impl limbo_core::Dialect for Dialect {
             return parameters;
         }
         let Some(client) = context::client(sql) else {
-            return stages::parse(sql, None);
+            let mut parsed = stages::parse(sql, None)?;
+            replay::rewrite(parsed.0.as_mut())?;
+            return Ok(parsed);
         };
         // Other sessions may have changed the schema. The engine checks for that only after parsing.
         client.connection.maybe_update_schema();

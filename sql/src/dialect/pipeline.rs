@@ -16,7 +16,7 @@ use super::stages::{
 };
 use super::{stored_ast, temporary_schema};
 use crate::budget::compilation;
-use crate::checks::{definitions, drop_column, expansion, statements};
+use crate::checks::{definitions, expansion, statements};
 use crate::compat::{
     case_sensitive_like, declared_types, double_quoted_strings, expand_in_table, expand_views,
     instead_of_ddl, instead_of_triggers, min_max_bare_columns, on_forward_reference,
@@ -75,6 +75,16 @@ pub(super) const TEXT: &[Rule<Text<'static>>] = &[
         applies: |_| true,
         apply: |it| {
             it.alter = references_not_null::in_alter(it.sql);
+            Ok(())
+        },
+    },
+    // After `references_not_null`, whose edit it replaces.
+    Rule {
+        name: "alter_table_syntax",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            it.alter = crate::ddl::alter_table::syntax::stand_in(it.sql).or(it.alter.take());
             Ok(())
         },
     },
@@ -139,19 +149,6 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
             it.on_temporary = it.session.temporary.is_target(it.stmt);
             Ok(())
         },
-    },
-    Rule {
-        name: "drop_column",
-        kind: Check,
-        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
-        apply: |it| drop_column::check(it.stmt, it.session),
-    },
-    // Before `stored_asts`, so that a rejected statement leaves the triggers as they are.
-    Rule {
-        name: "unsupported_alter",
-        kind: Workaround,
-        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
-        apply: |it| statements::altered(it.stmt, &it.session.connection),
     },
     // Before the rules that change the schema for this statement: it removes internal triggers that it does not
     // expect, and they mark their result as already rewritten.
@@ -303,11 +300,22 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: Compatibility,
         applies: |it| it.is_run,
         apply: |it| {
-            let definition = Definition::of(it.stmt, it.parsed, it.session, it.target);
-            if definition.as_ref().is_some_and(Definition::is_in_steps) {
-                *it.stmt = instead_of_ddl::nothing();
-            }
+            let definition = Definition::of(it.stmt, it.parsed, it.target);
             it.info.definition = definition.map(Arc::new);
+            Ok(())
+        },
+    },
+    // Replaces the statement with a placeholder. After `schema_text`, which would reset the definition.
+    Rule {
+        name: "alter_table",
+        kind: Compatibility,
+        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
+        apply: |it| {
+            let visible = it.schemas.visible();
+            let alteration = crate::ddl::alter_table::Alteration::of(it.stmt, it.sent, visible)?;
+            let definition = alteration.filter(|_| it.is_run).map(Definition::Alter);
+            it.info.definition = definition.map(Arc::new);
+            *it.stmt = instead_of_ddl::nothing();
             Ok(())
         },
     },

@@ -9,14 +9,8 @@
 //! All sessions receive the committed schema, so they share one copy. A session that finds a schema which is not known
 //! to be rewritten rewrites it before it writes.
 //!
-//! ALTER TABLE generates the text of some triggers from their in-memory ASTs, so these are first restored to their
-//! written form.
-//!
 //! A session with a [`Trace`] rewrites the triggers for itself. The trace does not apply to tables and indexes, whose
 //! expressions must agree with the stored rows and index entries.
-
-mod rename_column;
-mod rename_table;
 
 use std::sync::Arc;
 
@@ -32,9 +26,6 @@ use crate::compat::double_quoted_strings::DoubleQuotedStrings;
 use crate::context::SessionContext;
 use crate::foreign_keys::parent_affinity;
 use crate::rule::Trace;
-
-pub(crate) use rename_column::RenamedColumn;
-pub(crate) use rename_table::rename_table;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -57,6 +48,7 @@ pub(crate) fn fits(sql: &str, name: &QualifiedName, body: &CreateTableBody) -> b
 
 /// Builds the table that a CREATE TABLE defines, with rewritten expressions.
 pub(crate) fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTable> {
+    crate::schema::constant_defaults::fold(&mut stmt);
     stages::for_schema(&mut stmt, &Scope::of(&EMPTY_SCHEMA), None)?;
     match &stmt {
         Stmt::CreateTable { tbl_name, body, .. } => {
@@ -109,12 +101,6 @@ pub(crate) fn on_open(connection: &Arc<Connection>) -> Result<bool> {
     Ok(is_changed)
 }
 
-/// Restores the written form of the triggers before a schema change.
-pub(crate) fn before_change(client: &SessionContext) -> Result {
-    parent_affinity::take_out(&client.connection)?;
-    exchange(&client.connection, written_triggers, |_| Vec::new()).map(drop)
-}
-
 /// Rewrites the schema after a change, before it commits.
 pub(crate) fn after_change(client: &SessionContext) -> Result {
     let schema = client.connection.current_schema();
@@ -133,7 +119,6 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
 pub(crate) fn before(client: &SessionContext, stmt: &Stmt) -> Result {
     match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client),
-        Stmt::AlterTable(_) => before_change(client),
         _ => Ok(()),
     }
 }
@@ -169,25 +154,12 @@ fn exchange(
 
 /// Returns the triggers that need rewriting, with the names under which the engine keeps them.
 fn rewritten_triggers(schema: &Schema, trace: Option<&Trace>) -> Vec<(String, Trigger)> {
-    other_triggers(schema, |trigger| {
-        trigger_bodies::rewritten(trigger, schema, trace)
-    })
-}
-
-fn written_triggers(schema: &Schema) -> Vec<(String, Trigger)> {
-    other_triggers(schema, trigger_bodies::as_written)
-}
-
-fn other_triggers(
-    schema: &Schema,
-    wanted: impl Fn(&Trigger) -> Option<Trigger>,
-) -> Vec<(String, Trigger)> {
     // Internal triggers are written for the engine as it is.
     let declared = schema
         .triggers(MAIN)
         .filter(|it| !parent_affinity::is_internal(it));
     let triggers = declared.filter_map(|kept| {
-        let wanted = wanted(kept)?;
+        let wanted = trigger_bodies::rewritten(kept, schema, trace)?;
         (!trigger_bodies::is_same(kept, &wanted)).then(|| (kept.name.clone(), wanted))
     });
     triggers.collect()

@@ -145,7 +145,8 @@ fn append(program: &mut PreparedProgram, instructions: impl Iterator<Item = Insn
     Ok(())
 }
 
-fn edited(
+/// Returns a statement that has just been prepared, with an edited program.
+pub(crate) fn edited(
     statement: Statement,
     edit: impl FnOnce(&mut PreparedProgram) -> Result,
 ) -> Result<Statement> {

@@ -15,17 +15,16 @@ use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table, Trigger};
 use limbo_core::{
     Connection, LimboError, MAIN_DB_ID, NamespaceId, PrepareContext, SymbolTable, Value,
 };
-use turso_parser::ast::{AlterTable, AlterTableBody, Name, QualifiedName, Stmt, TriggerTime};
+use turso_parser::ast::{Name, QualifiedName, Stmt, TriggerTime};
 
 use super::stages::{self, Validity};
 use super::temporary_reload::Reload;
-use super::{SessionContext, stored_ast, temporary_triggers};
+use super::{SessionContext, temporary_triggers};
 use crate::ast::visit::Result;
 use crate::compat::{instead_of_ddl, instead_of_triggers, view_columns};
 use crate::context::corrections::{Corrections, KeyId, TriggerForm};
 use crate::context::settings;
 use crate::context::temporary::{COPY, Cache, ROOT, Schemas, Temporary, creates, defines};
-use crate::ddl;
 use crate::foreign_keys::{mismatch, parent_affinity};
 use crate::parser::unresolved_view;
 use crate::rule::Trace;
@@ -68,7 +67,6 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
         Stmt::Begin { .. } | Stmt::Savepoint { .. } if connection.get_auto_commit() => {
             for_writes(None)?
         }
-        Stmt::AlterTable(alter) => for_alter(client, own, alter, on_temporary),
         Stmt::DropTable { tbl_name, .. } if on_temporary => Corrections {
             hidden_keys: mismatched_keys(own, tbl_name.name.as_str()),
             ..Corrections::default()
@@ -101,6 +99,20 @@ pub(crate) fn before_emptying(client: &SessionContext, table: &str) -> Result {
     load(client, &schemas, corrections, None)
 }
 
+/// Hides all temporary triggers and foreign keys from the engine, until the next [`reload`].
+pub(crate) fn before_dropping_column(client: &SessionContext) -> Result {
+    let schemas = client.temporary.over(client.connection.current_schema())?;
+    let Some(own) = schemas.temporary() else {
+        return Ok(());
+    };
+    let corrections = Corrections {
+        hidden_triggers: own.triggers(ROOT).map(|it| it.name.clone()).collect(),
+        hidden_keys: keys(own, |_, _| true),
+        ..Corrections::default()
+    };
+    load(client, &schemas, corrections, None)
+}
+
 /// Runs `act` while the client's statements are compiled without the selected foreign keys of temporary tables.
 pub(crate) fn without_keys<T>(
     client: &SessionContext,
@@ -123,7 +135,7 @@ pub(crate) fn without_keys<T>(
 }
 
 /// Makes the engine reload the temporary schema table after its rows were edited. `views` are the views that have
-/// changed.
+/// changed, and the former name of a renamed table.
 pub(crate) fn reload(client: &SessionContext, views: &[String]) -> Result {
     client.temporary.read(&client.connection)?;
     let schemas = client.temporary.over(client.connection.current_schema())?;
@@ -191,45 +203,6 @@ fn for_writes(
     Ok(corrections)
 }
 
-fn for_alter(
-    client: &SessionContext,
-    own: &Schema,
-    alter: &AlterTable,
-    on_temporary: bool,
-) -> Corrections {
-    let table = alter.name.name.as_str();
-    let are_all_hidden = match alter.body {
-        // The session renames the column in them.
-        AlterTableBody::RenameColumn { .. } => true,
-        AlterTableBody::RenameTo(_) => client.is_on(settings::LEGACY_ALTER_TABLE),
-        _ => false,
-    };
-    // The engine edits the triggers on a permanent table only if it knows them.
-    let is_hidden = |trigger: &&Arc<Trigger>| {
-        are_all_hidden || on_temporary && ddl::is_set_aside(client, &alter.body, trigger, own)
-    };
-    let hidden = own.triggers(ROOT).filter(is_hidden);
-    Corrections {
-        hidden_triggers: hidden.map(|trigger| trigger.name.clone()).collect(),
-        trees: match &alter.body {
-            _ if own.triggers(ROOT).next().is_none() => TriggerForm::Rewritten,
-            AlterTableBody::DropColumn(_) => TriggerForm::WithStrings,
-            _ => TriggerForm::Written,
-        },
-        // The engine refuses to drop a child key column. If the table still declares the key afterwards, the new text
-        // is rejected.
-        hidden_keys: match &alter.body {
-            AlterTableBody::DropColumn(column) if on_temporary => keys(own, |child, key| {
-                let mut columns = key.child_columns.iter();
-                child.name.eq_ignore_ascii_case(table)
-                    && columns.any(|name| name.eq_ignore_ascii_case(column.as_str()))
-            }),
-            _ => Vec::new(),
-        },
-        ..Corrections::default()
-    }
-}
-
 /// Applies these corrections to the engine's schema. With `edited_views` it is reloaded in any case.
 fn load(
     client: &SessionContext,
@@ -293,6 +266,7 @@ impl Corrections {
             return Ok(reload);
         };
         let mut schema = self.with_keys(own)?;
+        views.iter().for_each(|name| reload.forget_table(name));
         // A trigger is on a permanent table unless a temporary one of that name existed before it.
         let mut older = Vec::new();
         for row in rows {
@@ -392,18 +366,9 @@ impl Corrections {
         trace: Option<&Trace>,
     ) -> Result<Trigger> {
         let mut stmt = crate::parser::definition(sql).ok_or_else(|| lost(name))?;
-        let expanded = self.expanded.iter().find(|(other, _)| other == name);
-        match self.trees {
-            TriggerForm::Rewritten | TriggerForm::ExactlyNamed => match expanded {
-                Some((_, expanded)) => stmt.clone_from(expanded),
-                None => {
-                    stages::for_temporary_trigger(&mut stmt, schemas, Validity::AnySchema, trace)?
-                }
-            },
-            TriggerForm::Written => {}
-            TriggerForm::WithStrings => {
-                stored_ast::with_string_literals(&mut stmt, schemas.visible())?
-            }
+        match self.expanded.iter().find(|(other, _)| other == name) {
+            Some((_, expanded)) => stmt.clone_from(expanded),
+            None => stages::for_temporary_trigger(&mut stmt, schemas, Validity::AnySchema, trace)?,
         }
         let mut trigger = parent_affinity::trigger_of(name, stmt, String::new())?;
         if self.trees == TriggerForm::ExactlyNamed {

@@ -63,12 +63,6 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
             .is_none_or(|near| near.starts_with(token))
             .then(|| format!("unrecognized token: \"{token}\""));
     }
-    if let Some(how) = message.strip_prefix("table sqlite_master may not be ") {
-        let change = Scanner::new(sql).next().filter(|_| how == "modified")?;
-        return change
-            .is("alter")
-            .then(|| "table sqlite_master may not be altered".to_owned());
-    }
     if let Some((child, parent)) = message
         .strip_prefix("foreign key mismatch - ")
         .and_then(|tables| tables.split_once(" referencing "))
@@ -117,15 +111,6 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
             });
             let exists = exists && crate::functions::function_exists(name);
             exists.then(|| format!("wrong number of arguments to function {name}()"))
-        }
-        "duplicate column name" => {
-            let mut words = Scanner::new(sql).skip_while(|token| !token.is("table"));
-            let (_, table, change) = (words.next()?, words.next()?, words.next()?);
-            let name = name.trim_matches('"');
-            change.is("rename").then(|| {
-                let table = table.value();
-                format!("error in table {table} after rename: {what}: {name}")
-            })
         }
         _ => None,
     }

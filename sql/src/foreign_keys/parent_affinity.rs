@@ -98,11 +98,6 @@ pub(crate) fn install(connection: &Arc<Connection>) -> Result<bool> {
     exchange(connection, wanted)
 }
 
-/// Removes the internal triggers, before ALTER TABLE examines all triggers.
-pub(crate) fn take_out(connection: &Arc<Connection>) -> Result {
-    exchange(connection, Vec::new()).map(drop)
-}
-
 /// Adds the triggers that a statement needs because REPLACE may delete rows. The session keeps them as long as it keeps
 /// its schema.
 pub(crate) fn before_replace(client: &SessionContext, stmt: &Stmt) -> Result {

@@ -29,7 +29,7 @@ use limbo_core::{
 
 use super::arguments::{Arguments, Result, bytes, check_size, checked, sum, text_size};
 use super::table::{self, Admit, Guard, Run};
-use super::{json, strings};
+use super::{declared_text, json, strings};
 use crate::budget::admit_value;
 use crate::engine::programs::{self, goto};
 
@@ -103,12 +103,18 @@ enum Change {
         before: Option<(Admit, Span)>,
         after: Option<(Admit, Span)>,
     },
+    /// The same instruction, and then a call that replaces the value in a register.
+    Convert { run: Run, register: usize },
 }
 
 fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
     let surround = |before, after| Some(Change::Surround { before, after });
     let result = |register: usize| Some((check_result as Admit, (register, 1)));
     match *instruction {
+        Insn::Column { .. } | Insn::ColumnRange { .. } => Some(Change::Convert {
+            run: declared_text::run,
+            register: declared_text::register(instruction, program)?,
+        }),
         Insn::Concat { lhs, rhs, dest } => Some(Change::Swap {
             // The operands are the two ends of the span.
             run: if lhs <= rhs {
@@ -266,17 +272,24 @@ struct Patcher {
 impl Patcher {
     fn patch(&self, program: &mut PreparedProgram) -> Result {
         let scratch = programs::allocate(program, 1);
+        let writes_schema = declared_text::writes_schema(program);
         let mut instructions = std::mem::take(&mut program.insns);
         let (length, mut appended) = (instructions.len(), Vec::new());
         for (address, (instruction, origin)) in instructions.iter_mut().enumerate() {
             match change(instruction, program) {
                 None => {}
+                Some(Change::Convert { .. }) if writes_schema => {}
                 Some(Change::Swap {
                     run,
                     arguments,
                     result,
                 }) => {
                     *instruction = self.call(Native::Run(run), arguments, result)?;
+                }
+                Some(Change::Convert { run, register }) => {
+                    let moved = std::mem::replace(instruction, goto(length + appended.len())?);
+                    let call = self.call(Native::Run(run), (register, 1), register)?;
+                    appended.extend([moved, call, goto(address + 1)?].map(|new| (new, *origin)));
                 }
                 Some(Change::Surround { before, after }) => {
                     let check = |check: Option<(Admit, Span)>| {

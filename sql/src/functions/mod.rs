@@ -14,6 +14,7 @@ mod arguments;
 mod bytecode;
 mod compile_options;
 mod concat;
+pub(crate) mod declared_text;
 mod extensions;
 pub(crate) mod foreign_keys;
 mod json;

@@ -83,16 +83,15 @@ mod tests {
     fn not_deferrable_is_inserted() {
         check(
             &["CREATE TABLE p(id INTEGER PRIMARY KEY)"],
-            &[
-                (
-                    "CREATE TABLE t(a REFERENCES p NOT NULL, b INT REFERENCES \"p\"(id) ON DELETE SET NULL NOT NULL, c REFERENCES p NOT DEFERRABLE)",
-                    "CREATE TABLE t (a REFERENCES p NOT DEFERRABLE NOT NULL, b INT REFERENCES \"p\" (id) ON DELETE SET NULL NOT DEFERRABLE NOT NULL, c REFERENCES p NOT DEFERRABLE)",
-                ),
-                (
-                    "ALTER TABLE p ADD COLUMN a REFERENCES p NOT NULL DEFAULT 1",
-                    "ALTER TABLE p ADD COLUMN a REFERENCES p NOT DEFERRABLE NOT NULL DEFAULT 1",
-                ),
-            ],
+            &[(
+                "CREATE TABLE t(a REFERENCES p NOT NULL, b INT REFERENCES \"p\"(id) ON DELETE SET NULL NOT NULL, c REFERENCES p NOT DEFERRABLE)",
+                "CREATE TABLE t (a REFERENCES p NOT DEFERRABLE NOT NULL, b INT REFERENCES \"p\" (id) ON DELETE SET NULL NOT DEFERRABLE NOT NULL, c REFERENCES p NOT DEFERRABLE)",
+            )],
+        );
+        let edited = super::in_alter("ALTER TABLE p ADD COLUMN a REFERENCES p NOT NULL DEFAULT 1");
+        assert_eq!(
+            edited.map(|it| it.text).as_deref(),
+            Some("ALTER TABLE p ADD COLUMN a REFERENCES p NOT DEFERRABLE NOT NULL DEFAULT 1")
         );
     }
 }

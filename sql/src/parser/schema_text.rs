@@ -12,7 +12,6 @@
 use std::collections::BTreeMap;
 
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
-use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Column};
 use turso_parser::ast::Name;
 
@@ -35,19 +34,6 @@ pub(crate) fn name(sql: &str) -> Option<String> {
     let is_condition = name.is("if") && tokens.next_if(|token| token.is("not")).is_some();
     let name = if is_condition { tokens.nth(1)? } else { name };
     Some(name.value().into_owned())
-}
-
-/// Returns a stored definition with another name for the table that it creates or belongs to.
-pub(crate) fn with_table(sql: &str, table: &str) -> Option<String> {
-    let mut tokens = Scanner::new(sql).skip(1);
-    let kind = tokens.find(|token| !token.is("unique"))?;
-    let mut name = tokens.next()?;
-    if !kind.is("table") {
-        tokens.find(|token| token.is("on"))?;
-        name = tokens.next()?;
-    }
-    let (before, behind) = (sql.get(..name.start)?, sql.get(name.end()..)?);
-    Some(format!("{before}{}{behind}", literal::identifier(table)))
 }
 
 /// Returns the text that SQLite stores for a CREATE statement. Returns `None` for other statements and for CREATE TABLE

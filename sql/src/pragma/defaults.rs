@@ -9,12 +9,12 @@ use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
 use ferrolite_sql_text::literal;
 use limbo_core::{Connection, LimboError, Value};
 
-/// Returns the names of a table's columns that have a default, each with the default's text.
-pub(super) fn written(
+/// Returns the stored text of a table. It is empty if there is no such table.
+pub(super) fn table_text(
     connection: &Arc<Connection>,
     table: &str,
     schema: Option<&str>,
-) -> Result<Vec<(String, String)>, LimboError> {
+) -> Result<String, LimboError> {
     let is_temporary = crate::context::current().is_some_and(|client| client.temporary.has(table));
     let schema = schema.or(is_temporary.then_some("temp"));
     let schema = schema.map(|schema| format!("{}.", literal::identifier(schema)));
@@ -25,13 +25,13 @@ pub(super) fn written(
     );
     let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
     Ok(match rows.first().and_then(|row| row.first()) {
-        Some(Value::Text(sql)) => read(sql.as_str()),
-        _ => Vec::new(),
+        Some(Value::Text(sql)) => sql.as_str().to_owned(),
+        _ => String::new(),
     })
 }
 
-/// Extracts the defaults from a CREATE TABLE statement.
-fn read(sql: &str) -> Vec<(String, String)> {
+/// Returns the names of a table's columns that have a default, each with the default's text.
+pub(super) fn read(sql: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
     let mut tokens = Scanner::new(sql);
     // Skip to the list of columns.

@@ -42,6 +42,9 @@ struct Function {
     needs_argument: bool,
 }
 
+/// The value of `hidden` in `table_xinfo` for a STORED column.
+const HIDDEN_STORED: i64 = 3;
+
 const TABLE_LIST: &str = "table_list";
 
 const FUNCTIONS: &[Function] = &[
@@ -384,7 +387,15 @@ impl Listed {
                     about,
                     connection,
                 )?;
-                let written = defaults::written(connection, about, requested.schema.as_deref())?;
+                let text = defaults::table_text(connection, about, requested.schema.as_deref())?;
+                let written = defaults::read(&text);
+                for nth in crate::schema::stored_columns::positions(&text) {
+                    if let Some([_, _, _, _, _, _, hidden]) =
+                        rows.get_mut(nth).map(Vec::as_mut_slice)
+                    {
+                        *hidden = Value::from_i64(HIDDEN_STORED);
+                    }
+                }
                 for row in &mut rows {
                     show_column(row, &written);
                 }

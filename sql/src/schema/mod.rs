@@ -1,6 +1,7 @@
 //! Schema support: table features that are emulated, and access to the rows of the schema tables.
 
 pub(crate) mod autoincrement;
+pub(crate) mod constant_defaults;
 pub(crate) mod create_table_text;
 pub(crate) mod duplicate_keys;
 pub(crate) mod schema_rows;

@@ -206,6 +206,31 @@ pub(crate) fn remove(
     nested(connection, &delete, &[text_value(kind), text_value(name)])
 }
 
+/// Starts writing in the open transaction, which a [nested] statement cannot do.
+pub(crate) fn begin_write(connection: &Arc<Connection>) -> Result {
+    let nested = Nested::part(connection);
+    let mut delete = connection.prepare("DELETE FROM main.sqlite_schema WHERE rowid = 0")?;
+    drop(nested);
+    delete.run_ignore_rows()
+}
+
+/// The same for the temporary schema. A rollback restores the engine's temporary schema only if the engine itself has changed it.
+pub(crate) fn begin_temporary_change(connection: &Arc<Connection>) -> Result {
+    connection.execute("CREATE TEMP VIEW ferrolite_changed AS SELECT 1")?;
+    connection.execute("DROP VIEW temp.ferrolite_changed")
+}
+
+/// Adds the row of a trigger to the main schema.
+pub(crate) fn insert_trigger(connection: &Arc<Connection>, row: &Row) -> Result {
+    let insert = "INSERT INTO main.sqlite_schema VALUES ('trigger', ?1, ?2, 0, ?3)";
+    let sql = row.sql.as_deref().unwrap_or_default();
+    nested(
+        connection,
+        insert,
+        &[&row.name, &row.table, sql].map(text_value),
+    )
+}
+
 /// Makes the engine reload the schema. The open transaction must already have written.
 pub(crate) fn reload_schema(connection: &Arc<Connection>) -> Result {
     let version = connection.read_schema_version()?;

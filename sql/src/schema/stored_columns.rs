@@ -2,14 +2,15 @@
 //!
 //! ```sql
 //! CREATE TABLE t(a, b AS (a * 2) STORED)
-//! CREATE TABLE t(a, b AS (a * 2) VIRTUAL)
+//! CREATE TABLE t(a, b AS (a * 2) /* STORED */ VIRTUAL)
 //! ```
 //!
 //! The value is the same either way, because SQLite lets such a column depend only on its row. The stored text has
-//! VIRTUAL, because rows hold no value for the column. An index on the column does hold values. As in SQLite, ALTER
-//! TABLE cannot add a STORED column.
+//! VIRTUAL, because rows hold no value for the column. An index on the column does hold values. The comment marks
+//! the column, so that clients [read the text as it was declared](crate::functions::declared_text).
 
 use super::create_table_text::{Edits, TableText};
+use crate::functions::declared_text;
 
 pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) {
     for column in &table.columns {
@@ -21,8 +22,18 @@ pub(crate) fn edit(table: &TableText<'_>, edits: &mut Edits) {
                 && close.is(")")
                 && kind.is("stored")
             {
-                edits.replace(kind.start..kind.end(), "VIRTUAL");
+                edits.replace(kind.start..kind.end(), declared_text::mark(kind.text));
             }
         }
     }
+}
+
+/// Returns the positions of the columns that were declared STORED. `sql` is the table's stored text.
+pub(crate) fn positions(sql: &str) -> Vec<usize> {
+    let columns = TableText::of(sql).map_or_else(Vec::new, |table| table.columns);
+    let position = |offset| columns.iter().position(|it| it.range().contains(&offset));
+    let marks = declared_text::marks(sql);
+    marks
+        .filter_map(|(range, _)| position(range.start))
+        .collect()
 }

@@ -430,7 +430,8 @@ impl Session {
             }
             return Ok(step);
         };
-        definition.run(&self.client, || {
+        let explain = |error| self.explain_write(error);
+        definition.run(&self.client, explain, || {
             let done = self.advance(statement);
             if done.is_err() {
                 statement.inner.reset_best_effort();

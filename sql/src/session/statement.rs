@@ -127,7 +127,7 @@ impl Statement {
         match self.kind {
             Kind::BeginWrite => true,
             _ if self.findings.triggers.is_some() => true,
-            _ if definition.is_some_and(|definition| definition.is_in_steps()) => true,
+            _ if definition.is_some_and(|definition| definition.replaces_statement()) => true,
             // The engine does not consider a query read-only if it fills an ephemeral table.
             Kind::Query => program.prepared().write_databases.get(MAIN_DB_ID),
             _ => !program.is_readonly(),

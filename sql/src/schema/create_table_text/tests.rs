@@ -62,11 +62,11 @@ fn a_stored_column_is_kept_as_a_virtual_one() {
     check(&[
         (
             "CREATE TABLE t(a, b INT GENERATED ALWAYS AS (a || ') STORED') STORED UNIQUE, stored AS (f(a)) stored)",
-            "CREATE TABLE t(a, b INT GENERATED ALWAYS AS (a || ') STORED') VIRTUAL UNIQUE, stored AS (f(a)) VIRTUAL)",
+            "CREATE TABLE t(a, b INT GENERATED ALWAYS AS (a || ') STORED') /* STORED */ VIRTUAL UNIQUE, stored AS (f(a)) /* stored */ VIRTUAL)",
         ),
         (
             "CREATE TABLE t(a PRIMARY KEY, b AS (a) STORED) WITHOUT ROWID",
-            r#"CREATE TABLE t(a CONSTRAINT "without rowid" PRIMARY KEY NOT NULL, b AS (a) VIRTUAL)"#,
+            r#"CREATE TABLE t(a CONSTRAINT "without rowid" PRIMARY KEY NOT NULL, b AS (a) /* STORED */ VIRTUAL)"#,
         ),
     ]);
 }

@@ -1,5 +1,6 @@
 //! Schema changes and the contents of `sqlite_schema`.
 
+mod alter_table;
 mod definitions;
 mod emulated_tables;
 mod large_schema;

@@ -213,8 +213,9 @@ fn names_with_quotes_beside_triggers() {
         CREATE TRIGGER "[g" AFTER INSERT ON t BEGIN INSERT INTO log VALUES (new.a); END
         ALTER TABLE t RENAME TO """u"
         ALTER TABLE """u" RENAME b TO "'b"
-        ALTER TABLE """u" RENAME a TO "'a" => !begins with a quote character
+        ALTER TABLE """u" RENAME a TO "'a"
         ALTER TABLE """u" RENAME TO t
+        ALTER TABLE t RENAME "'a" TO "[a"
         INSERT INTO t VALUES (1, 2)
         SELECT * FROM log => 1"#,
     );

@@ -1,0 +1,100 @@
+//! Constant defaults: the value of a column in the records that predate ADD COLUMN.
+//!
+//! ```sql
+//! CREATE TABLE t(a, b DEFAULT -'5', c DEFAULT (CAST('7' AS INT)))
+//! CREATE TABLE t(a, b DEFAULT -5, c DEFAULT 7)
+//! ```
+//!
+//! SQLite evaluates literals, signs and casts for such a record. The engine ignores the sign of a string or blob, reads
+//! the smallest integer as a REAL, and takes a cast for NULL. It therefore receives the value as a literal. The stored
+//! text is unchanged.
+
+use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::literal;
+use limbo_core::{Numeric, Value};
+use turso_parser::ast::{
+    ColumnConstraint, CreateTableBody, Expr, Literal, Stmt, UnaryOperator, blob_literal_bytes,
+};
+
+/// Returns the value of a default, or `None` if SQLite does not consider it constant.
+pub(crate) fn value(default: &Expr) -> Option<Value> {
+    match default {
+        Expr::Literal(Literal::Numeric(digits)) => number(digits),
+        Expr::Literal(Literal::String(text)) => Some(Value::build_text(
+            Scanner::new(text).next()?.value().into_owned(),
+        )),
+        Expr::Literal(Literal::Blob(blob)) => {
+            Value::from_slice(&blob_literal_bytes(blob).collect::<Vec<u8>>()).ok()
+        }
+        Expr::Literal(Literal::Null) => Some(Value::Null),
+        Expr::Literal(Literal::True) => Some(Value::from_i64(1)),
+        Expr::Literal(Literal::False) => Some(Value::from_i64(0)),
+        Expr::Id(name) => Some(Value::build_text(name.as_str().to_owned())),
+        Expr::Parenthesized(list) if list.len() == 1 => value(list.first()?),
+        Expr::Unary(UnaryOperator::Positive, operand) => value(operand),
+        Expr::Unary(UnaryOperator::Negative, operand) => match &**operand {
+            Expr::Literal(Literal::Numeric(digits)) if !digits.contains(['x', 'X']) => {
+                number(&format!("-{digits}"))
+            }
+            operand => Some(Value::from_i64(0).exec_subtract(&value(operand)?)),
+        },
+        Expr::Cast { expr, type_name } => {
+            let declared = type_name.as_ref().map_or("NUMERIC", |it| it.name.as_str());
+            value(expr)?.exec_cast(declared).ok()
+        }
+        _ => None,
+    }
+}
+
+fn number(digits: &str) -> Option<Value> {
+    let digits = digits.replace('_', "").to_ascii_lowercase();
+    if let Some(hex) = digits.strip_prefix("0x") {
+        return Some(Value::from_i64(
+            u64::from_str_radix(hex, 16).ok()?.cast_signed(),
+        ));
+    }
+    let integer = digits.parse().map(Value::from_i64).ok();
+    integer.or_else(|| digits.parse().map(Value::from_f64).ok())
+}
+
+/// Whether the engine evaluates a constant default as SQLite does.
+fn is_plain(default: &Expr) -> bool {
+    match default {
+        Expr::Parenthesized(list) => list.iter().all(|it| is_plain(it)),
+        Expr::Unary(_, operand) => {
+            matches!(**operand, Expr::Literal(Literal::Numeric(_)))
+                && value(default).and_then(|it| it.as_int()) != Some(i64::MIN)
+        }
+        other => !matches!(other, Expr::Cast { .. }),
+    }
+}
+
+/// Replaces the other constant defaults of a table with their values.
+pub(crate) fn fold(stmt: &mut Stmt) {
+    let Stmt::CreateTable {
+        body: CreateTableBody::ColumnsAndConstraints { columns, .. },
+        ..
+    } = stmt
+    else {
+        return;
+    };
+    for own in columns
+        .iter_mut()
+        .flat_map(|column| &mut column.constraints)
+    {
+        if let ColumnConstraint::Default(default) = &mut own.constraint
+            && !is_plain(default)
+            && let Some(value) = value(default)
+        {
+            **default = Expr::Literal(match value {
+                Value::Null => Literal::Null,
+                Value::Numeric(Numeric::Integer(integer)) => Literal::Numeric(integer.to_string()),
+                Value::Numeric(Numeric::Float(real)) => {
+                    Literal::Numeric(format!("{:e}", f64::from(real)).replace("inf", "9e999"))
+                }
+                Value::Text(text) => Literal::String(literal::text(text.as_str())),
+                Value::Blob(blob) => Literal::Blob(literal::blob(&blob)),
+            });
+        }
+    }
+}
