@@ -118,3 +118,6 @@ CREATE TABLE t(a INT, b INT GENERATED ALWAYS AS (a * 2) STORED NOT NULL, c AS (a
 SELECT name, hidden FROM pragma_table_xinfo('t'); SELECT * FROM sqlite_schema WHERE 0; SELECT name, sql FROM sqlite_schema WHERE sql LIKE '%(a * 2) STORED NOT%';
 ALTER TABLE t ADD f AS (a - 1) STORED; ALTER TABLE t RENAME a TO z; ALTER TABLE t DROP spare; ALTER TABLE t RENAME TO u; INSERT INTO u VALUES (1); ALTER TABLE u ADD g AS (z) STORED;
 CREATE TABLE other(a); DROP TABLE other; VACUUM; SELECT * FROM u; SELECT name, hidden FROM pragma_table_xinfo('u'); SELECT sql FROM sqlite_schema;
+-- @ a CHECK of a STRICT table compares values of different types
+CREATE TABLE t(a INT CHECK (a <> '' AND a <> 1), b TEXT, CHECK (b IN (1, 2))) STRICT; INSERT INTO t VALUES (1, '1'); INSERT INTO t VALUES (2, '3'); INSERT INTO t VALUES (2, '2');
+ALTER TABLE t ADD c TEXT DEFAULT '5' CHECK (c BETWEEN 1 AND 6); VACUUM; UPDATE t SET c = '7'; SELECT * FROM t; SELECT sql FROM sqlite_schema;

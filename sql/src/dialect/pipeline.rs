@@ -326,6 +326,15 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         applies: |it| matches!(it.stmt, Stmt::CreateTable { .. }),
         apply: |it| autoincrement::take(it.stmt).map(drop),
     },
+    Rule {
+        name: "strict_check_types",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::CreateTable { .. }),
+        apply: |it| {
+            crate::workarounds::strict_check_types::rewrite(it.stmt);
+            Ok(())
+        },
+    },
     // After `definitions`, which checks the body as it was written.
     Rule {
         name: "temporary_trigger_body",

@@ -11,6 +11,7 @@ use super::stages;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::Result;
 use crate::context;
+use crate::workarounds::strict_check_types;
 
 thread_local! {
     static IS_REPLAYING: Cell<bool> = const { Cell::new(false) };
@@ -37,7 +38,10 @@ pub(super) fn rewrite(cmd: Option<&mut Cmd>) -> Result {
         return Ok(());
     };
     match (&*stmt, context::current()) {
-        (Stmt::CreateTable { .. }, _) => stages::for_schema(stmt, &Scope::of(&EMPTY_SCHEMA), None),
+        (Stmt::CreateTable { .. }, _) => {
+            strict_check_types::rewrite(stmt);
+            stages::for_schema(stmt, &Scope::of(&EMPTY_SCHEMA), None)
+        }
         (Stmt::CreateIndex { .. }, Some(client)) => {
             stages::for_schema(stmt, &Scope::of(&client.connection.current_schema()), None)
         }

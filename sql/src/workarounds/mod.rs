@@ -11,5 +11,6 @@ pub(crate) mod in_subquery_nulls;
 pub(crate) mod queries;
 pub(crate) mod replace_index_entry;
 pub(crate) mod rowid_auto_index;
+pub(crate) mod strict_check_types;
 pub(crate) mod triggers;
 pub(crate) mod upsert_replace_constraint;
