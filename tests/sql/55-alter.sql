@@ -121,3 +121,5 @@ CREATE TABLE other(a); DROP TABLE other; VACUUM; SELECT * FROM u; SELECT name, h
 -- @ a CHECK of a STRICT table compares values of different types
 CREATE TABLE t(a INT CHECK (a <> '' AND a <> 1), b TEXT, CHECK (b IN (1, 2))) STRICT; INSERT INTO t VALUES (1, '1'); INSERT INTO t VALUES (2, '3'); INSERT INTO t VALUES (2, '2');
 ALTER TABLE t ADD c TEXT DEFAULT '5' CHECK (c BETWEEN 1 AND 6); VACUUM; UPDATE t SET c = '7'; SELECT * FROM t; SELECT sql FROM sqlite_schema;
+-- @ a comment after a new column
+CREATE TABLE t(a); ALTER TABLE t ADD b /* type */ TEXT /* one; two */ /* three */; ALTER TABLE t ADD c; ALTER TABLE t DROP a; SELECT sql FROM sqlite_schema;

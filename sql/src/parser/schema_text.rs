@@ -227,7 +227,14 @@ pub(crate) fn added_column(sql: &str) -> Option<&str> {
     tokens.next_if(|token| token.is("column"));
     let first = tokens.next()?;
     let last = tokens.take_while(|token| !token.is(";")).last();
-    sql.get(first.start..last.unwrap_or(first).end())
+    let mut end = last.unwrap_or(first).end();
+    // Applications keep the description of a column in a comment after it.
+    while let Some(comment) = sql.get(end..)?.trim_ascii_start().strip_prefix("/*")
+        && let Some((_, rest)) = comment.split_once("*/")
+    {
+        end = sql.len() - rest.len();
+    }
+    sql.get(first.start..end)
 }
 
 /// Applies the edit that turns `before` into `after` to `written`, which is another spelling of `before`. The edit

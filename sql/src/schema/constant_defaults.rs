@@ -58,7 +58,7 @@ fn number(digits: &str) -> Option<Value> {
 }
 
 /// Whether the engine evaluates a constant default as SQLite does.
-fn is_plain(default: &Expr) -> bool {
+pub(crate) fn is_plain(default: &Expr) -> bool {
     match default {
         Expr::Parenthesized(list) => list.iter().all(|it| is_plain(it)),
         Expr::Unary(_, operand) => {

@@ -34,7 +34,14 @@ pub(super) fn add(editor: &Editor<'_>, column: &ColumnDefinition, text: &str) ->
     if let Some(reason) = needs_empty_table(editor, column, added) {
         return refuse(reason);
     }
-    editor.store_table(&text)?;
+    // Nodes of earlier releases would read a wrong value from a record that lacks the column.
+    let is_misread = column.constraints.iter().any(|own| {
+        matches!(&own.constraint, ColumnConstraint::Default(value) if !constant_defaults::is_plain(value))
+    });
+    match is_misread {
+        true => table_rows::rewrite(editor, &text)?,
+        false => editor.store_table(&text)?,
+    }
     for constraint in Constraint::added(editor, &text) {
         let (is_uniform, message) = match constraint {
             Constraint::NotNull { .. } => (!added.is_generated(), "NOT NULL constraint failed"),

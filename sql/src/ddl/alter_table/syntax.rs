@@ -57,10 +57,11 @@ fn parse(sql: &str) -> Option<(usize, Change)> {
             Some([name, check @ ..]) => (Some(identifier(name)?), check),
             _ => (None, rest),
         };
-        let text = from(rest.first()?)?;
         let condition = after(check, &["check", "("])?;
-        let tail = after(condition.get(list_element(condition)?..)?, &[")"])?;
-        is_conflict_clause(tail).then_some(Change::AddCheck { name, text })?
+        let (close, tail) = condition.get(list_element(condition)?..)?.split_first()?;
+        // SQLite ignores the conflict clause of a CHECK, and the engine cannot parse it.
+        let text = sql.get(rest.first()?.start..close.end())?.to_owned();
+        (close.is(")") && is_conflict_clause(tail)).then_some(Change::AddCheck { name, text })?
     } else if verb.is("alter") {
         let with_keyword = after(rest, &["column"]);
         let (column, action) = with_keyword.unwrap_or(rest).split_first()?;

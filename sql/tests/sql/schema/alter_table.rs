@@ -56,7 +56,7 @@ fn checks_are_added_and_constraints_are_dropped() {
         "CREATE TABLE t(a CONSTRAINT u UNIQUE CONSTRAINT d DEFAULT 1, b CONSTRAINT f REFERENCES t(a) ON DELETE SET NULL CONSTRAINT k CHECK (b <> 7), CONSTRAINT k2 CHECK (a <> 8) CONSTRAINT k3 CHECK (a <> 9))
         INSERT INTO t VALUES (1, NULL)
         ALTER TABLE t ADD CONSTRAINT big CHECK (a > 1) => !constraint failed
-        ALTER TABLE t ADD CONSTRAINT big CHECK (t.b > 1 AND b <> \"none\")
+        ALTER TABLE t ADD CONSTRAINT big CHECK (t.b > 1 AND b <> \"none\") ON CONFLICT FAIL
         ALTER TABLE t ADD CONSTRAINT BIG CHECK (1) => !constraint BIG already exists
         ALTER TABLE t ADD CHECK (missing) => !no such column: missing
         ALTER TABLE t ADD CHECK ((SELECT 1)) => !subqueries prohibited
