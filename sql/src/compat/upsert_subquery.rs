@@ -20,6 +20,7 @@ use turso_parser::ast::{
 };
 
 use super::expand_views::QualifyTables;
+use super::queries::compound_subquery::CompoundSubquery;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
@@ -137,6 +138,7 @@ fn within(with: Option<&With>, query: Select) -> Select {
 }
 
 fn call(mut query: Select, scope: &Scope<'_>) -> Result<Expr> {
+    visit::select(&mut query, scope, &mut CompoundSubquery)?;
     let mut given = Parameterize {
         around: scope,
         arguments: Vec::new(),

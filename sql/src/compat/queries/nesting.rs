@@ -4,8 +4,8 @@ use std::collections::HashSet;
 
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
 
-use crate::ast::scope::{Output, Scope, is_rowid};
-use crate::ast::{from_clause, properties};
+use crate::ast::scope::{Output, ResolvedColumn, Scope};
+use crate::ast::{patterns, properties};
 use crate::compat::expand_in_table::all_of;
 use crate::compat::subquery_column_names::written;
 
@@ -26,7 +26,7 @@ pub(crate) fn nest_with(
     outer: &Scope<'_>,
     mut result: impl FnMut(usize, Expr) -> Expr,
 ) {
-    name_expressions(query);
+    name_expressions(query, outer);
     let outputs = outer.outputs(query);
     nest(query);
     let OneSelect::Select { columns, .. } = &mut query.body.select else {
@@ -65,22 +65,20 @@ pub(crate) fn number_duplicates(names: &mut [String]) {
 }
 
 /// Gives an alias to each result column that is not a column of the query's tables, so that its name does not depend on the engine.
-fn name_expressions(query: &mut Select) {
+fn name_expressions(query: &mut Select, outer: &Scope<'_>) {
+    let mut scope = Scope::within(outer);
+    if let Some(with) = &query.with {
+        scope.define(with);
+    }
     let OneSelect::Select { columns, from, .. } = &mut query.body.select else {
         return;
     };
-    let mut own = HashSet::new();
     if let Some(from) = from {
-        from_clause::tables(from, &mut |table| {
-            own.extend(properties::called(table).map(|it| it.as_str().to_ascii_lowercase()));
-        });
+        scope.add_from(from);
     }
-    let is_declared = |expr: &Expr| match expr {
-        Expr::Id(name) => !is_rowid(name.as_str()),
-        Expr::Qualified(table, name) => {
-            own.contains(&table.as_str().to_ascii_lowercase()) && !is_rowid(name.as_str())
-        }
-        _ => false,
+    let is_declared = |expr: &Expr| {
+        let is_own = |found: ResolvedColumn<'_>| found.depth == 0 && found.column.is_some();
+        patterns::is_column(expr) && scope.column(expr).is_none_or(is_own)
     };
     for column in columns {
         let ResultColumn::Expr(expr, alias) = column else {
