@@ -53,6 +53,8 @@ CREATE TABLE sale(price REAL, units INT); INSERT INTO sale VALUES (2.5, 3), (4, 
 CREATE VIEW amount AS SELECT price AS v, 'price' AS kind FROM sale UNION ALL SELECT units, 'units' FROM sale UNION ALL SELECT 1, 'fee';
 SELECT v, v / 2, kind FROM amount; SELECT kind FROM amount WHERE v = 3; SELECT sum(v) FROM amount WHERE kind = 'fee';
 WITH c(v) AS (SELECT price FROM sale UNION SELECT 1) SELECT v FROM c ORDER BY v; SELECT * FROM (SELECT * FROM sale UNION SELECT 1, 1 ORDER BY price LIMIT 2);
+CREATE VIEW listed AS SELECT rowid AS id, price AS v FROM sale UNION ALL SELECT rowid, units FROM sale; SELECT l.v FROM sale AS s JOIN listed AS l ON l.id = s.rowid;
+SELECT l.v FROM sale AS s JOIN (SELECT rowid AS id, price AS v FROM sale UNION ALL SELECT rowid, units + 1 FROM sale) AS l ON l.id = s.rowid;
 SELECT s.units, a.v FROM sale AS s JOIN amount AS a ON a.v = s.units; SELECT price FROM sale UNION ALL SELECT 1;
 -- @ a column that is a scalar subquery keeps its affinity
 CREATE TABLE t(n INT, s TEXT); INSERT INTO t VALUES (7, '8');
@@ -154,3 +156,18 @@ SELECT (SELECT count(*) FROM (SELECT o.id AS k FROM t) GROUP BY k) AS n FROM t A
 CREATE TABLE t(id INTEGER PRIMARY KEY, a INT, b); INSERT INTO t VALUES (9, 2, 0);
 INSERT INTO t VALUES (9, 0, 0) ON CONFLICT (id) DO UPDATE SET a = 1 + (SELECT excluded.a UNION SELECT 4), b = EXISTS (SELECT t.a UNION SELECT 1); SELECT * FROM t;
 WITH c AS (SELECT 8 AS k) INSERT INTO t VALUES (9, 0, 0) ON CONFLICT (id) DO UPDATE SET b = (SELECT k + (SELECT a FROM c UNION ALL SELECT 0) FROM c) WHERE NOT EXISTS (SELECT a EXCEPT SELECT 1); SELECT * FROM t;
+-- @ the LIMIT of a UNION ALL counts aggregates and VALUES
+CREATE TABLE t(a); INSERT INTO t VALUES (7), (8), (9);
+SELECT count(*) FROM t UNION ALL SELECT a FROM t LIMIT 2; SELECT sum(a), sum(a) FROM t UNION ALL SELECT a, 0 FROM t LIMIT 2 OFFSET 2;
+SELECT a FROM t UNION SELECT 7 UNION ALL SELECT max(a) + 1 FROM t HAVING count(*) > 1 UNION ALL SELECT 0 LIMIT 1 OFFSET 3;
+SELECT * FROM (SELECT 1 AS v UNION ALL VALUES (2), (3) UNION ALL SELECT 4 LIMIT 2 OFFSET 2); SELECT 4 IN (SELECT count(*) FROM t UNION ALL SELECT 4 LIMIT 1) AS found;
+SELECT * FROM (SELECT count(*) AS n FROM t UNION ALL SELECT a FROM t) LIMIT 1;
+WITH RECURSIVE c(i) AS (SELECT min(a) FROM t UNION ALL SELECT (SELECT min(a) FROM t WHERE a > i) FROM c LIMIT 3) SELECT i FROM c;
+-- @ an aggregate of a subquery's column that is a constant or an outer column
+CREATE TABLE t(n); INSERT INTO t VALUES (1), (5);
+SELECT (SELECT sum(v) FROM (SELECT o.n AS v FROM t)) AS s FROM t AS o; SELECT (SELECT sum(o.n * w) FROM (SELECT 2 AS w FROM t)) AS s FROM t AS o;
+-- @ a column that a FULL JOIN merges
+CREATE TABLE a(id, x); CREATE TABLE b(id, y); INSERT INTO a VALUES (1, 10); INSERT INTO b VALUES (1, 5), (2, 6);
+SELECT max(y), * FROM a FULL JOIN b USING (id); SELECT y AS id FROM a FULL JOIN b USING (id) ORDER BY +id DESC;
+SELECT id AS id, count(*) FROM a NATURAL RIGHT JOIN b GROUP BY id HAVING id > 1;
+SELECT 0, 0 UNION SELECT max(id), y FROM b ORDER BY b.y DESC; SELECT y, id FROM b UNION SELECT x, a.id FROM a ORDER BY a.id DESC, y;

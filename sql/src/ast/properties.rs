@@ -35,6 +35,8 @@ const VOLATILE: [&str; 5] = [
 pub(crate) struct ExprProperties {
     /// An aggregate of the query that contains the expression.
     pub(crate) aggregates: bool,
+    /// An aggregate that is not inside a subquery.
+    pub(crate) direct_aggregates: bool,
     pub(crate) windows: bool,
     /// A function that is nondeterministic or unknown.
     pub(crate) volatile: bool,
@@ -82,7 +84,10 @@ impl ExprProperties {
         let is_outside = self.depth > 0 && of.iter().all(|table| !self.own.contains(table));
         match function {
             _ if tail.over_clause.is_some() => self.windows |= self.depth == 0,
-            Ok(Some(Func::Agg(_))) => self.aggregates |= self.depth == 0 || is_outside,
+            Ok(Some(Func::Agg(_))) => {
+                self.aggregates |= self.depth == 0 || is_outside;
+                self.direct_aggregates |= self.depth == 0;
+            }
             Ok(Some(Func::Window(_))) => self.windows |= self.depth == 0,
             Ok(Some(Func::External(_)) | None) | Err(_) => self.volatile = true,
             Ok(Some(_)) => {

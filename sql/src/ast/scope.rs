@@ -25,7 +25,7 @@ use turso_parser::ast::{
     JoinedSelectTable, Name, OneSelect, QualifiedName, ResultColumn, Select, SelectTable, With,
 };
 
-use super::patterns;
+use super::{patterns, properties};
 use affinity::ValueType;
 use lookup::explicit_alias;
 use source::Columns;
@@ -72,6 +72,8 @@ pub(crate) struct Scope<'a, C = Cte, A = &'a Expr> {
     pub(crate) sources: Vec<Source>,
     /// The result aliases of the query, in the clauses where they are in scope.
     pub(crate) aliases: Bindings<'a, A>,
+    /// A RIGHT or FULL JOIN of the query merges columns.
+    has_right_merge: bool,
     /// Unqualified table names resolve in the main schema only, as in a permanent view.
     main_only: bool,
     /// The outermost scope, unless this is the outermost. It caches the columns of views.
@@ -101,6 +103,7 @@ impl<'a, C, A> Scope<'a, C, A> {
             ctes: Bindings::default(),
             sources: Vec::new(),
             aliases: Bindings::default(),
+            has_right_merge: false,
             main_only,
             root: None,
             views: RefCell::default(),
@@ -150,6 +153,7 @@ impl<'a, C, A> Scope<'a, C, A> {
                 }
                 _ => return,
             };
+            self.has_right_merge |= properties::is_right(join.operator);
             source.merged.extend(merged);
         }
     }
@@ -494,8 +498,21 @@ impl<'a> Scope<'a> {
         self.alias(name).map(|(expr, scope)| (scope, *expr))
     }
 
+    /// Returns the tables whose columns of this name are merged into one, if a RIGHT or FULL JOIN may take the value
+    /// from another table than the first.
+    pub(crate) fn coalesced(&self, column: &str) -> Option<Vec<&Source>> {
+        if !self.has_right_merge || self.is_ambiguous(column) {
+            return None;
+        }
+        let sources = self
+            .candidates(None)
+            .filter(|it| it.position(column).is_some());
+        Some(sources.collect::<Vec<_>>()).filter(|sources| sources.len() > 1)
+    }
+
     /// Expands `*` or `table.*` into columns.
     pub(crate) fn starred(&self, table: Option<&Name>) -> Vec<ResultColumn> {
+        let is_whole = table.is_none();
         let is_asked =
             |name: &str| table.is_none_or(|table| table.as_str().eq_ignore_ascii_case(name));
         let sources = self.sources.iter().filter(|source| is_asked(&source.name));
@@ -512,7 +529,8 @@ impl<'a> Scope<'a> {
         columns
             .map(|(table, column)| {
                 // A query in FROM need not have a name.
-                let column = if table.as_str().is_empty() {
+                let is_coalesced = is_whole && self.coalesced(column.as_str()).is_some();
+                let column = if table.as_str().is_empty() || is_coalesced {
                     Expr::Id(column)
                 } else {
                     Expr::Qualified(table, column)

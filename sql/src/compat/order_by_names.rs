@@ -10,7 +10,7 @@
 use limbo_core::LimboError;
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
 
-use crate::ast::scope::{self, Scope};
+use crate::ast::scope::{self, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, properties};
 
@@ -73,7 +73,11 @@ impl Visitor for OrderByNames {
         });
         let mut scope = Scope::within(&around);
         scope.add_from(from);
-        let mut qualify = Qualify { columns, depth: 0 };
+        let mut qualify = Qualify {
+            columns,
+            query: &scope,
+            depth: 0,
+        };
         let having = group_by.as_mut().and_then(|it| it.having.as_mut());
         if let Some(having) = having {
             visit::expr(having, &scope, &mut qualify)?;
@@ -92,6 +96,7 @@ impl Visitor for OrderByNames {
 
 struct Qualify<'c> {
     columns: &'c [ResultColumn],
+    query: &'c Scope<'c>,
     /// The current depth of subqueries.
     depth: usize,
 }
@@ -108,8 +113,14 @@ impl Visitor for Qualify<'_> {
                 let message = format!("ambiguous column name: {}", name.as_str());
                 return Err(LimboError::ParseError(message));
             }
-            let table = Name::exact(found.source.name.clone());
-            *expr = Expr::Qualified(table, name.clone());
+            let of =
+                |source: &Source| Expr::Qualified(Name::exact(source.name.clone()), name.clone());
+            *expr = match self.query.coalesced(name.as_str()) {
+                Some(sources) => {
+                    Expr::MergedColumn(sources.into_iter().map(of).map(Box::new).collect())
+                }
+                None => of(found.source),
+            };
         }
         Ok(Descend::Yes)
     }

@@ -60,6 +60,8 @@ pub(super) struct Features {
     pub(super) compound: bool,
     /// A compound query whose LIMIT or OFFSET is an expression.
     pub(super) compound_limit: bool,
+    /// A UNION ALL with LIMIT and without ORDER BY.
+    pub(super) union_all_limit: bool,
     /// An IN whose query has EXCEPT, or UNION and LIMIT.
     pub(super) compound_in: bool,
     /// A term of ORDER BY or GROUP BY that may refer to a result column in an unusual way.
@@ -146,6 +148,7 @@ impl Visitor for Features {
         self.queries += 1;
         self.compound |= !select.body.compounds.is_empty();
         self.compound_limit |= compound_limit::may_apply(select);
+        self.union_all_limit |= crate::workarounds::queries::union_all_limit::may_apply(select);
         self.sort_terms |= sort_terms::may_apply(select);
         self.aggregate_values |= aggregate_values::may_apply(select, outer)?;
         self.aggregates.add_select(select);

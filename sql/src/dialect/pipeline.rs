@@ -745,6 +745,13 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.compound_in,
         apply: |it| it.visit(crate::workarounds::queries::compound_in::CompoundIn),
     },
+    // After the optimizer, which may push a LIMIT into a subquery.
+    Rule {
+        name: "union_all_limit",
+        kind: Workaround,
+        applies: |it| it.features.union_all_limit || it.features.compound && it.features.subqueries,
+        apply: |it| it.visit(crate::workarounds::queries::union_all_limit::UnionAllLimit),
+    },
     // After the optimizer: a flattened subquery needs no help.
     Rule {
         name: "subquery_column_affinity",

@@ -27,8 +27,8 @@ use std::collections::HashSet;
 
 use limbo_core::schema::{self, Schema};
 use turso_parser::ast::{
-    Distinctness, Expr, JoinConstraint, JoinedSelectTable, Literal, OneSelect, Operator,
-    ResultColumn, Select, SelectTable, SortedColumn,
+    Distinctness, Expr, FromClause, JoinConstraint, JoinedSelectTable, Literal, OneSelect,
+    Operator, ResultColumn, Select, SelectTable, SortedColumn,
 };
 
 use crate::ast::from_clause;
@@ -245,10 +245,7 @@ impl Flatten<'_> {
         }
         let name = alias.name().as_str();
         let uses = uses.get(name);
-        let mut own = HashSet::new();
-        from_clause::tables(from, &mut |table| {
-            own.extend(properties::called(table).map(|name| name.as_str().to_owned()));
-        });
+        let own = table_names(from);
         let mut growth = 0;
         for column in &mut *columns {
             let ResultColumn::Expr(expr, Some(alias)) = column else {
@@ -263,9 +260,10 @@ impl Flatten<'_> {
             };
             let look = ExprProperties::at([&mut **expr], self.schema)?;
             // A column of an enclosing query does not become NULL in the unmatched rows of a LEFT JOIN, and the engine
-            // does not find it in GROUP BY.
+            // does not find it in GROUP BY. An aggregate of nothing but such columns belongs to the enclosing query.
             if is_left
-                || used.is_group && !look.tables.is_subset(&own)
+                || !look.tables.is_subset(&own)
+                || around.has_correlated_aggregate && look.tables.is_empty()
                 || look.collates
                 || self.has_collations && used.is_compared && !is_number(expr)
                 || used.is_group && look.is_constant()
@@ -295,6 +293,14 @@ impl Flatten<'_> {
             order_by,
         }))
     }
+}
+
+fn table_names(from: &mut FromClause) -> HashSet<String> {
+    let mut names = HashSet::new();
+    from_clause::tables(from, &mut |table| {
+        names.extend(properties::called(table).map(|name| name.as_str().to_owned()));
+    });
+    names
 }
 
 /// Whether an expression is certainly a number or NULL, so that no collation applies to it.
@@ -329,12 +335,14 @@ struct Inner {
     order_by: Vec<SortedColumn>,
 }
 
-/// How the outer query treats the ORDER BY of a subquery.
+/// The properties of the outer query that affect flattening.
 struct Outer {
     /// It has no ORDER BY, and takes over the subquery's.
     takes_order: bool,
     /// The subquery's order has no effect.
     drops_order: bool,
+    /// It has an aggregate and refers to an enclosing query.
+    has_correlated_aggregate: bool,
 }
 
 impl Outer {
@@ -354,6 +362,7 @@ impl Outer {
             return Ok(Self {
                 takes_order: false,
                 drops_order: false,
+                has_correlated_aggregate: false,
             });
         };
         let look = ExprProperties::at(properties::shown(columns), schema)?;
@@ -362,7 +371,13 @@ impl Outer {
             && !look.windows
             && !look.volatile
             && !matches!(distinctness, Some(Distinctness::Distinct));
+        let own = table_names(from);
+        let having = group_by.as_mut().and_then(|it| it.having.as_deref_mut());
+        let grouped = ExprProperties::at(having, schema)?;
         Ok(Self {
+            has_correlated_aggregate: [look, grouped]
+                .iter()
+                .any(|it| it.aggregates && !it.tables.is_subset(&own)),
             takes_order: is_plain && from.joins.is_empty() && order_by.is_some_and(Vec::is_empty),
             drops_order: is_plain
                 && (!from.joins.is_empty()

@@ -23,6 +23,7 @@ use crate::ast::from_clause;
 use crate::ast::properties::{self, Clause};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::workarounds::queries::compound_real_column;
 
 /// The maximum number of arms.
 const MAX_ARMS: usize = 8;
@@ -118,6 +119,9 @@ fn parts_of(
     let first = widths.next();
     if widths.any(|width| Some(width) != first) {
         // The engine reports differing column counts for a compound query, but would not for the rewritten one.
+        return Ok(None);
+    }
+    if !compound_real_column::convert_arms(&mut parts, &scope) {
         return Ok(None);
     }
     let mut made = Vec::with_capacity(parts.len());

@@ -8,3 +8,4 @@ pub(crate) mod empty_in_sort_term;
 pub(crate) mod rowid_scope;
 pub(crate) mod shadowing_cte;
 pub(crate) mod subquery_column_affinity;
+pub(crate) mod union_all_limit;

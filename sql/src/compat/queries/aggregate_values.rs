@@ -39,7 +39,7 @@ fn aggregates(arm: &mut OneSelect, scope: &Scope<'_>) -> Result<bool> {
         return Ok(false);
     }
     let found = ExprProperties::at(computed, scope.schema)?;
-    Ok(found.windows || found.aggregates && !found.queries)
+    Ok(found.windows || found.direct_aggregates)
 }
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {

@@ -9,18 +9,18 @@
 //! alias have no effect. In a compound query, the rowid and the column that is its alias match each other. The engine
 //! recognizes none of these.
 //!
-//! Two more edits serve the later rules that copy a term or its result column. Each column that `*` returns has its name
-//! as an alias, so an otherwise ambiguous name is qualified. A reference to a result column that is an integer becomes
-//! NULL, because a copy of the integer would be a position.
+//! Other edits serve the later rules that copy or change a term or its result column. Each column that `*` returns has
+//! its name as an alias, so an otherwise ambiguous name is qualified. A reference to a result column that is an integer
+//! becomes NULL, because a copy of the integer would be a position. In a compound query, `t.a` becomes a position.
 
 use turso_parser::ast::{
     Expr, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
 };
 
-use crate::ast::properties;
 use crate::ast::scope::{self, ResolvedColumn, Scope, Source, is_rowid};
 use crate::ast::visit::{Result, Visitor};
-use crate::compat::subquery_column_names::{self, written};
+use crate::ast::{patterns, properties};
+use crate::compat::subquery_column_names;
 
 pub(crate) struct SortTerms;
 
@@ -28,7 +28,7 @@ pub(crate) struct SortTerms;
 pub(crate) fn may_apply(query: &mut Select) -> bool {
     let mut found = false;
     each_term(query, |term| found |= plain_spelling(term).is_some());
-    found || may_name_integer(query) || may_name_starred(query) || may_name_rowid(query)
+    found || may_name_integer(query) || may_name_starred(query) || may_name_by_table(query)
 }
 
 fn may_name_integer(query: &mut Select) -> bool {
@@ -121,9 +121,12 @@ fn may_name_starred(query: &Select) -> bool {
             if !from.joins.is_empty() || scope::has_aliases(first))
 }
 
-fn may_name_rowid(query: &Select) -> bool {
-    let mut names = query.order_by.iter().filter_map(|term| written(&term.expr));
-    !query.body.compounds.is_empty() && names.any(|name| is_rowid(name.as_str()))
+fn may_name_by_table(query: &Select) -> bool {
+    let is_it = |term: &SortedColumn| match term_of(term) {
+        Expr::Id(name) => is_rowid(name.as_str()),
+        other => patterns::is_column(other),
+    };
+    !query.body.compounds.is_empty() && query.order_by.iter().any(is_it)
 }
 
 fn term_of(term: &SortedColumn) -> &Expr {
@@ -230,7 +233,7 @@ impl Visitor for SortTerms {
                 break;
             };
             if is_compound {
-                open.retain_mut(|term| !match_rowid(term, &results, &scope));
+                open.retain_mut(|term| !match_column(term, &results, &scope));
             } else {
                 for term in &mut open {
                     match_starred(term, &results, &scope);
@@ -316,16 +319,22 @@ fn match_starred(term: &mut Expr, results: &[Expanded<'_>], scope: &Scope<'_>) {
     };
 }
 
-/// Replaces a name of the rowid with the position at which an arm returns it. Returns whether the arm has a match.
-fn match_rowid(term: &mut Expr, results: &[Expanded<'_>], scope: &Scope<'_>) -> bool {
+/// Replaces a column with the position at which an arm returns it. Returns whether the arm has a match.
+fn match_column(term: &mut Expr, results: &[Expanded<'_>], scope: &Scope<'_>) -> bool {
     if aliased(term, results).is_some() {
         return true;
     }
-    let rowid = scope.column(term).filter(|it| it.column.is_none());
-    let Some(rowid) = rowid.filter(|it| it.depth == 0) else {
+    let Some(named) = scope.column(term).filter(|it| it.depth == 0) else {
         return false;
     };
-    let is_it = |it: &ResolvedColumn<'_>| std::ptr::eq(it.source, rowid.source) && it.is_rowid();
+    // The engine decides which of several columns a name refers to.
+    if matches!(term, Expr::Id(name) if scope.is_ambiguous(name.as_str())) {
+        return true;
+    }
+    let is_it = |it: &ResolvedColumn<'_>| {
+        std::ptr::eq(it.source, named.source)
+            && (it.column == named.column || it.is_rowid() && named.is_rowid())
+    };
     let mut columns = results.iter().map(|result| result.column.as_ref());
     let Some(at) = columns.position(|column| column.is_some_and(is_it)) else {
         return false;

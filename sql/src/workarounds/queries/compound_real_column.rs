@@ -10,13 +10,16 @@
 //! [keeps the affinity](crate::ast::scope::affinity::with_affinity). The rule applies where all versions of SQLite
 //! agree: the first arm returns a REAL column, and no other arm may return text.
 
+use std::rc::Rc;
+
 use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{
-    Expr, FromClause, FunctionTail, Literal, Name, Select, SelectTable, Stmt, Update, With,
+    Expr, FromClause, FunctionTail, Literal, Name, OneSelect, Select, SelectTable, Stmt, Update,
+    With,
 };
 
 use crate::ast::scope::affinity::{ValueType, cast};
-use crate::ast::scope::{self, Scope};
+use crate::ast::scope::{self, Output, Scope};
 use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Result, Visitor};
 use crate::ast::{from_clause, properties};
@@ -75,20 +78,48 @@ fn in_from(from: &mut FromClause, scope: &Scope<'_>) {
 }
 
 fn convert(query: &mut Select, scope: &Scope<'_>) {
-    let arms = scope.arms(query);
-    let is_real = |value: Option<ValueType>| value.is_some_and(|it| it.affinity == Affinity::Real);
-    let is_mixed = |at: usize| {
-        let mut values = arms.iter().map(|arm| arm.get(at)?.value);
-        is_real(values.next().flatten())
-            && values.any(|value| value.is_some_and(ValueType::may_be_integer))
-            && is_real(scope::compound_type(&arms, at))
-    };
-    if (0..arms.first().map_or(0, |first| first.len())).any(is_mixed) {
-        nest_with(query, scope, |at, column| match is_mixed(at) {
+    let mixed = mixed_columns(&scope.arms(query));
+    if !mixed.is_empty() {
+        nest_with(query, scope, |at, column| match mixed.contains(&at) {
             true => as_real(column),
             false => column,
         });
     }
+}
+
+/// Converts the values in each arm of a UNION ALL that is being taken apart. Returns false if that would require
+/// copies of an expression other than a column or a literal.
+pub(crate) fn convert_arms(arms: &mut [Select], scope: &Scope<'_>) -> bool {
+    let outputs: Vec<_> = arms.iter().map(|arm| scope.outputs(arm)).collect();
+    let mixed = mixed_columns(&outputs);
+    for (arm, outputs) in arms.iter_mut().zip(&outputs) {
+        let OneSelect::Select { columns, .. } = &mut arm.body.select else {
+            return false;
+        };
+        for (at, (expr, output)) in properties::shown(columns).zip(&**outputs).enumerate() {
+            if mixed.contains(&at) && output.value.is_some_and(ValueType::may_be_integer) {
+                if !matches!(expr, Expr::Qualified(..) | Expr::Literal(_)) {
+                    return false;
+                }
+                *expr = as_real(std::mem::take(expr));
+            }
+        }
+    }
+    true
+}
+
+/// Returns the positions of the REAL columns for which an arm may return an integer.
+fn mixed_columns(arms: &[Rc<[Output]>]) -> Vec<usize> {
+    let is_real = |value: Option<ValueType>| value.is_some_and(|it| it.affinity == Affinity::Real);
+    let is_mixed = |&at: &usize| {
+        let mut values = arms.iter().map(|arm| arm.get(at)?.value);
+        is_real(values.next().flatten())
+            && values.any(|value| value.is_some_and(ValueType::may_be_integer))
+            && is_real(scope::compound_type(arms, at))
+    };
+    (0..arms.first().map_or(0, |first| first.len()))
+        .filter(is_mixed)
+        .collect()
 }
 
 fn as_real(column: Expr) -> Expr {
