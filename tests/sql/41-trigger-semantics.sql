@@ -168,3 +168,27 @@ CREATE TABLE sale(id INTEGER PRIMARY KEY, shop INT, amount INT); CREATE TABLE to
 CREATE TRIGGER sums AFTER INSERT ON sale WHEN (SELECT count(*) FROM total) BEGIN UPDATE total SET amount = amount + NEW.amount WHERE shop = NEW.shop; SELECT RAISE(IGNORE); END;
 INSERT INTO sale(shop, amount) VALUES (1, 5), (1, 7) RETURNING id, (SELECT amount FROM total WHERE total.shop = sale.shop), (SELECT sum(amount) FROM total);
 INSERT INTO sale VALUES (9, 1, 1) RETURNING (SELECT amount FROM total); SELECT * FROM total;
+-- @ INSTEAD OF triggers on VALUES, and on a view that predates its table
+CREATE TABLE log(what); CREATE VIEW pair(a, b) AS VALUES (1, 2); CREATE VIEW bare AS VALUES (1, 2); CREATE VIEW early AS SELECT *, p + 1, p FROM late;
+CREATE TRIGGER first INSTEAD OF UPDATE ON pair BEGIN INSERT INTO log VALUES (NEW.a || OLD.b); END;
+CREATE TRIGGER second INSTEAD OF INSERT ON bare BEGIN INSERT INTO log VALUES (NEW.column2); END;
+CREATE TABLE late(p, q); INSERT INTO late VALUES (3, 4);
+CREATE TRIGGER third INSTEAD OF DELETE ON early BEGIN INSERT INTO log VALUES (OLD.q || OLD."p + 1" || OLD."p:1"); END;
+UPDATE pair SET a = 5; INSERT INTO bare VALUES (7, 8); DELETE FROM early; DROP TABLE late; INSERT INTO log VALUES ('still'); SELECT * FROM log;
+-- @ tables named old or new in a trigger
+CREATE TABLE price(id INTEGER PRIMARY KEY, cents INT); CREATE TABLE history(id INT, cents INT, day INT); CREATE TABLE log(a, b); CREATE TABLE new(cents); INSERT INTO new VALUES (50);
+INSERT INTO history VALUES (1, 10, 1), (1, 15, 2); CREATE VIEW rise AS SELECT new.cents - old.cents AS amount FROM history old JOIN history new ON new.day = old.day + 1;
+CREATE TRIGGER added AFTER INSERT ON price WHEN EXISTS (SELECT 1 FROM history AS new WHERE new.cents = 10) BEGIN
+  INSERT INTO log SELECT old.cents, NEW.cents FROM history AS old WHERE old.id = NEW.id ORDER BY old.day;
+  INSERT INTO log SELECT amount, NEW.cents FROM rise; INSERT INTO log SELECT new.*, new.id FROM new;
+  UPDATE log SET b = Old.day FROM history AS OLD WHERE old.cents = log.a; UPDATE new SET cents = new.cents + new.id; END;
+INSERT INTO price VALUES (1, 99); SELECT * FROM log; SELECT * FROM new;
+-- @ recursive triggers with names outside ASCII
+PRAGMA recursive_triggers = ON; CREATE TABLE "Übung"(n UNIQUE); CREATE TABLE log(n);
+CREATE TRIGGER "Öfter" AFTER INSERT ON "Übung" WHEN NEW.n < 4 BEGIN INSERT INTO "Übung" VALUES (NEW.n + 1); END;
+CREATE TRIGGER "Ärger" AFTER DELETE ON "Übung" BEGIN INSERT INTO log VALUES (OLD.n); END;
+INSERT INTO "Übung" VALUES (1); REPLACE INTO "Übung" VALUES (2); SELECT * FROM log;
+-- @ DROP TABLE fires recursive triggers through foreign key actions
+PRAGMA recursive_triggers = ON; PRAGMA foreign_keys = ON; CREATE TABLE main.p(id INTEGER PRIMARY KEY); CREATE TABLE main.c(p INT REFERENCES p ON DELETE CASCADE); CREATE TABLE main.t(n);
+CREATE TRIGGER main.starts AFTER DELETE ON c BEGIN INSERT INTO t VALUES (1); END; CREATE TRIGGER main.counts AFTER INSERT ON t WHEN NEW.n < 5 BEGIN INSERT INTO t VALUES (NEW.n + 1); END;
+INSERT INTO p VALUES (1); INSERT INTO c VALUES (1); DROP TABLE p; SELECT * FROM t; DROP TABLE c; DROP TABLE t; SELECT count(*) FROM sqlite_schema;

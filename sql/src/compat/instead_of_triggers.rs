@@ -27,7 +27,7 @@ use turso_parser::ast::{
     TriggerCmd, TriggerEvent, TriggerTime,
 };
 
-use super::view_columns::{self, ColumnType};
+use super::view_columns::{self, ViewColumn};
 use crate::ast::properties::{self, bracketed};
 use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::triggers::as_statement;
@@ -81,7 +81,7 @@ impl Event {
             Self::Update => "update",
             Self::Delete => "delete",
         };
-        format!("{}{INSTEAD}{event}", view.to_lowercase())
+        format!("{}{INSTEAD}{event}", view.to_ascii_lowercase())
     }
 }
 
@@ -90,14 +90,6 @@ pub(crate) fn triggers(schema: &Schema, view: &View, event: Event) -> Vec<Arc<Tr
     let all = schema.get_triggers_for_table(MAIN, &view.name);
     all.filter(|trigger| trigger.time == TriggerTime::InsteadOf && Event::of(trigger) == event)
         .cloned()
-        .collect()
-}
-
-/// The names of a view's columns.
-pub(crate) fn columns(view: &View) -> Vec<&str> {
-    let columns = view.columns.iter();
-    columns
-        .map(|column| column.name.as_deref().unwrap_or_default())
         .collect()
 }
 
@@ -158,8 +150,8 @@ pub(crate) fn set_stand_ins(client: &SessionContext, are_needed: bool) -> Result
     client.connection.with_schema_mut(|schema| {
         for view in views {
             if are_needed {
-                let types = view_columns::types(schema, "main", &view);
-                add_stand_ins(schema, &view, &types)?;
+                let columns = view_columns::of(schema, "main", &view);
+                add_stand_ins(schema, &view, &columns)?;
                 continue;
             }
             for name in stand_ins(&view.name) {
@@ -181,33 +173,38 @@ pub(crate) fn stand_ins(view: &str) -> impl Iterator<Item = String> {
 }
 
 /// Adds a view's stand-in tables.
-pub(crate) fn add_stand_ins(schema: &mut Schema, view: &View, types: &[ColumnType]) -> Result {
+pub(crate) fn add_stand_ins(schema: &mut Schema, view: &View, columns: &[ViewColumn]) -> Result {
     let mut events = Event::ALL.into_iter();
-    events.try_for_each(|event| stand_in(schema, view, types, event))
+    events.try_for_each(|event| stand_in(schema, view, columns, event))
 }
 
 /// Adds the stand-in table for one event, with its triggers.
-fn stand_in(schema: &mut Schema, view: &View, types: &[ColumnType], event: Event) -> Result {
+fn stand_in(schema: &mut Schema, view: &View, columns: &[ViewColumn], event: Event) -> Result {
     let name = event.stand_in(&view.name);
-    let mut columns = Vec::new();
+    let mut declared = Vec::new();
     if event == Event::Update {
-        columns.push(ASSIGNED.to_owned());
+        declared.push(ASSIGNED.to_owned());
     }
     for (row, exists) in [("o", event.has_old()), ("n", event.has_new())] {
         let converts = row == "n" && event == Event::Update;
-        let types = types.iter().enumerate().filter(|_| exists);
-        columns.extend(types.map(|(nth, it)| format!("{row}{nth}{}", declaration(it, converts))));
+        let columns = columns.iter().enumerate().filter(|_| exists);
+        declared
+            .extend(columns.map(|(nth, it)| format!("{row}{nth}{}", declaration(it, converts))));
+    }
+    // An invalid view must not fail the statements that do not use it.
+    if declared.is_empty() {
+        declared.push("unknown".to_owned());
     }
     // Its page is never read. If a row ever passed the triggers, the CHECK would still reject it.
     let sql = format!(
         "CREATE TABLE {}({}, CHECK (0))",
         Name::exact(name.clone()).as_ident(),
-        columns.join(", ")
+        declared.join(", ")
     );
     let table = BTreeTable::from_sql(&sql, 1)?;
     let mut converted = VecDeque::new();
     for original in triggers(schema, view, event) {
-        converted.push_back(Arc::new(convert(schema, &original, view, types)?));
+        converted.push_back(Arc::new(convert(schema, &original, view, columns)?));
     }
     converted.push_back(Arc::new(discard_trigger(&name)));
     schema.insert_table(MAIN, name.clone(), Arc::new(Table::BTree(Arc::new(table))));
@@ -217,7 +214,7 @@ fn stand_in(schema: &mut Schema, view: &View, types: &[ColumnType], event: Event
 }
 
 /// Returns what follows the name of a stand-in table's column. SQLite converts only the new values of an UPDATE.
-fn declaration(column: &ColumnType, converts: bool) -> String {
+fn declaration(column: &ViewColumn, converts: bool) -> String {
     let affinity = match column.affinity.filter(|_| converts) {
         Some(Affinity::Integer) => " INT",
         Some(Affinity::Real) => " REAL",
@@ -239,27 +236,21 @@ pub(crate) fn assigned(positions: impl IntoIterator<Item = usize>) -> Expr {
     Expr::Literal(Literal::String(format!("',{items}'")))
 }
 
-/// Returns the position of a view's column.
-pub(crate) fn position(view: &View, column: &Name) -> Option<usize> {
-    let mut columns = columns(view).into_iter();
-    columns.position(|it| it.eq_ignore_ascii_case(column.as_str()))
-}
-
 /// Converts a trigger on a view into a trigger on the stand-in table.
 pub(crate) fn convert(
     schema: &Schema,
     trigger: &Trigger,
     view: &View,
-    types: &[ColumnType],
+    columns: &[ViewColumn],
 ) -> Result<Trigger> {
     let event = Event::of(trigger);
     let table = event.stand_in(&view.name);
     let mut converted = trigger.clone();
     let mut scope = Scope::of(schema);
     for row in ["old", "new"] {
-        scope.add_derived(row, columns(view).into_iter().map(str::to_owned));
+        scope.add_derived(row, columns.iter().map(|it| it.name.clone()));
     }
-    let mut rows = MapOldAndNew { event, types };
+    let mut rows = MapOldAndNew { event, columns };
     let commands = std::mem::take(&mut converted.commands).into_iter();
     let commands = commands.map(|command| {
         let converted = as_statement(command, |stmt| visit::statement(stmt, &scope, &mut rows));
@@ -269,8 +260,10 @@ pub(crate) fn convert(
     if let Some(when) = &mut converted.when_clause {
         visit::expr(when, &scope, &mut rows)?;
     }
-    if let TriggerEvent::UpdateOf(columns) = &trigger.event {
-        let positions = columns.iter().filter_map(|column| position(view, column));
+    if let TriggerEvent::UpdateOf(names) = &trigger.event {
+        let positions = names
+            .iter()
+            .filter_map(|column| view_columns::position(columns, column));
         let is_assigned = positions
             .map(|nth| functions::expr("instr", vec![new(ASSIGNED.to_owned()), assigned([nth])]))
             .reduce(|one, other| Expr::Binary(Box::new(one), Operator::Or, Box::new(other)));
@@ -294,7 +287,7 @@ fn new(column: String) -> Expr {
 /// Replaces the columns of OLD and NEW with those of the stand-in table.
 struct MapOldAndNew<'a> {
     event: Event,
-    types: &'a [ColumnType],
+    columns: &'a [ViewColumn],
 }
 
 /// Returns a value with an integer converted to REAL. In an INSERT, SQLite applies no other affinity.
@@ -328,7 +321,7 @@ impl Visitor for MapOldAndNew<'_> {
                 && let Some(nth) = found.column
             {
                 let value = new(format!("{short}{nth}"));
-                let affinity = self.types.get(nth).and_then(|it| it.affinity);
+                let affinity = self.columns.get(nth).and_then(|it| it.affinity);
                 *expr = match (self.event, affinity) {
                     (Event::Insert, Some(Affinity::Real)) => as_real(value),
                     _ => value,

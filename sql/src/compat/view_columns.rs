@@ -1,41 +1,72 @@
-//! The affinity and collation of a view's columns, which OLD and NEW have in its INSTEAD OF triggers.
+//! The columns of a view, as OLD and NEW have them in its INSTEAD OF triggers.
+//!
+//! The engine's own list lacks their affinities, and is incomplete for VALUES and for a view that predates its tables.
 
 use limbo_core::schema::{Schema, View};
 use limbo_core::vdbe::affinity::Affinity;
-use turso_parser::ast::{Expr, Name, OneSelect, QualifiedName, ResultColumn, UnaryOperator};
+use turso_parser::ast::{
+    Expr, Name, OneSelect, QualifiedName, ResultColumn, Select, UnaryOperator,
+};
 
 use super::expand_views;
+use super::queries::nesting::unique_names;
 use crate::ast::scope::Scope;
 
-/// How a column converts and compares its values.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct ColumnType {
+/// A column of a view. Its affinity and collation are absent if they cannot be determined.
+pub(crate) struct ViewColumn {
+    pub(crate) name: String,
     pub(crate) affinity: Option<Affinity>,
     pub(crate) collation: Option<String>,
 }
 
-/// Returns the types of a view's columns. `schema` is the visible schema, and `database` qualifies the view. A column
-/// whose type cannot be determined has none.
-pub(crate) fn types(schema: &Schema, database: &str, view: &View) -> Vec<ColumnType> {
+/// Returns the columns of a view. `schema` is the visible schema, and `database` qualifies the view.
+pub(crate) fn of(schema: &Schema, database: &str, view: &View) -> Vec<ViewColumn> {
     let name = QualifiedName::fullname(
         Name::exact(database.to_owned()),
         Name::exact(view.name.clone()),
     );
-    let found = known_types(schema, name).filter(|types| types.len() == view.columns.len());
-    found.unwrap_or_else(|| vec![ColumnType::default(); view.columns.len()])
+    derived(schema, name).unwrap_or_else(|| {
+        let listed = view.columns.iter().map(|column| ViewColumn {
+            name: column.name.clone().unwrap_or_default(),
+            affinity: None,
+            collation: None,
+        });
+        listed.collect()
+    })
 }
 
-fn known_types(schema: &Schema, view: QualifiedName) -> Option<Vec<ColumnType>> {
+/// Returns the position of a column.
+pub(crate) fn position(columns: &[ViewColumn], name: &Name) -> Option<usize> {
+    let mut columns = columns.iter();
+    columns.position(|it| it.name.eq_ignore_ascii_case(name.as_str()))
+}
+
+fn derived(schema: &Schema, view: QualifiedName) -> Option<Vec<ViewColumn>> {
     let select = expand_views::query_of_view(schema, view)?;
-    let outer = Scope::of(schema);
-    let mut defined = Scope::within(&outer);
-    if let Some(with) = &select.with {
-        defined.define(with);
-    }
-    let OneSelect::Select { columns, from, .. } = &select.body.select else {
+    let scope = Scope::of(schema);
+    let outputs = scope.outputs(&select);
+    if outputs.iter().any(|output| output.is_unknown) {
         return None;
+    }
+    let mut collations = collations(&select, &scope).into_iter();
+    let columns = unique_names(&outputs).into_iter().zip(&*outputs);
+    let columns = columns.map(|(name, output)| ViewColumn {
+        name,
+        affinity: output.value.map(|value| value.affinity),
+        collation: collations.next().flatten(),
+    });
+    Some(columns.collect())
+}
+
+/// Returns the collations of a query's result columns, which its first arm determines.
+fn collations(select: &Select, outer: &Scope<'_>) -> Vec<Option<String>> {
+    let OneSelect::Select { columns, from, .. } = &select.body.select else {
+        return Vec::new();
     };
-    let mut scope = Scope::within(&defined);
+    let mut scope = Scope::within(outer);
+    if let Some(with) = &select.with {
+        scope.define(with);
+    }
     if let Some(from) = from {
         scope.add_from(from);
     }
@@ -44,37 +75,23 @@ fn known_types(schema: &Schema, view: QualifiedName) -> Option<Vec<ColumnType>> 
         ResultColumn::TableStar(table) => scope.starred(Some(table)),
         ResultColumn::Expr(..) => vec![column.clone()],
     });
-    columns
-        .map(|column| match column {
-            ResultColumn::Expr(expr, _) => Some(type_of(&expr, &scope)),
-            _ => None,
-        })
-        .collect()
+    let collations = columns.map(|column| match column {
+        ResultColumn::Expr(expr, _) => collation(&expr, &scope),
+        _ => None,
+    });
+    collations.collect()
 }
 
-fn type_of(expr: &Expr, scope: &Scope<'_>) -> ColumnType {
+fn collation(expr: &Expr, scope: &Scope<'_>) -> Option<String> {
     match expr {
-        Expr::Collate(inner, name) => ColumnType {
-            collation: Some(name.as_str().to_owned()),
-            ..type_of(inner, scope)
-        },
-        Expr::Cast { expr, type_name } => ColumnType {
-            affinity: type_name.as_ref().map(|it| Affinity::affinity(&it.name)),
-            ..type_of(expr, scope)
-        },
-        Expr::Unary(UnaryOperator::Positive, inner) => ColumnType {
-            affinity: None,
-            ..type_of(inner, scope)
-        },
+        Expr::Collate(_, name) => Some(name.as_str().to_owned()),
+        Expr::Cast { expr: inner, .. } | Expr::Unary(UnaryOperator::Positive, inner) => {
+            collation(inner, scope)
+        }
         _ => {
-            let Some(origin) = scope.column(expr).and_then(|column| column.origin()) else {
-                return ColumnType::default();
-            };
-            let column = origin.column.and_then(|at| origin.table.columns().get(at));
-            ColumnType {
-                affinity: Some(column.map_or(Affinity::Integer, |it| it.affinity())),
-                collation: column.and_then(|it| Some(it.collation_opt()?.to_string())),
-            }
+            let origin = scope.column(expr)?.origin()?;
+            let column = origin.table.columns().get(origin.column?)?;
+            Some(column.collation_opt()?.to_string())
         }
     }
 }

@@ -11,7 +11,8 @@ use turso_parser::ast::{
     QualifiedName, ResultColumn, Select, SelectBody, SelectTable, Set, Stmt, TriggerEvent, Update,
 };
 
-use super::instead_of_triggers::{self, Event, columns, position, select};
+use super::instead_of_triggers::{self, Event, select};
+use super::view_columns::{self, ViewColumn, position};
 use crate::ast::properties::ExprProperties;
 use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
@@ -22,6 +23,7 @@ const MAIN: NamespaceId = NamespaceId::ROOT;
 /// The view that a statement changes, with its alias in the statement.
 struct Target {
     view: Arc<View>,
+    columns: Vec<ViewColumn>,
     database: &'static str,
     triggers: Vec<Arc<Trigger>>,
     /// The name of the stand-in table.
@@ -34,6 +36,7 @@ impl Target {
     fn of(
         schema: &Schema,
         temporary: Option<&Schema>,
+        visible: &Schema,
         name: &Name,
         alias: Option<Name>,
         event: Event,
@@ -43,9 +46,11 @@ impl Target {
         if let Some(own) = temporary.filter(|own| !temporary::defines(own, &view.name)) {
             triggers.extend(instead_of_triggers::triggers(own, &view, event));
         }
+        let database = temporary::database_of(schema);
         (!triggers.is_empty()).then(|| Self {
             table: Name::exact(event.stand_in(&view.name)),
-            database: temporary::database_of(schema),
+            columns: view_columns::of(visible, database, &view),
+            database,
             triggers,
             view,
             alias,
@@ -61,8 +66,8 @@ impl Target {
     }
 
     fn old(&self) -> Vec<Expr> {
-        let columns = columns(&self.view).into_iter();
-        columns.map(|name| self.column(name)).collect()
+        let columns = self.columns.iter();
+        columns.map(|it| self.column(&it.name)).collect()
     }
 
     /// Builds the query for the affected rows.
@@ -121,7 +126,7 @@ impl Target {
         };
         let mut assigned = Vec::new();
         for name in sets.iter().flat_map(|set| &set.col_names) {
-            match position(&self.view, name) {
+            match position(&self.columns, name) {
                 Some(position) => assigned.push(position),
                 // SQLite ignores it.
                 None if is_rowid(name.as_str()) => {}
@@ -137,7 +142,7 @@ impl Target {
         }
         let mut shown = vec![instead_of_triggers::assigned(assigned)];
         shown.extend(self.old());
-        for column in columns(&self.view) {
+        for ViewColumn { name: column, .. } in &self.columns {
             shown.push(match set(column) {
                 Some((_, nth, set)) => value(set, nth)?,
                 None => self.column(column),
@@ -148,7 +153,7 @@ impl Target {
 
     /// Checks the number of values. The engine's message would name the stand-in table.
     fn check_count(&self, named: &[Name], query: &Select) -> Result {
-        let (view, wanted) = (&self.view.name, self.view.columns.len());
+        let (view, wanted) = (&self.view.name, self.columns.len());
         match &query.body.select {
             OneSelect::Values(rows) if named.is_empty() => {
                 let wrong = rows.iter().map(Vec::len).find(|count| *count != wanted);
@@ -164,7 +169,7 @@ impl Target {
 
     /// Maps the column list of an INSERT to columns of the stand-in table.
     fn inserted(&self, named: &[Name]) -> Result<Vec<Name>> {
-        let own = |name: &Name| match position(&self.view, name) {
+        let own = |name: &Name| match position(&self.columns, name) {
             Some(position) => Ok(Name::exact(format!("n{position}"))),
             None if is_rowid(name.as_str()) => Ok(name.clone()),
             None => {
@@ -182,9 +187,11 @@ impl Target {
         event: Event,
         outer: &Scope<'_>,
     ) -> Result {
-        let names = columns(&self.view);
         let mut scope = Scope::within(outer);
-        scope.add_derived(&self.view.name, names.iter().map(|it| (*it).to_owned()));
+        scope.add_derived(
+            &self.view.name,
+            self.columns.iter().map(|it| it.name.clone()),
+        );
         let mut mapper = MapReturning {
             view: &scope,
             // A stand-in table has the root page of the schema table, and the engine accepts only that table's name for it.
@@ -337,7 +344,14 @@ pub(crate) fn rewrite(
     let Some(view) = schema.get_view(MAIN, name.name.as_str()) else {
         return Ok(false);
     };
-    let Some(target) = Target::of(schema, temporary, &name.name, name.alias.clone(), event) else {
+    let Some(target) = Target::of(
+        schema,
+        temporary,
+        scope.schema,
+        &name.name,
+        name.alias.clone(),
+        event,
+    ) else {
         return Err(no_trigger(&view));
     };
     let returns = !returning.is_empty();

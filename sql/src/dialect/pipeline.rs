@@ -496,6 +496,13 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             Ok(())
         },
     },
+    // After `expand_views`: a view may use these names too.
+    Rule {
+        name: "trigger_table_names",
+        kind: Workaround,
+        applies: |it| !matches!(it.owner, Owner::Session { .. }) && !it.is_definition(),
+        apply: |it| triggers::table_names::rewrite(it.stmt, it.scope),
+    },
     Rule {
         name: "trigger_rowid_affinity",
         kind: Workaround,

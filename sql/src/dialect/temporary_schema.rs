@@ -320,8 +320,8 @@ impl Corrections {
             .iter()
             .filter(|_| self.has_stand_ins)
         {
-            let types = view_columns::types(schemas.visible(), "temp", view);
-            instead_of_triggers::add_stand_ins(&mut schema, view, &types)?;
+            let columns = view_columns::of(schemas.visible(), "temp", view);
+            instead_of_triggers::add_stand_ins(&mut schema, view, &columns)?;
             for name in instead_of_triggers::stand_ins(&view.name) {
                 reload.table(
                     schema
@@ -342,9 +342,9 @@ impl Corrections {
         instead_of_triggers::stand_ins(&trigger.table_name).for_each(|it| reload.forget_table(&it));
         let view = schemas.main().get_view(ROOT, &trigger.table_name);
         if let Some(view) = view.filter(|_| self.has_stand_ins) {
-            let types = view_columns::types(schemas.visible(), "main", &view);
+            let columns = view_columns::of(schemas.visible(), "main", &view);
             let converted =
-                instead_of_triggers::convert(schemas.visible(), trigger, &view, &types)?;
+                instead_of_triggers::convert(schemas.visible(), trigger, &view, &columns)?;
             self.add_trigger(reload, &converted, true);
         }
         Ok(())

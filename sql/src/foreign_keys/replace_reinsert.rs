@@ -63,7 +63,7 @@ pub(crate) struct Reached {
 impl Write {
     fn new(table: &str, operation: Operation) -> Self {
         Self {
-            table: table.to_lowercase(),
+            table: table.to_ascii_lowercase(),
             operation,
             gives_key: operation == Operation::Insert,
             replaces: false,

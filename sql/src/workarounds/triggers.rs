@@ -12,6 +12,7 @@ pub(crate) mod recursion;
 mod replace;
 pub(crate) mod returning_order;
 pub(crate) mod rowid_affinity;
+pub(crate) mod table_names;
 mod view_returning;
 pub(crate) mod when_names;
 
@@ -50,16 +51,23 @@ pub(crate) struct Edits {
 /// Whether a statement changes rows while the session has any trigger.
 pub(crate) fn may_fire(stmt: &Stmt, schemas: &Schemas) -> bool {
     let has_triggers = |schema: &Schema| schema.triggers(ROOT).next().is_some();
+    changes_rows(stmt)
+        && (has_triggers(schemas.main()) || schemas.temporary().is_some_and(has_triggers))
+}
+
+/// DROP TABLE runs the foreign key actions of its rows.
+fn changes_rows(stmt: &Stmt) -> bool {
     matches!(
         stmt,
-        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-    ) && (has_triggers(schemas.main()) || schemas.temporary().is_some_and(has_triggers))
+        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } | Stmt::DropTable { .. }
+    )
 }
 
 impl Edits {
     /// Whether a program, or one that it calls, needs an edit.
     fn concern(&self, program: &PreparedProgram) -> bool {
-        if self.recursion.is_some() {
+        // DROP TABLE fires triggers only through foreign key actions.
+        if self.recursion.is_some() && (program.change_cnt_on || calls(program).next().is_some()) {
             return true;
         }
         let mut called = calls(program).peekable();

@@ -94,10 +94,7 @@ fn build(content: &str, trigger: &Trigger) -> Trigger {
 /// Adds the missing carriers of permanent triggers. Like other internal triggers, they are removed when the schema
 /// changes.
 pub(crate) fn install(client: &SessionContext, stmt: &Stmt) -> Result {
-    if !matches!(
-        stmt,
-        Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-    ) {
+    if !super::changes_rows(stmt) {
         return Ok(());
     }
     let schema = client.connection.current_schema();
@@ -170,7 +167,7 @@ impl<'a> Carriers<'a> {
         database: usize,
         table: &str,
     ) -> Result<Option<Arc<PreparedProgram>>> {
-        let id = (database, table.to_lowercase());
+        let id = (database, table.to_ascii_lowercase());
         let main = self.client.connection.current_schema();
         let temporary = self.client.temporary.schema();
         let is_deletion = |it: &Trigger| contents(it).any(|content| content == DELETION);
@@ -238,7 +235,7 @@ impl<'a> Carriers<'a> {
             None if is_temporary() => TEMP_DB_ID,
             None => MAIN_DB_ID,
         };
-        (database, trigger.table_name.to_lowercase())
+        (database, trigger.table_name.to_ascii_lowercase())
     }
 
     /// Compiles the UPDATE that contains the carriers of a table.
@@ -307,7 +304,9 @@ fn find(
             return Ok(program);
         }
     }
-    Err(LimboError::InternalError(
-        "the copy of a recursive trigger is missing".to_owned(),
+    // Temporary triggers have no carriers during DROP TABLE.
+    Err(LimboError::ParseError(
+        "a trigger cannot fire itself in this statement; turn PRAGMA recursive_triggers off"
+            .to_owned(),
     ))
 }

@@ -227,7 +227,9 @@ pub(super) fn edit(
         }
     }
     for deletion in deletions {
-        let is_written_back = linker.written_back.contains(&deletion.table.to_lowercase());
+        let is_written_back = linker
+            .written_back
+            .contains(&deletion.table.to_ascii_lowercase());
         if is_written_back && !deletion.inserts {
             let message = format!(
                 "REPLACE is not allowed for rows of {} in an UPDATE: deleting them runs foreign key actions or triggers \
@@ -301,7 +303,7 @@ fn fire_triggers(
             linker.updating.push(Updating {
                 part: program.clone(),
                 database,
-                table: deletion.table.to_lowercase(),
+                table: deletion.table.to_ascii_lowercase(),
             });
         }
         Ok(Insn::Program {

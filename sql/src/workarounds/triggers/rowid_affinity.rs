@@ -9,9 +9,9 @@
 //! A comparison with a number or a numeric column is not changed.
 
 use limbo_core::vdbe::affinity::Affinity;
-use turso_parser::ast::{Expr, Literal, Operator, Type};
+use turso_parser::ast::{Expr, Literal, Operator};
 
-use crate::ast::scope::{Origin, Scope};
+use crate::ast::scope::{Scope, affinity};
 use crate::ast::visit::{Descend, Result, Visitor};
 
 pub(crate) struct RowidAffinity;
@@ -34,8 +34,8 @@ impl Visitor for RowidAffinity {
             Expr::InList { lhs, rhs, .. } => convert(lhs, rhs.iter().map(|it| &**it), scope),
             Expr::InSelect { lhs, rhs, .. } if is_row_rowid(lhs, scope) => {
                 let outputs = scope.outputs(rhs);
-                let origin = outputs.first().and_then(|it| it.origin.as_ref());
-                if !rhs.body.compounds.is_empty() || !origin.is_some_and(is_numeric_column) {
+                let value = outputs.first().and_then(|it| it.value);
+                if !value.is_some_and(|it| it.affinity.is_numeric()) {
                     cast(lhs);
                 }
             }
@@ -77,14 +77,7 @@ fn convert<'e>(operand: &mut Expr, others: impl IntoIterator<Item = &'e Expr>, s
 }
 
 fn cast(operand: &mut Expr) {
-    *operand = Expr::Cast {
-        expr: Box::new(operand.clone()),
-        type_name: Some(Type {
-            name: "INTEGER".to_owned(),
-            size: None,
-            array_dimensions: 0,
-        }),
-    };
+    *operand = affinity::cast(std::mem::take(operand), Affinity::Integer);
 }
 
 fn is_row_rowid(expr: &Expr, scope: &Scope<'_>) -> bool {
@@ -95,17 +88,6 @@ fn is_row_rowid(expr: &Expr, scope: &Scope<'_>) -> bool {
 }
 
 fn needs_no_affinity(expr: &Expr, scope: &Scope<'_>) -> bool {
-    let origin = || scope.column(expr)?.origin();
     matches!(expr, Expr::Literal(Literal::Numeric(_) | Literal::Null))
-        || origin().as_ref().is_some_and(is_numeric_column)
-}
-
-fn is_numeric_column(origin: &Origin) -> bool {
-    let column = origin.column.and_then(|at| origin.table.columns().get(at));
-    column.is_none_or(|column| {
-        matches!(
-            column.affinity(),
-            Affinity::Integer | Affinity::Real | Affinity::Numeric
-        )
-    })
+        || scope.affinity(expr).is_some_and(|it| it.is_numeric())
 }
