@@ -192,3 +192,8 @@ INSERT INTO "Übung" VALUES (1); REPLACE INTO "Übung" VALUES (2); SELECT * FROM
 PRAGMA recursive_triggers = ON; PRAGMA foreign_keys = ON; CREATE TABLE main.p(id INTEGER PRIMARY KEY); CREATE TABLE main.c(p INT REFERENCES p ON DELETE CASCADE); CREATE TABLE main.t(n);
 CREATE TRIGGER main.starts AFTER DELETE ON c BEGIN INSERT INTO t VALUES (1); END; CREATE TRIGGER main.counts AFTER INSERT ON t WHEN NEW.n < 5 BEGIN INSERT INTO t VALUES (NEW.n + 1); END;
 INSERT INTO p VALUES (1); INSERT INTO c VALUES (1); DROP TABLE p; SELECT * FROM t; DROP TABLE c; DROP TABLE t; SELECT count(*) FROM sqlite_schema;
+-- @ subqueries in RETURNING for the rows that an upsert updates
+CREATE TABLE stock(item TEXT PRIMARY KEY, n INT); CREATE TABLE price(item TEXT, cents INT); INSERT INTO stock VALUES ('a', 1), ('c', 1); INSERT INTO price VALUES ('a', 10), ('b', 20);
+INSERT INTO stock VALUES ('a', 2) ON CONFLICT DO UPDATE SET n = n + excluded.n RETURNING n, (SELECT count(*) FROM price);
+INSERT INTO stock AS s VALUES ('b', 1), ('a', 1), ('c', 1) ON CONFLICT (item) DO UPDATE SET n = s.n + 1
+  RETURNING item, (SELECT cents * n FROM price WHERE price.item = stock.item) AS worth, item IN (SELECT item FROM price), EXISTS (SELECT 1 FROM price WHERE cents = n * 20);

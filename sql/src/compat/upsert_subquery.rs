@@ -8,6 +8,8 @@
 //! The engine accepts no subquery there, but accepts function calls. `ferrolite_query` runs the query on the same
 //! connection, and so sees the statement's earlier changes, as a subquery does in SQLite. Outer columns become its
 //! parameters. Later rules do not see the query, because it is now a string.
+//!
+//! The subqueries of RETURNING are replaced too, because the engine does not evaluate them for a row that it updates.
 
 use std::num::NonZero;
 use std::sync::Arc;
@@ -15,8 +17,8 @@ use std::sync::Arc;
 use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, Statement, StepResult, Value};
 use turso_parser::ast::{
-    Cmd, Expr, FunctionTail, InsertBody, Literal, Name, OneSelect, ResultColumn, Select,
-    SelectBody, Stmt, Upsert, UpsertDo, Variable, With,
+    Cmd, Expr, FunctionTail, InsertBody, Literal, Name, OneSelect, QualifiedName, ResultColumn,
+    Select, SelectBody, Stmt, Upsert, UpsertDo, Variable, With,
 };
 
 use super::expand_views::QualifyTables;
@@ -45,11 +47,23 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
         with,
         tbl_name,
         body: InsertBody::Select(_, upsert),
+        returning,
         ..
     } = stmt
     else {
         return Ok(());
     };
+    if crate::ast::upserts::updates(upsert.as_deref()) {
+        // RETURNING knows the table by its name, not by its alias.
+        let mut row = Scope::within(scope);
+        row.add_target(&QualifiedName {
+            alias: None,
+            ..tbl_name.clone()
+        });
+        for expr in crate::ast::properties::shown(returning) {
+            visit::expr(expr, &row, &mut ReplaceSubqueries(with.as_ref()))?;
+        }
+    }
     let mut row = Scope::within(scope);
     row.add_target(tbl_name);
     if let Some(table) = row.sources.first().and_then(|source| source.table()) {
