@@ -2,7 +2,9 @@
 
 use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, Schema};
-use turso_parser::ast::ResolveType;
+use turso_parser::ast::{Expr, ResolveType};
+
+use super::properties;
 
 /// The suffix of the primary key's constraint name that marks an emulated WITHOUT ROWID table.
 pub(crate) const MARK: &str = "without rowid";
@@ -23,4 +25,24 @@ pub(crate) fn replaces_always(schema: &Schema, table: &str) -> bool {
         || schema
             .get_indices(MAIN, table)
             .any(|index| index.on_conflict == replace)
+}
+
+/// Whether a condition equates each column of a unique key with something. It then usually selects at most one row.
+pub(crate) fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> bool {
+    let mut terms = Vec::new();
+    properties::parts(condition, &mut terms);
+    let is_equated = |column: &str| {
+        let sides = terms.iter().filter_map(|term| properties::sides(term));
+        sides.flat_map(<[&Expr; 2]>::from).any(|side| match side {
+            Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name) => {
+                name.as_str().eq_ignore_ascii_case(column)
+            }
+            _ => false,
+        })
+    };
+    let alias = table.get_rowid_alias_column();
+    let mut unique = schema.get_indices(MAIN, &table.name).filter(|it| it.unique);
+    is_equated("rowid")
+        || alias.is_some_and(|(_, it)| it.name.as_deref().is_some_and(is_equated))
+        || unique.any(|index| index.columns.iter().all(|it| is_equated(&it.name)))
 }

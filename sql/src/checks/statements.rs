@@ -7,70 +7,12 @@
 
 use std::sync::Arc;
 
-use limbo_core::schema::{Column, Schema};
 use limbo_core::{Connection, LimboError, NamespaceId};
 use turso_parser::ast::{Name, Stmt, TriggerCmd, Update};
 
 use crate::ast::visit::Result;
-use crate::functions::Collation;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
-
-/// Rejects DELETE with RETURNING if a generated column precedes a stored one. The engine would return wrong values.
-pub(crate) fn deleted_row(stmt: &Stmt, schema: &Schema) -> Result {
-    let Stmt::Delete {
-        tbl_name,
-        returning,
-        ..
-    } = stmt
-    else {
-        return Ok(());
-    };
-    let Some(table) = schema.get_table(MAIN, tbl_name.name.as_str()) else {
-        return Ok(());
-    };
-    let mut columns = table.columns().iter();
-    let is_mixed = columns.any(Column::is_generated) && columns.any(|it| !it.is_generated());
-    if returning.is_empty() || !is_mixed {
-        return Ok(());
-    }
-    Err(LimboError::ParseError(format!(
-        "DELETE with RETURNING is not possible for {}, where a generated column precedes another column: the SQL \
-         engine would return the wrong columns; SELECT the rows before deleting them",
-        tbl_name.name.as_str()
-    )))
-}
-
-/// Rejects REINDEX of a UNIQUE constraint on a generated column, which the engine cannot rebuild.
-pub(crate) fn reindexed(stmt: &Stmt, schema: &Schema) -> Result {
-    let Stmt::Reindex { name } = stmt else {
-        return Ok(());
-    };
-    let is_meant = |one: &str| {
-        let name = name.as_ref().map(|name| name.name.as_str());
-        name.is_none_or(|name| name.eq_ignore_ascii_case(one) || Collation::named(name).is_some())
-    };
-    for index in schema.indexes(MAIN) {
-        let table = schema.get_table(MAIN, &index.table_name);
-        let is_generated = |position: usize| {
-            let column = table.as_ref().and_then(|it| it.columns().get(position));
-            column.is_some_and(Column::is_generated)
-        };
-        let is_automatic = index.name.starts_with("sqlite_autoindex_");
-        let mut columns = index.columns.iter();
-        if is_automatic
-            && (is_meant(&index.name) || is_meant(&index.table_name))
-            && columns.any(|column| is_generated(column.pos_in_table))
-        {
-            return Err(LimboError::ParseError(format!(
-                "REINDEX is not possible for {}, where a generated column is UNIQUE; an index created with CREATE \
-                 UNIQUE INDEX can be rebuilt",
-                index.table_name
-            )));
-        }
-    }
-    Ok(())
-}
 
 /// Rejects CREATE INDEX and CREATE TRIGGER on a missing table, even with IF NOT EXISTS and an existing object of that
 /// name.

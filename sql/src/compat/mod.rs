@@ -6,6 +6,7 @@ pub(crate) mod declared_types;
 pub(crate) mod double_quoted_strings;
 pub(crate) mod expand_in_table;
 pub(crate) mod expand_views;
+pub(crate) mod insert_transfer;
 pub(crate) mod instead_of_ddl;
 pub(crate) mod instead_of_triggers;
 pub(crate) mod min_max_bare_columns;

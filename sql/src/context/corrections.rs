@@ -17,6 +17,9 @@ pub(crate) type ExpandedTriggers = Arc<Vec<(String, Stmt)>>;
 pub(crate) struct Corrections {
     pub(crate) hidden_keys: Vec<KeyId>,
     pub(crate) defers_keys: bool,
+    pub(crate) lifts_restrict: bool,
+    /// Some table is described differently from its declaration.
+    pub(crate) corrects_tables: bool,
     pub(crate) hidden_triggers: Vec<String>,
     pub(crate) trees: TriggerForm,
     pub(crate) expanded: ExpandedTriggers,

@@ -23,29 +23,28 @@ mod replay;
 mod stages;
 mod statement_info;
 mod stored_ast;
+mod table_stage;
 mod temporary_reload;
 mod temporary_schema;
 mod temporary_triggers;
 mod trigger_bodies;
 
-use std::sync::Arc;
-
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Schema};
-use limbo_core::{Connection, Func, LimboError, NamespaceId, SqliteDialect, Statement, Value};
+use limbo_core::{Connection, Func, LimboError, SqliteDialect, Statement, Value};
 use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
 
-use crate::checks::definitions;
 use crate::compat::upsert_subquery;
+use crate::foreign_keys::replace_reinsert;
 use crate::foreign_keys::self_referencing::Tree;
-use crate::foreign_keys::{quoted_names, replace_reinsert};
-use crate::parser::{balance_and_or, definition, schema_text};
+use crate::parser::{balance_and_or, schema_text};
 use crate::pragma::schema_functions;
 use crate::schema::{autoincrement, create_table_text, without_rowid};
 use crate::workarounds::triggers;
 use crate::{context, functions};
 
 pub(crate) use crate::ast::tables::has_rowid;
+pub(crate) use crate::checks::definitions::check_stored;
 pub(crate) use crate::checks::expansion::check_stored_views;
 pub(crate) use crate::compat::declared_types::ColumnOrigin;
 pub(crate) use crate::compat::expand_views::remember as remember_views;
@@ -55,7 +54,7 @@ pub(crate) use crate::context::schema_cache::RewrittenSchemas;
 pub(crate) use crate::foreign_keys::defer_pragma::{
     has_children as has_deferred_children, is_passive as is_passive_key,
     put_back as put_back_foreign_keys, restore as restore_foreign_keys,
-    take_counted as take_counted_foreign_keys, without as without_deferred_keys,
+    take_counted as take_counted_foreign_keys,
 };
 pub(crate) use crate::foreign_keys::deferred_violations::has_deferred_actions;
 pub(crate) use crate::foreign_keys::mismatch::{
@@ -112,17 +111,6 @@ pub(crate) fn may_violate(client: &SessionContext, sql: &str) -> Option<Vec<Stri
     }
 }
 
-/// If a client's statement is a DELETE, returns its table and whether that table is temporary.
-pub(crate) fn deleted_from(client: &SessionContext, sql: &str) -> Option<(Arc<BTreeTable>, bool)> {
-    let stmt = definition(sql)?;
-    let Stmt::Delete { tbl_name, .. } = &stmt else {
-        return None;
-    };
-    let schema = client.schema_of_target(&stmt);
-    let table = schema.get_btree_table(NamespaceId::ROOT, tbl_name.name.as_str())?;
-    Some((table, client.temporary.is_target(&stmt)))
-}
-
 /// Runs `act` [without the foreign keys](Tree::without_keys) of a self-referencing table.
 pub(crate) fn without_tree_keys<T>(
     client: &SessionContext,
@@ -131,26 +119,6 @@ pub(crate) fn without_tree_keys<T>(
 ) -> Result<T> {
     after_change(client)?;
     tree.without_keys(client, act)
-}
-
-/// Checks the text of a row of the main or the temporary schema before it is stored.
-pub(crate) fn check_stored(sql: &str, is_temporary: bool) -> Result<()> {
-    definitions::check_stored(sql, is_temporary)?;
-    let temporary = is_temporary.then(|| definition(sql)).flatten();
-    temporary.map_or(Ok(()), |stmt| check_temporary_keys(&stmt))
-}
-
-/// Checks the foreign keys of a temporary table, if `stmt` defines a table.
-fn check_temporary_keys(stmt: &Stmt) -> Result<()> {
-    let Stmt::CreateTable {
-        body: CreateTableBody::ColumnsAndConstraints { .. },
-        ..
-    } = stmt
-    else {
-        return Ok(());
-    };
-    // The engine reports a table that it cannot build.
-    rewritten_table(stmt.clone(), 1).map_or(Ok(()), |table| quoted_names::check_temporary(&table))
 }
 
 /// Adjusts the program of a client's statement that has just been compiled.

@@ -150,6 +150,13 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
             Ok(())
         },
     },
+    // A first time before `stored_asts`, which adds internal triggers for the keys that the client has deferred.
+    Rule {
+        name: "defer_foreign_keys",
+        kind: ForeignKeys,
+        applies: |it| defer_pragma::lifts_restrict(it.session),
+        apply: |it| defer_pragma::install(it.session),
+    },
     // Before the rules that change the schema for this statement: it removes internal triggers that it does not
     // expect, and they mark their result as already rewritten.
     Rule {
@@ -157,6 +164,12 @@ pub(super) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         kind: Compatibility,
         applies: |_| true,
         apply: |it| stored_ast::before(it.session, it.stmt),
+    },
+    Rule {
+        name: "reindex_generated_column",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::Reindex { .. }),
+        apply: |it| crate::workarounds::generated_columns::reindex::prepare(it.session, it.stmt),
     },
     Rule {
         name: "temporary_partial_index",
@@ -290,12 +303,6 @@ pub(super) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         apply: |it| definitions::check(it.stmt, it.sent),
     },
     Rule {
-        name: "temporary_quoted_keys",
-        kind: ForeignKeys,
-        applies: |it| temporary::creates(it.stmt),
-        apply: |it| super::check_temporary_keys(it.stmt),
-    },
-    Rule {
         name: "schema_text",
         kind: Compatibility,
         applies: |it| it.is_run,
@@ -396,6 +403,16 @@ pub(super) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
 
 /// Stage 7: rewrites of the AST. The statement's [`Features`] determine which of them apply.
 pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
+    // Before `expand_views`, and the rules that expand `*`.
+    Rule {
+        name: "insert_transfer",
+        kind: Compatibility,
+        applies: |it| it.features.star && matches!(it.stmt, Stmt::Insert { .. }),
+        apply: |it| {
+            crate::compat::insert_transfer::rewrite(it.stmt, it.scope.schema);
+            Ok(())
+        },
+    },
     // Before `expand_views`: the columns of a view are named differently from those of a subquery.
     Rule {
         name: "subquery_column_names",
@@ -547,18 +564,6 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Compatibility,
         applies: |it| upsert_subquery::may_apply(it.stmt),
         apply: |it| upsert_subquery::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
-    },
-    Rule {
-        name: "returning_generated_column",
-        kind: Workaround,
-        applies: |it| matches!(it.stmt, Stmt::Delete { .. }),
-        apply: |it| statements::deleted_row(it.stmt, it.target),
-    },
-    Rule {
-        name: "reindex_generated_column",
-        kind: Workaround,
-        applies: |it| matches!(it.stmt, Stmt::Reindex { .. }),
-        apply: |it| statements::reindexed(it.stmt, it.scope.schema),
     },
     Rule {
         name: "without_rowid_assignment",
@@ -852,6 +857,15 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         },
     },
     Rule {
+        name: "without_rowid_update",
+        kind: Compatibility,
+        applies: |it| matches!(it.stmt, Stmt::Update(_)),
+        apply: |it| {
+            without_rowid::write_order::collect_rows(it.stmt, it.target);
+            Ok(())
+        },
+    },
+    Rule {
         name: "without_rowid_last_rowid",
         kind: Compatibility,
         applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
@@ -950,6 +964,67 @@ pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             None => Ok(()),
         },
     },
+    // The rules up to `without_rowid_write_order` recognize sequences of instructions, which later edits may split.
+    Rule {
+        name: "returning_generated_column",
+        kind: Workaround,
+        applies: |it| it.writes(crate::workarounds::generated_columns::delete_returning::applies),
+        apply: |it| it.edit(crate::workarounds::generated_columns::delete_returning::edit),
+    },
+    Rule {
+        name: "generated_old_parent_key",
+        kind: Workaround,
+        applies: |it| it.writes(crate::workarounds::generated_columns::old_parent_key::applies),
+        apply: |it| it.edit(crate::workarounds::generated_columns::old_parent_key::edit),
+    },
+    Rule {
+        name: "generated_new_rowid",
+        kind: Workaround,
+        applies: |it| it.writes(crate::workarounds::generated_columns::new_rowid::applies),
+        apply: |it| it.edit(crate::workarounds::generated_columns::new_rowid::edit),
+    },
+    Rule {
+        name: "deleted_child",
+        kind: ForeignKeys,
+        applies: |it| it.writes(crate::foreign_keys::deleted_child::applies),
+        apply: |it| it.edit(crate::foreign_keys::deleted_child::edit),
+    },
+    Rule {
+        name: "action_order",
+        kind: ForeignKeys,
+        applies: |it| it.writes(crate::foreign_keys::action_order::applies),
+        apply: |it| it.edit(crate::foreign_keys::action_order::edit),
+    },
+    Rule {
+        name: "without_rowid_write_order",
+        kind: Compatibility,
+        applies: |it| it.writes(without_rowid::write_order::applies),
+        apply: |it| it.edit(without_rowid::write_order::edit),
+    },
+    Rule {
+        name: "generated_upsert_affinity",
+        kind: Workaround,
+        applies: |it| it.writes(crate::workarounds::generated_columns::upsert_affinity::applies),
+        apply: |it| it.edit(crate::workarounds::generated_columns::upsert_affinity::edit),
+    },
+    Rule {
+        name: "generated_not_null_error",
+        kind: Workaround,
+        applies: |it| it.writes(crate::workarounds::generated_columns::not_null::has_check_errors),
+        apply: |it| it.edit(crate::workarounds::generated_columns::not_null::edit_errors),
+    },
+    Rule {
+        name: "restrict_code",
+        kind: ForeignKeys,
+        applies: |it| it.writes(crate::foreign_keys::restrict_code::applies),
+        apply: |it| it.edit(crate::foreign_keys::restrict_code::edit),
+    },
+    Rule {
+        name: "returning_foreign_keys",
+        kind: ForeignKeys,
+        applies: |it| it.program.change_cnt_on && crate::foreign_keys::returning::applies(),
+        apply: |it| it.edit(crate::foreign_keys::returning::edit),
+    },
     Rule {
         name: "trigger_conflict_clause",
         kind: Workaround,
@@ -995,6 +1070,46 @@ pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[
     },
 ];
 
+/// Corrections to the engine's [description of a table](super::table_stage). They run after a schema change.
+pub(super) const TABLES: &[Rule<super::table_stage::Described<'static>>] = &[
+    Rule {
+        name: "parent_key_order",
+        kind: ForeignKeys,
+        applies: |it| !it.table.foreign_keys.is_empty(),
+        apply: |it| {
+            crate::foreign_keys::parent_keys::reorder(&mut it.table, it.schema);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "unresolved_parent_key",
+        kind: ForeignKeys,
+        applies: |it| !it.table.foreign_keys.is_empty(),
+        apply: |it| {
+            crate::foreign_keys::parent_keys::make_resolvable(&mut it.table, it.schema);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "quoted_key_names",
+        kind: ForeignKeys,
+        applies: |it| !it.table.foreign_keys.is_empty(),
+        apply: |it| {
+            crate::foreign_keys::quoted_names::remove_actions(&mut it.table, it.schema);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "generated_not_null",
+        kind: Workaround,
+        applies: |it| it.table.has_virtual_columns,
+        apply: |it| {
+            crate::workarounds::generated_columns::not_null::add_checks(&mut it.table);
+            Ok(())
+        },
+    },
+];
+
 /// Returns all rules in the order in which they run, followed by those of the optimizer. Each is listed once.
 pub(crate) fn rules() -> Vec<RuleInfo> {
     let listed = INPUT
@@ -1011,6 +1126,7 @@ pub(crate) fn rules() -> Vec<RuleInfo> {
                 .map(Rule::info),
         )
         .chain(PROGRAM.iter().map(Rule::info))
+        .chain(TABLES.iter().map(Rule::info))
         .chain(optimizer::rules());
     let mut rules = Vec::new();
     for rule in listed {

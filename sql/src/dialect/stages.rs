@@ -164,6 +164,18 @@ impl Rewrite<'_> {
     }
 }
 
+impl Compiled<'_> {
+    /// Returns whether the statement changes rows, and `test` holds for one of its programs.
+    pub(super) fn writes(&self, test: fn(&PreparedProgram) -> bool) -> bool {
+        self.program.change_cnt_on && programs::any(&self.program, &test)
+    }
+
+    /// Applies `edit` to each of the programs.
+    pub(super) fn edit(&mut self, mut edit: fn(&mut PreparedProgram) -> Result) -> Result {
+        programs::edit_all(&mut self.program, &mut edit)
+    }
+}
+
 impl Stage for Input<'static> {
     type Input<'a> = Input<'a>;
 

@@ -18,13 +18,13 @@ use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
 use turso_parser::ast::{CreateTableBody, Name, QualifiedName, SortedColumn, Stmt};
 
-use super::{stages, trigger_bodies};
+use super::{stages, table_stage, trigger_bodies};
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::triggers;
 use crate::ast::visit::{self, Result};
 use crate::compat::double_quoted_strings::DoubleQuotedStrings;
 use crate::context::SessionContext;
-use crate::foreign_keys::parent_affinity;
+use crate::foreign_keys::{defer_pragma, parent_affinity};
 use crate::rule::Trace;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -94,7 +94,10 @@ pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
 pub(crate) fn on_open(connection: &Arc<Connection>) -> Result<bool> {
     let triggers = |schema: &Schema| rewritten_triggers(schema, None);
     let is_exchanged = exchange(connection, triggers, rewritten_indexes)?;
-    let is_changed = parent_affinity::install(connection)? || is_exchanged;
+    let tables = table_stage::corrected(&connection.current_schema(), None)?;
+    let is_corrected = !tables.is_empty();
+    defer_pragma::put_back(connection, tables)?;
+    let is_changed = parent_affinity::install(connection)? || is_exchanged || is_corrected;
     if is_changed {
         connection.publish_schema_after_external_restore()?;
     }
@@ -107,7 +110,9 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
     if client.is_rewritten(&schema) {
         return Ok(());
     }
+    let tables = table_stage::corrected(&schema, client.trace.get())?;
     drop(schema);
+    defer_pragma::put_back(&client.connection, tables)?;
     let triggers = |schema: &Schema| rewritten_triggers(schema, client.trace.get());
     exchange(&client.connection, triggers, rewritten_indexes)?;
     parent_affinity::install(&client.connection)?;

@@ -19,13 +19,13 @@ use turso_parser::ast::{Name, QualifiedName, Stmt, TriggerTime};
 
 use super::stages::{self, Validity};
 use super::temporary_reload::Reload;
-use super::{SessionContext, temporary_triggers};
+use super::{SessionContext, table_stage, temporary_triggers};
 use crate::ast::visit::Result;
 use crate::compat::{instead_of_ddl, instead_of_triggers, view_columns};
 use crate::context::corrections::{Corrections, KeyId, TriggerForm};
 use crate::context::settings;
 use crate::context::temporary::{COPY, Cache, ROOT, Schemas, Temporary, creates, defines};
-use crate::foreign_keys::{mismatch, parent_affinity};
+use crate::foreign_keys::{defer_pragma, mismatch, parent_affinity};
 use crate::parser::unresolved_view;
 use crate::rule::Trace;
 use crate::transaction::Nested;
@@ -187,6 +187,8 @@ fn for_writes(
     let mut corrections = Corrections {
         hidden_keys,
         defers_keys: has_keys && client.defers_keys(),
+        lifts_restrict: has_keys && defer_pragma::lifts_restrict(client),
+        corrects_tables: !table_stage::corrected(own, None)?.is_empty(),
         has_carriers: client.is_on(settings::RECURSIVE_TRIGGERS),
         has_stand_ins: own
             .triggers(ROOT)
@@ -235,6 +237,12 @@ impl Corrections {
     /// A copy of the schema with the corrected foreign keys.
     fn with_keys(&self, own: &Schema) -> Result<Schema> {
         let mut schema = own.try_clone().map_err(LimboError::from)?;
+        if self.corrects_tables {
+            for table in table_stage::corrected(own, None)? {
+                let name = table.name.to_ascii_lowercase();
+                schema.insert_table(ROOT, name, Arc::new(Table::BTree(table)));
+            }
+        }
         for (_, table) in schema.tables_mut(ROOT) {
             let Some(known) = table.btree().filter(|it| !it.foreign_keys.is_empty()) else {
                 continue;
@@ -245,8 +253,8 @@ impl Corrections {
                 self.hidden_keys.contains(&id)
             };
             changed.foreign_keys.retain(|key| !is_hidden(key));
-            for key in &mut changed.foreign_keys {
-                Arc::make_mut(key).deferred |= self.defers_keys;
+            for key in changed.foreign_keys.iter_mut().filter(|_| self.defers_keys) {
+                *key = Arc::new(defer_pragma::deferred(key, self.lifts_restrict));
             }
             *table = Arc::new(Table::BTree(Arc::new(changed)));
         }

@@ -1,23 +1,31 @@
 //! `PRAGMA defer_foreign_keys = ON`: a child row may lack its parent until the transaction ends.
 //!
 //! The engine checks whether each foreign key is DEFERRABLE INITIALLY DEFERRED. While the pragma is on, all keys are
-//! therefore marked as deferred in the session's in-memory schema. Other sessions must not see that: a commit may
-//! publish the schema, so the keys are first [restored](restore) to their declared state.
+//! therefore marked as deferred in the session's in-memory schema, and RESTRICT becomes NO ACTION. Other sessions must
+//! not see that: a commit may publish the schema, so the keys are first [restored](restore) to their declared state.
 
 use std::sync::Arc;
 
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table};
+use limbo_core::{Connection, NamespaceId};
 use turso_parser::ast::RefAct;
 
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
+use crate::context::settings::DEFER_FOREIGN_KEYS;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
-/// Marks the `decl_order` of a key that the pragma has deferred. The lowest bit then holds the declared state, and the
-/// bits above it the original number.
+/// The value of the setting while the session retries a statement with deferred keys. RESTRICT then remains in force.
+pub(crate) const FOR_RETRY: i64 = 2;
+
+/// Marks the `decl_order` of a key that the pragma has deferred. The lowest bits then hold the declared state, and the
+/// bits above them the original number.
 const MARK: usize = 1 << (usize::BITS - 1);
+const DEFERRED: usize = 1;
+const RESTRICTS_DELETE: usize = 2;
+const RESTRICTS_UPDATE: usize = 4;
+const STATE_BITS: u32 = 3;
 
 /// Defers all foreign keys in the session's schema, if the pragma is on.
 pub(crate) fn install(client: &SessionContext) -> Result {
@@ -26,25 +34,56 @@ pub(crate) fn install(client: &SessionContext) -> Result {
         return Ok(());
     }
     if client.deferred.is_replaced_by(&connection.current_schema()) {
+        let lifts_restrict = lifts_restrict(client);
         change(client, |_, key| {
-            (key.decl_order & MARK == 0).then(|| ForeignKey {
-                deferred: true,
-                decl_order: MARK | key.decl_order << 1 | usize::from(key.deferred),
-                ..key.clone()
-            })
+            (key.decl_order & MARK == 0).then(|| marked(key, lifts_restrict))
         })?;
         client.deferred.is_replaced_by(&connection.current_schema());
     }
     Ok(())
 }
 
+/// Whether RESTRICT currently acts as NO ACTION.
+pub(crate) fn lifts_restrict(client: &SessionContext) -> bool {
+    client.defers_keys() && client.settings().get(DEFER_FOREIGN_KEYS) != FOR_RETRY
+}
+
+/// Returns a key as the pragma makes it behave.
+pub(crate) fn deferred(key: &ForeignKey, lifts_restrict: bool) -> ForeignKey {
+    let lifted = |action| match action {
+        RefAct::Restrict if lifts_restrict => RefAct::NoAction,
+        other => other,
+    };
+    ForeignKey {
+        deferred: true,
+        on_delete: lifted(key.on_delete),
+        on_update: lifted(key.on_update),
+        ..key.clone()
+    }
+}
+
+fn marked(key: &ForeignKey, lifts_restrict: bool) -> ForeignKey {
+    let bit = |is_set: bool, bit: usize| if is_set { bit } else { 0 };
+    let state = bit(key.deferred, DEFERRED)
+        | bit(key.on_delete == RefAct::Restrict, RESTRICTS_DELETE)
+        | bit(key.on_update == RefAct::Restrict, RESTRICTS_UPDATE);
+    ForeignKey {
+        decl_order: MARK | key.decl_order << STATE_BITS | state,
+        ..deferred(key, lifts_restrict)
+    }
+}
+
 /// Restores the declared state of all foreign keys in the session's schema.
 pub(crate) fn restore(client: &SessionContext) -> Result {
     client.deferred.forget();
     change(client, |_, key| {
-        (key.decl_order & MARK != 0).then(|| ForeignKey {
-            deferred: key.decl_order & 1 != 0,
-            decl_order: (key.decl_order & !MARK) >> 1,
+        let has = |bit: usize| key.decl_order & bit != 0;
+        let action = |bit, action| if has(bit) { RefAct::Restrict } else { action };
+        has(MARK).then(|| ForeignKey {
+            deferred: has(DEFERRED),
+            on_delete: action(RESTRICTS_DELETE, key.on_delete),
+            on_update: action(RESTRICTS_UPDATE, key.on_update),
+            decl_order: (key.decl_order & !MARK) >> STATE_BITS,
             ..key.clone()
         })
     })
@@ -75,37 +114,16 @@ pub(crate) fn remove(
     }
     let mut changed = (*known).clone();
     changed.foreign_keys.retain(|key| !is_gone(key));
-    put(client, Arc::new(changed))
+    put(&client.connection, Arc::new(changed))
 }
 
-fn put(client: &SessionContext, table: Arc<BTreeTable>) -> Result {
-    client.connection.with_schema_mut(|schema| {
+fn put(connection: &Arc<Connection>, table: Arc<BTreeTable>) -> Result {
+    connection.with_schema_mut(|schema| {
         let mut tables = schema.tables_mut(MAIN);
         if let Some((_, known)) = tables.find(|(_, known)| known.get_name() == table.name) {
             *known = Arc::new(Table::BTree(table));
         }
     })
-}
-
-/// Runs `act` while the deferred keys from `table` to other tables are hidden from the engine.
-pub(crate) fn without<T>(
-    client: &SessionContext,
-    table: &str,
-    act: impl FnOnce() -> T,
-) -> Result<T> {
-    let schema = client.connection.current_schema();
-    let known = schema.get_btree_table(MAIN, table);
-    drop(schema);
-    remove(client, table, |key| {
-        key.deferred && !key.parent_table.eq_ignore_ascii_case(table)
-    })?;
-    client.recompile_statements();
-    let done = act();
-    if let Some(known) = known {
-        put(client, known)?;
-    }
-    client.recompile_statements();
-    Ok(done)
 }
 
 /// Hides the foreign keys that have no action and whose violations the caller counts itself. For each deleted parent
@@ -126,19 +144,21 @@ pub(crate) fn take_counted(
     for table in &concerned {
         let mut changed = (**table).clone();
         changed.foreign_keys.retain(|key| !is_gone(table, key));
-        put(client, Arc::new(changed))?;
+        put(&client.connection, Arc::new(changed))?;
     }
     Ok(concerned)
 }
 
 /// Whether a foreign key has no action and does not restrict.
 pub(crate) fn is_passive(key: &ForeignKey) -> bool {
-    key.on_delete == RefAct::NoAction && key.on_update == RefAct::NoAction
+    super::parent_keys::declared_actions(key) == (RefAct::NoAction, RefAct::NoAction)
 }
 
-/// Restores these tables in the session's schema.
-pub(crate) fn put_back(client: &SessionContext, tables: Vec<Arc<BTreeTable>>) -> Result {
-    tables.into_iter().try_for_each(|table| put(client, table))
+/// Puts these tables in place of their namesakes in a connection's schema.
+pub(crate) fn put_back(connection: &Arc<Connection>, tables: Vec<Arc<BTreeTable>>) -> Result {
+    tables
+        .into_iter()
+        .try_for_each(|table| put(connection, table))
 }
 
 /// Replaces each foreign key for which `another` returns a replacement.

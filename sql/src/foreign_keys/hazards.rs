@@ -1,5 +1,5 @@
-//! Hazards of removing a parent key: keeps the engine away from [partial indexes](partial_indexes) and
-//! [names with quotes](quoted_names), which it handles incorrectly.
+//! Hazards of removing a parent key: keeps the engine away from [partial indexes](partial_indexes), which it
+//! handles incorrectly.
 
 use std::sync::Arc;
 
@@ -7,16 +7,13 @@ use limbo_core::schema::{Column, ForeignKey, Schema};
 use turso_parser::ast::{AlterTable, AlterTableBody, RefAct, Stmt};
 
 use super::partial_indexes::{self, Misleading};
-use super::quoted_names::{self, Unusable};
 use super::replace_reinsert::{self, Reached};
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
 use crate::schema::schema_rows;
 
-fn hazards(client: &SessionContext, schema: &Arc<Schema>) -> Arc<(Vec<Misleading>, Vec<Unusable>)> {
-    client.hazards.get(schema, |schema| {
-        (partial_indexes::find(schema), quoted_names::find(schema))
-    })
+fn hazards(client: &SessionContext, schema: &Arc<Schema>) -> Arc<Vec<Misleading>> {
+    client.hazards.get(schema, partial_indexes::find)
 }
 
 fn note_triggers(client: &SessionContext, stmt: &Stmt) {
@@ -52,8 +49,8 @@ fn note_triggers(client: &SessionContext, stmt: &Stmt) {
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
     note_triggers(client, stmt);
     let schema = client.connection.current_schema();
-    let (indexes, keys) = &*hazards(client, &schema);
-    if indexes.is_empty() && keys.is_empty() {
+    let indexes = &*hazards(client, &schema);
+    if indexes.is_empty() {
         return Ok(());
     }
     let reached = match client.connection.foreign_keys_enabled() {
@@ -64,25 +61,15 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
     let is_unknown = reached
         .iter()
         .any(|it| client.triggered.lock().contains(&it.table));
-    for key in keys {
-        if is_unknown || key.parent.loses_keys(&reached) {
-            return key.refuse();
-        }
-    }
     partial_indexes::arrange(client, indexes, |index| {
         is_unknown || index.parents.iter().any(|it| it.loses_keys(&reached))
     })
 }
 
 /// Runs before a table is dropped, which deletes its rows.
-pub(crate) fn before_drop(client: &SessionContext, table: &str) -> Result {
+pub(crate) fn before_drop(client: &SessionContext) -> Result {
     let schema = client.connection.current_schema();
-    let (indexes, keys) = &*hazards(client, &schema);
-    if !keys.is_empty() {
-        let reached = replace_reinsert::reached_by_delete(&schema, table);
-        let mut concerned = keys.iter().filter(|key| key.parent.loses_keys(&reached));
-        concerned.try_for_each(Unusable::refuse)?;
-    }
+    let indexes = &*hazards(client, &schema);
     drop(schema);
     partial_indexes::arrange(client, indexes, |_| true)
 }

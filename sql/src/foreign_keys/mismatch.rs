@@ -12,11 +12,12 @@
 
 use std::sync::Arc;
 
-use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
+use limbo_core::schema::{BTreeTable, ForeignKey, Index, Schema};
 use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{InsertBody, OneSelect, RefAct, ResolveType, Stmt, TriggerEvent};
 
-use super::{defer_pragma, hazards, parent_affinity, replace_reinsert};
+use super::replace_reinsert::Reached;
+use super::{defer_pragma, hazards, parent_affinity, parent_keys, replace_reinsert};
 use crate::ast::visit::Result;
 use crate::context::{SessionContext, settings};
 
@@ -48,7 +49,7 @@ fn all(schema: &Schema) -> impl Iterator<Item = Mismatch> {
             (!leads_to_key(schema, &parent, key)).then(|| Mismatch {
                 child: child.name.clone(),
                 parent: parent.name.clone(),
-                columns: columns(&parent, key),
+                columns: columns(&parent, parent_keys::declared(key).as_ref().unwrap_or(key)),
                 deferred: key.deferred,
             })
         });
@@ -56,7 +57,8 @@ fn all(schema: &Schema) -> impl Iterator<Item = Mismatch> {
     })
 }
 
-fn columns(parent: &BTreeTable, key: &ForeignKey) -> Vec<String> {
+/// The parent columns that a key names, or else the primary key.
+pub(super) fn columns(parent: &BTreeTable, key: &ForeignKey) -> Vec<String> {
     if !key.parent_columns.is_empty() {
         return key.parent_columns.to_vec();
     }
@@ -86,16 +88,19 @@ pub(crate) fn leads_to_key(schema: &Schema, parent: &BTreeTable, key: &ForeignKe
         && primary.len() == columns.len()
         && primary.iter().all(|(own, _)| is_in(own));
     let mut indexes = schema.get_indices(MAIN, &parent.name);
-    is_primary
-        || indexes.any(|index| {
-            index.unique
-                && index.where_clause.is_none()
-                && index.columns.len() == columns.len()
-                && index.columns.iter().all(|own| {
-                    let column = parent.get_column(&own.name);
-                    let is_plain = column.is_some_and(|(_, it)| it.collation() == own.collation);
-                    own.expr.is_none() && is_plain && is_in(&own.name)
-                })
+    is_primary || indexes.any(|index| enforces(index, parent, &columns))
+}
+
+/// Whether an index makes exactly these columns unique, in any order and under their own collations.
+pub(super) fn enforces(index: &Index, parent: &BTreeTable, columns: &[String]) -> bool {
+    index.unique
+        && index.where_clause.is_none()
+        && index.columns.len() == columns.len()
+        && index.columns.iter().all(|own| {
+            let column = parent.get_column(&own.name);
+            column
+                .is_some_and(|(nth, it)| nth == own.pos_in_table && it.collation() == own.collation)
+                && columns.iter().any(|it| it.eq_ignore_ascii_case(&own.name))
         })
 }
 
@@ -166,7 +171,25 @@ impl Mismatch {
             }
             _ => false,
         };
-        is_itself || replace_reinsert::causes(schema, stmt, &self.parent)
+        is_itself
+            || replace_reinsert::causes(schema, stmt, &self.parent)
+            || self.is_updated_by_action(schema, stmt)
+    }
+
+    /// Whether an action of one of the parent's own keys may update it. SQLite then resolves all keys that refer to it.
+    fn is_updated_by_action(&self, schema: &Schema, stmt: &Stmt) -> bool {
+        let reached = replace_reinsert::reached(schema, stmt);
+        let is_reached = |table: &str, test: fn(&Reached) -> bool| {
+            let mut reached = reached.iter();
+            reached.any(|it| it.table.eq_ignore_ascii_case(table) && test(it))
+        };
+        let table = schema.get_btree_table(MAIN, &self.parent);
+        let mut own = table.iter().flat_map(|table| &table.foreign_keys);
+        is_reached(&self.parent, |it| it.updates)
+            && own.any(|key| {
+                matches!(key.on_delete, RefAct::SetNull | RefAct::SetDefault)
+                    && is_reached(&key.parent_table, |it| it.removes_keys && !it.updates)
+            })
     }
 }
 
@@ -182,7 +205,7 @@ pub(crate) fn is_one_row(body: &InsertBody) -> bool {
 
 /// Prepares for dropping a table: hides the mismatched keys that refer to it from the engine.
 pub(crate) fn hide(client: &SessionContext, table: &str) -> Result {
-    hazards::before_drop(client, table)?;
+    hazards::before_drop(client)?;
     let schema = client.connection.current_schema();
     let Some(parent) = schema.get_btree_table(MAIN, table) else {
         return Ok(());

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
-use limbo_core::{Connection, LimboError, NamespaceId};
+use limbo_core::{Connection, LimboError, NamespaceId, Statement};
 
 use super::mismatch::leads_to_key;
 use crate::ast::visit::Result;
@@ -19,6 +19,16 @@ pub(crate) fn count(
     connection: &Arc<Connection>,
     is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
 ) -> Result<i64> {
+    count_rows(&queries(connection, is_asked)?, |sql| {
+        connection.prepare(sql)
+    })
+}
+
+/// Returns the queries for the orphans that [`count`] counts.
+pub(crate) fn queries(
+    connection: &Arc<Connection>,
+    is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
+) -> Result<Vec<String>> {
     let schema = connection.current_schema();
     let mut queries = Vec::new();
     for child in schema.tables(MAIN).filter_map(|table| table.btree()) {
@@ -33,10 +43,18 @@ pub(crate) fn count(
         let keys = child.foreign_keys.iter().filter(|key| is_asked(child, key));
         queries.extend(keys.filter_map(|key| temporary_orphans(&temporary, child, key).ok()));
     }
+    Ok(queries)
+}
+
+/// Counts the rows of all queries.
+pub(super) fn count_rows(
+    queries: &[String],
+    prepare: impl Fn(&str) -> Result<Statement>,
+) -> Result<i64> {
     let mut count = 0;
     for orphans in queries {
         let counted = format!("SELECT count(*) FROM ({orphans})");
-        let rows = connection.prepare(counted)?.run_collect_rows()?;
+        let rows = prepare(&counted)?.run_collect_rows()?;
         let number = rows.first().and_then(|row| row.first()?.as_int());
         count += number.unwrap_or_default();
     }
@@ -46,7 +64,10 @@ pub(crate) fn count(
 /// Returns the query for the orphans of a foreign key.
 pub(crate) fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) -> Result<String> {
     match schema.get_btree_table(key.parent_namespace, &key.parent_table) {
-        Some(parent) if !leads_to_key(schema, &parent, key) => Err(mismatch(child, &parent)),
+        Some(parent) if !leads_to_key(schema, &parent, key) => Err(mismatch(child, &parent.name)),
+        None if schema.get_view(MAIN, &key.parent_table).is_some() => {
+            Err(mismatch(child, &key.parent_table))
+        }
         parent => query(database_of(schema), child, key, parent.as_deref()),
     }
 }
@@ -63,10 +84,10 @@ pub(crate) fn temporary_orphans(
     query("temp", child, key, parent)
 }
 
-fn mismatch(child: &BTreeTable, parent: &BTreeTable) -> LimboError {
+fn mismatch(child: &BTreeTable, parent: &str) -> LimboError {
     LimboError::ForeignKeyConstraint(format!(
-        "foreign key mismatch - \"{}\" referencing \"{}\"",
-        child.name, parent.name
+        "foreign key mismatch - \"{}\" referencing \"{parent}\"",
+        child.name
     ))
 }
 
@@ -97,7 +118,7 @@ fn query(
         key.parent_columns.iter().map(String::as_str).collect()
     };
     if columns.len() != key.child_columns.len() {
-        return Err(mismatch(child, parent));
+        return Err(mismatch(child, &parent.name));
     }
     let pairs = columns.iter().zip(key.child_columns.iter());
     // A function result has no affinity, so only the parent's affinity applies.

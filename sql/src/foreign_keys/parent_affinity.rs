@@ -25,7 +25,7 @@ use turso_parser::ast::{Cmd, RefAct, Stmt};
 
 use super::conflicting_rows::{self, Unique};
 use super::replace_reinsert::{self, Replacing};
-use super::{deferred_violations, replace_orphans};
+use super::{deferred_violations, own_old_key, quoted_names, replace_orphans};
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
 use crate::functions::foreign_keys::ENFORCED;
@@ -136,6 +136,8 @@ fn exchange(connection: &Arc<Connection>, wanted: Vec<Trigger>) -> Result<bool> 
 /// The triggers that the schema needs.
 pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
     let mut triggers = deferred_violations::triggers(schema)?;
+    triggers.extend(own_old_key::triggers(schema)?);
+    triggers.extend(quoted_names::triggers(schema)?);
     for key in keys(schema, None) {
         let columns = key.pairs.iter().map(|pair| pair.parent.as_str());
         let changed: Vec<String> = columns
@@ -164,6 +166,9 @@ pub(crate) fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> 
             triggers.extend(replace_orphans::triggers(schema, &replacing, &unique)?);
         }
         triggers.extend(deferred_violations::triggers_of_replaced(
+            schema, table, event, &unique,
+        )?);
+        triggers.extend(quoted_names::triggers_of_replaced(
             schema, table, event, &unique,
         )?);
         for key in keys(schema, Some(table)) {

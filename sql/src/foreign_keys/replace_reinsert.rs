@@ -16,7 +16,7 @@ use turso_parser::ast::{
 
 use super::parent_affinity::is_internal;
 use super::{defer_pragma, deferred_violations, mismatch};
-use crate::ast::tables::replaces_always;
+use crate::ast::tables::{finds_one_row, replaces_always};
 use crate::context::{self, settings};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
@@ -207,6 +207,13 @@ pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<
         rewrites = !is_one_row && matches!(body, InsertBody::Select(_, Some(_)));
     }
     let own = statement.table.clone();
+    if let Stmt::Update(update) = stmt
+        && let Some(table) = schema.get_btree_table(MAIN, &own)
+    {
+        let condition = update.where_clause.as_deref();
+        rewrites = assigns_key(schema, &own, &update.sets)
+            && !condition.is_some_and(|it| finds_one_row(it, schema, &table));
+    }
     let writes = with_consequences(schema, vec![statement]);
     if is_one_row && writes.len() == 1 {
         return None;
@@ -226,8 +233,9 @@ pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<
             let is_own = |name: &str| rewrites && name.eq_ignore_ascii_case(&own);
             is_own(&child.name)
                 || is_own(&key.parent_table)
-                // A later write to a child may undo an earlier one.
+                // A later write to a child or a parent may undo an earlier one.
                 || times(&child.name) > 1
+                || times(&key.parent_table) > 1
                 || times(&child.name) > 0 && times(&key.parent_table) > 0
         })
     });
@@ -264,11 +272,6 @@ pub(crate) fn reached(schema: &Schema, stmt: &Stmt) -> Vec<Reached> {
         _ => vec![statement],
     };
     reached_from(schema, own)
-}
-
-/// The same for deleting the rows of a table.
-pub(crate) fn reached_by_delete(schema: &Schema, table: &str) -> Vec<Reached> {
-    reached_from(schema, vec![Write::new(table, Operation::Delete)])
 }
 
 fn reached_from(schema: &Schema, mut found: Vec<Write>) -> Vec<Reached> {
@@ -473,10 +476,11 @@ fn actions(schema: &Schema, table: &str, operation: Operation) -> Vec<Write> {
 
 /// Returns the action of a foreign key for an operation on its parent, if it changes the children.
 fn action(key: &ResolvedFkRef, operation: Operation) -> Option<RefAct> {
+    let (on_delete, on_update) = super::parent_keys::declared_actions(&key.fk);
     let action = match operation {
         Operation::Insert => return None,
-        Operation::Delete => key.fk.on_delete,
-        Operation::Update => key.fk.on_update,
+        Operation::Delete => on_delete,
+        Operation::Update => on_update,
     };
     (!matches!(action, RefAct::NoAction | RefAct::Restrict)).then_some(action)
 }

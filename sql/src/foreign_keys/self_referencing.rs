@@ -16,9 +16,10 @@ use std::sync::Arc;
 
 use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema};
-use turso_parser::ast::{Expr, Name, Operator, Stmt};
+use turso_parser::ast::{Name, Stmt};
 
 use super::{defer_pragma, deferred_violations, orphan_queries, parent_affinity, replace_reinsert};
+use crate::ast::tables::finds_one_row;
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
 
@@ -132,7 +133,7 @@ impl Tree {
             let mut names = names.iter();
             names.try_for_each(|name| schema.remove_trigger(MAIN, name))
         })??;
-        defer_pragma::put_back(client, known.into_iter().collect())?;
+        defer_pragma::put_back(connection, known.into_iter().collect())?;
         client.recompile_statements();
         Ok(done)
     }
@@ -178,34 +179,6 @@ pub(crate) enum Orphans {
     /// The current number of orphans. Some may have existed before.
     Left(i64),
     Unknown,
-}
-
-/// Whether a condition selects at most one row by a unique key.
-fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> bool {
-    match condition {
-        Expr::Binary(left, Operator::And, right) => {
-            finds_one_row(left, schema, table) || finds_one_row(right, schema, table)
-        }
-        Expr::Parenthesized(list) => match list.as_slice() {
-            [one] => finds_one_row(one, schema, table),
-            _ => false,
-        },
-        Expr::Binary(left, Operator::Equals, right) => [left, right].into_iter().any(|side| {
-            let (Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name)) = &**side else {
-                return false;
-            };
-            let is_it = |column: &str| column.eq_ignore_ascii_case(name.as_str());
-            let alias = table.get_rowid_alias_column();
-            let mut unique = schema.get_indices(MAIN, &table.name).filter(|it| it.unique);
-            is_it("rowid")
-                || alias.is_some_and(|(_, it)| it.name.as_deref().is_some_and(is_it))
-                || unique.any(|index| match index.columns.as_slice() {
-                    [only] => is_it(&only.name),
-                    _ => false,
-                })
-        }),
-        _ => false,
-    }
 }
 
 /// Returns the self-referencing table that a statement deletes from or updates, if this optimization applies.

@@ -251,7 +251,7 @@ fn needs_changes(program: &PreparedProgram) -> bool {
 }
 
 /// A function call to copy. One of its fields has a type that cannot be named outside the engine.
-fn call_template(connection: &Arc<Connection>) -> Result<&'static Insn> {
+pub(crate) fn call_template(connection: &Arc<Connection>) -> Result<&'static Insn> {
     static TEMPLATE: OnceLock<Insn> = OnceLock::new();
 
     if let Some(template) = TEMPLATE.get() {

@@ -39,7 +39,7 @@ use table::Guard;
 
 pub(crate) use affinity::conversion;
 pub(crate) use arguments::checked;
-pub(crate) use bytecode::guard as guard_functions;
+pub(crate) use bytecode::{call_template, guard as guard_functions};
 pub(crate) use concat::JOINED;
 pub(crate) use min_max_row::{BESIDE, Collation, Extreme};
 pub(crate) use pattern::{Case, MAX_PATTERN_BYTES, Pattern};

@@ -14,6 +14,7 @@ use limbo_core::{Connection, LimboError, NamespaceId, Statement, StepResult, Val
 use super::names::{Kind, Names, References};
 use super::schema_functions::{Arguments, Rows};
 use crate::ast::tables::has_rowid;
+use crate::context;
 use crate::foreign_keys::orphan_queries::{orphans_of, temporary_orphans};
 use crate::schema::temporary_tables::temporary_tables;
 use crate::transaction::Nested;
@@ -58,14 +59,26 @@ fn of_temporary(connection: &Arc<Connection>, requested: &Arguments) -> Result<O
         name.is_none_or(|name| name.eq_ignore_ascii_case(&table.name))
     };
     let children: Vec<&BTreeTable> = tables.iter().filter(is_asked).collect();
-    if !is_named && children.is_empty() {
-        return Ok(None);
+    let is_there = |name| context::current().is_some_and(|client| client.temporary.has(name));
+    if let Some(name) = requested.about.as_ref().filter(|_| children.is_empty())
+        && !is_there(name)
+    {
+        if !is_named {
+            return Ok(None);
+        }
+        return Err(LimboError::ParseError(format!(
+            "no such table: temp.{name}"
+        )));
     }
+    let schema = context::current().and_then(|client| client.temporary.schema());
     let mut queries = Vec::new();
     for child in children {
         for (key, number) in numbered(child) {
             queries.push(Query {
-                sql: temporary_orphans(&tables, child, key)?,
+                sql: match &schema {
+                    Some(schema) => orphans_of(schema, child, key)?,
+                    None => temporary_orphans(&tables, child, key)?,
+                },
                 reports_rowid: has_rowid(child),
                 child: child.name.clone(),
                 parent: key.parent_table.clone(),
@@ -78,19 +91,26 @@ fn of_temporary(connection: &Arc<Connection>, requested: &Arguments) -> Result<O
 
 fn of_main(connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Query>> {
     let schema = connection.current_schema();
-    let is_main = |schema: &String| schema.eq_ignore_ascii_case("main");
+    let qualifier = match &requested.schema {
+        None => "",
+        Some(database) if database.eq_ignore_ascii_case("main") => "main.",
+        Some(other) => return Err(LimboError::ParseError(format!("unknown database {other}"))),
+    };
     let mut children = Vec::new();
-    if requested.schema.as_ref().is_none_or(is_main) {
-        match &requested.about {
-            Some(name) => match schema.get_table(MAIN, name) {
-                Some(table) => children.extend(table.btree()),
-                None => return Err(LimboError::ParseError(format!("no such table: {name}"))),
-            },
+    match &requested.about {
+        Some(name) => match schema.get_table(MAIN, name) {
+            Some(table) => children.extend(table.btree()),
+            None if schema.get_view(MAIN, name).is_some() => {}
             None => {
-                let tables = schema.tables(MAIN).filter_map(|table| table.btree());
-                children.extend(tables.filter(|table| !table.foreign_keys.is_empty()));
-                children.sort_by(|a, b| a.name.cmp(&b.name));
+                return Err(LimboError::ParseError(format!(
+                    "no such table: {qualifier}{name}"
+                )));
             }
+        },
+        None => {
+            let tables = schema.tables(MAIN).filter_map(|table| table.btree());
+            children.extend(tables.filter(|table| !table.foreign_keys.is_empty()));
+            children.sort_by(|a, b| a.name.cmp(&b.name));
         }
     }
     let names = Names::of(Kind::Table, "main", connection)?;

@@ -9,7 +9,8 @@ use ferrolite_sql_text::literal;
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError, NamespaceId, Value};
 use turso_parser::ast::{
-    ColumnConstraint, CreateTableBody, ForeignKeyClause, Stmt, TableConstraint,
+    ColumnConstraint, CreateTableBody, ForeignKeyClause, Name, RefAct, RefArg, Stmt,
+    TableConstraint,
 };
 
 use crate::ast::tables::has_rowid;
@@ -42,7 +43,7 @@ pub(super) fn database(qualifier: Option<&str>, table: &str) -> &'static str {
     }
 }
 
-fn schema_of(database: &str, connection: &Connection) -> Arc<Schema> {
+pub(super) fn schema_of(database: &str, connection: &Connection) -> Arc<Schema> {
     let client = current().filter(|_| database == "temp");
     let temporary = client.and_then(|client| client.temporary.schema());
     temporary.unwrap_or_else(|| connection.current_schema())
@@ -132,44 +133,61 @@ pub(super) fn show_indexed(rows: &mut [Vec<Value>], index: &str, connection: &Ar
     }
 }
 
-/// Adjusts the rows of `foreign_key_list` to show the REFERENCES clause and the child column as written.
-pub(super) fn show_keys(
-    rows: &mut [Vec<Value>],
+/// Returns the rows of `foreign_key_list` as the table's text declares them. The engine's keys may be corrected ones.
+pub(super) fn keys(
     database: &str,
     child: &str,
     connection: &Arc<Connection>,
-) -> Result<()> {
+) -> Result<Vec<Vec<Value>>> {
     let references = References::of(database, child, connection)?;
-    let schema = schema_of(database, connection);
-    for row in rows {
-        let [id, seq, parent, from, to, ..] = row.as_mut_slice() else {
-            continue;
-        };
-        let column = schema.get_table(MAIN, child).and_then(|table| {
-            let (_, column) = table.get_column_by_name(&from.to_string())?;
-            column.name.clone()
-        });
-        if let Some(column) = column {
-            *from = Value::from_text(column);
-        }
-        let place = |number: &Value| usize::try_from(number.as_int()?).ok();
-        if let Some(written) = place(id).and_then(|id| references.get(id)) {
-            *parent = Value::from_text(written.table.clone());
-            if let Some(column) = place(seq).and_then(|seq| written.columns.get(seq)) {
-                *to = Value::from_text(column.clone());
-            }
-        }
-        if matches!(to, Value::Text(name) if name.as_str().is_empty()) {
-            *to = Value::Null;
+    let table = schema_of(database, connection).get_table(MAIN, child);
+    let text = |text: &str| Value::from_text(text.to_owned());
+    let mut rows = Vec::new();
+    for (key, id) in references.0.iter().rev().zip(0..) {
+        let mut parents = key.columns.iter();
+        for (from, seq) in key.child_columns.iter().zip(0..) {
+            let column = table.as_ref().and_then(|it| it.get_column_by_name(from));
+            rows.push(vec![
+                Value::from_i64(id),
+                Value::from_i64(seq),
+                text(&key.table),
+                text(column.and_then(|(_, it)| it.name.as_ref()).unwrap_or(from)),
+                parents.next().map_or(Value::Null, |to| text(to)),
+                text(&key.on_update.to_string()),
+                text(&key.on_delete.to_string()),
+                text("NONE"),
+            ]);
         }
     }
-    Ok(())
+    Ok(rows)
+}
+
+/// Restores NOT NULL in the rows of `table_xinfo` where a CHECK stands in for it.
+pub(super) fn show_not_null(
+    rows: &mut [Vec<Value>],
+    database: &str,
+    table: &str,
+    connection: &Arc<Connection>,
+) {
+    let Some(table) = schema_of(database, connection).get_btree_table(MAIN, table) else {
+        return;
+    };
+    for (row, column) in rows.iter_mut().zip(table.columns()) {
+        if let [_, _, _, not_null, ..] = row.as_mut_slice()
+            && column.explicit_notnull()
+        {
+            *not_null = Value::from_i64(1);
+        }
+    }
 }
 
 /// A REFERENCES clause.
 pub(super) struct Reference {
     pub(super) table: String,
     columns: Vec<String>,
+    child_columns: Vec<String>,
+    on_update: RefAct,
+    on_delete: RefAct,
 }
 
 /// The REFERENCES clauses of a table. SQLite numbers them from the last one.
@@ -211,24 +229,48 @@ fn read(body: &CreateTableBody) -> Vec<Reference> {
     else {
         return Vec::new();
     };
-    let of_columns = columns.iter().flat_map(|column| &column.constraints);
-    let of_columns = of_columns.filter_map(|named| match &named.constraint {
-        ColumnConstraint::ForeignKey { clause, .. } => Some(clause),
-        _ => None,
+    let of_columns = columns.iter().flat_map(|column| {
+        let constraints = column.constraints.iter();
+        constraints.filter_map(|named| match &named.constraint {
+            ColumnConstraint::ForeignKey { clause, .. } => {
+                Some(reference(clause, [&column.col_name]))
+            }
+            _ => None,
+        })
     });
     let of_table = constraints
         .iter()
         .filter_map(|named| match &named.constraint {
-            TableConstraint::ForeignKey { clause, .. } => Some(clause),
+            TableConstraint::ForeignKey {
+                columns, clause, ..
+            } => Some(reference(clause, columns.iter().map(|it| &it.col_name))),
             _ => None,
         });
-    let reference = |clause: &ForeignKeyClause| Reference {
-        table: clause.tbl_name.as_str().to_owned(),
+    of_columns.chain(of_table).collect()
+}
+
+fn reference<'n>(
+    clause: &ForeignKeyClause,
+    child_columns: impl IntoIterator<Item = &'n Name>,
+) -> Reference {
+    let owned = |name: &Name| name.as_str().to_owned();
+    let mut reference = Reference {
+        table: owned(&clause.tbl_name),
         columns: clause
             .columns
             .iter()
-            .map(|column| column.col_name.as_str().to_owned())
+            .map(|it| owned(&it.col_name))
             .collect(),
+        child_columns: child_columns.into_iter().map(owned).collect(),
+        on_update: RefAct::NoAction,
+        on_delete: RefAct::NoAction,
     };
-    of_columns.chain(of_table).map(reference).collect()
+    for argument in &clause.args {
+        match *argument {
+            RefArg::OnUpdate(action) => reference.on_update = action,
+            RefArg::OnDelete(action) => reference.on_delete = action,
+            _ => {}
+        }
+    }
+    reference
 }

@@ -399,15 +399,24 @@ impl Listed {
                 for row in &mut rows {
                     show_column(row, &written);
                 }
+                if function.name == "table_xinfo" {
+                    names::show_not_null(&mut rows, database, about, connection);
+                }
             }
-            "foreign_key_list" => names::show_keys(&mut rows, database, about, connection)?,
+            "foreign_key_list" if !rows.is_empty() => {
+                rows = names::keys(database, about, connection)?
+            }
             "function_list" => {
                 rows.retain(|row| {
                     row.first()
                         .is_some_and(|name| function_exists(&name.to_string()))
                 });
             }
-            "index_info" | "index_xinfo" => names::show_indexed(&mut rows, about, connection),
+            "index_info" | "index_xinfo" => {
+                names::show_indexed(&mut rows, about, connection);
+                let is_extended = function.name == "index_xinfo";
+                super::index_columns::adjust(&mut rows, is_extended, requested, connection)?;
+            }
             "index_list" => newest_first(&mut rows, &Names::of(Kind::Index, database, connection)?),
             TABLE_LIST => names::show_tables(&mut rows, connection)?,
             _ => {}

@@ -10,19 +10,22 @@
 //!
 //! - The key cannot be NULL. An `INTEGER PRIMARY KEY` is an ordinary column, not the rowid, so it is stored as `INT`.
 //! - The table has no column `rowid`, and an insert does not change `last_insert_rowid()`.
-//! - A query of only this table without ORDER BY returns its rows in key order.
+//! - A query of only this table without ORDER BY returns its rows in key order, and aggregates them in that order.
+//! - Writes [visit](write_order) the rows in key order.
 //!
 //! The name of the primary key constraint marks these tables. It is part of the stored text, so it survives every
 //! change of the table, copies of the file, and nodes that do not know the mark. An existing constraint name is kept as
 //! a prefix.
 
-use limbo_core::schema::{BTreeTable, Schema, Table};
+pub(crate) mod write_order;
+
+use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema, Table};
 use limbo_core::{
     Dialect as _, Func, LimboError, NamespaceId, SqliteDialect, WalkControl, walk_expr_mut,
 };
 use turso_parser::ast::{
-    Expr, InsertBody, Name, OneSelect, ResultColumn, Select, SelectTable, SortOrder, SortedColumn,
-    Stmt, Update,
+    CreateTableBody, Expr, Indexed, InsertBody, Name, OneSelect, ResultColumn, Select, SelectTable,
+    SortOrder, SortedColumn, Stmt, Update,
 };
 
 use super::create_table_text::{Edits, Part, TableText, Word};
@@ -187,6 +190,36 @@ pub(crate) fn restore_type(table: &mut BTreeTable) {
     }
 }
 
+/// Returns the columns of a table's primary key, with their order and collation.
+pub(crate) fn primary_key_columns(table: &BTreeTable) -> Vec<IndexColumn> {
+    let constraint = table.unique_sets.iter().find(|set| set.is_primary_key);
+    let columns = table.primary_key_columns.iter().enumerate();
+    let columns = columns.filter_map(|(nth, (name, order))| {
+        let (position, column) = table.get_column(name)?;
+        let own = constraint.and_then(|it| it.columns.get(nth)?.collation);
+        let collation = own.unwrap_or_else(|| column.collation());
+        Some(IndexColumn {
+            order: *order,
+            ..IndexColumn::new(name, position, collation)
+        })
+    });
+    columns.collect()
+}
+
+/// Whether an index is that of a table's primary key.
+pub(crate) fn is_primary_key(index: &Index, table: &BTreeTable) -> bool {
+    let described = |it: &IndexColumn| (it.pos_in_table, it.collation);
+    let columns = index.columns.iter().map(described);
+    is_automatic(index)
+        && index.table_name.eq_ignore_ascii_case(&table.name)
+        && columns.eq(primary_key_columns(table).iter().map(described))
+}
+
+/// Whether a constraint has created an index.
+pub(crate) fn is_automatic(index: &Index) -> bool {
+    index.name.starts_with("sqlite_autoindex_")
+}
+
 /// Rejects an assignment to `rowid` where SQLite finds no such column.
 pub(crate) fn check_target(stmt: &Stmt, schema: &Schema) -> Result {
     let is_set = |columns: &[Name]| {
@@ -268,6 +301,10 @@ pub(crate) fn order(stmt: &mut Stmt, schema: &Schema) {
             with: None,
             body: InsertBody::Select(select, _),
             ..
+        }
+        | Stmt::CreateTable {
+            body: CreateTableBody::AsSelect(select),
+            ..
         } => order_query(select, schema),
         _ => {}
     }
@@ -278,13 +315,14 @@ fn order_query(select: &mut Select, schema: &Schema) {
         distinctness: None,
         columns,
         from: Some(from),
+        where_clause,
         group_by: None,
         ..
     } = &mut select.body.select
     else {
         return;
     };
-    let SelectTable::Table(name, alias, _) = &*from.select else {
+    let SelectTable::Table(name, alias, indexed) = &mut *from.select else {
         return;
     };
     let is_alone = select.body.compounds.is_empty() && from.joins.is_empty();
@@ -294,21 +332,60 @@ fn order_query(select: &mut Select, schema: &Schema) {
     let Some(table) = temporary::table(schema, name, false).and_then(|table| table.btree()) else {
         return;
     };
-    if !table.has_rowid || has_rowid(&table) || columns.iter_mut().any(aggregates) {
+    if !table.has_rowid || has_rowid(&table) {
+        return;
+    }
+    if where_clause.is_none() && indexed.is_none() && columns.iter_mut().any(depends_on_order) {
+        let mut indexes = schema.get_indices(MAIN, &table.name);
+        let index = indexes.find(|index| is_primary_key(index, &table));
+        // A temporary table may hide this one, and its indexes.
+        let index = index.filter(|_| !temporary::hides_tables(schema));
+        *indexed = index.map(|index| Indexed::IndexedBy(Name::exact(index.name.clone())));
+    }
+    if columns.iter_mut().any(aggregates) {
         return;
     }
     let called = alias
         .as_ref()
         .map_or(&name.name, |alias| alias.name())
         .clone();
-    let key = table.primary_key_columns.iter();
-    select.order_by = key
-        .map(|(column, order)| SortedColumn {
-            expr: Box::new(Expr::Qualified(called.clone(), Name::exact(column.clone()))),
-            order: Some(*order).filter(|order| *order == SortOrder::Desc),
+    let sorted = |key: IndexColumn| {
+        let own = table.columns().get(key.pos_in_table);
+        let mut expr = Expr::Qualified(called.clone(), Name::exact(key.name));
+        if own.is_some_and(|own| own.collation() != key.collation) {
+            expr = Expr::Collate(Box::new(expr), Name::exact(key.collation.name()));
+        }
+        SortedColumn {
+            expr: Box::new(expr),
+            order: Some(key.order).filter(|order| *order == SortOrder::Desc),
             nulls: None,
-        })
+        }
+    };
+    select.order_by = primary_key_columns(&table)
+        .into_iter()
+        .map(sorted)
         .collect();
+}
+
+/// Whether a result column calls a window function, or an aggregate that concatenates.
+fn depends_on_order(column: &mut ResultColumn) -> bool {
+    const CONCATENATING: [&str; 4] = ["group_concat", "string_agg", "json_group_", "jsonb_group_"];
+    let ResultColumn::Expr(expr, _) = column else {
+        return false;
+    };
+    let mut found = false;
+    let walked = walk_expr_mut(expr, &mut |expr| {
+        if let Expr::FunctionCall {
+            name, filter_over, ..
+        } = expr
+        {
+            let name = name.as_str().to_ascii_lowercase();
+            found |= filter_over.over_clause.is_some()
+                || CONCATENATING.iter().any(|start| name.starts_with(start));
+        }
+        Ok(WalkControl::Continue)
+    });
+    found && walked.is_ok()
 }
 
 /// Whether a result column contains an aggregate.

@@ -410,11 +410,12 @@ impl Session {
             self.check_pending_keys()?;
         }
         let Some(definition) = statement.findings.definition.clone() else {
+            let has_returned_rows = statement.inner.row().is_some();
             let step = match self.run_self_referencing(statement)? {
                 Some(step) => step,
                 None => match self.advance_atomically(statement) {
-                    Err(error) => self.retry_failed(statement, error)?,
-                    Ok(step) => step,
+                    Err(error) if !has_returned_rows => self.retry_failed(statement, error)?,
+                    stepped => stepped?,
                 },
             };
             if step == Step::Done {

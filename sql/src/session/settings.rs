@@ -162,9 +162,6 @@ impl Session {
         }
         // Foreign keys are deferred for one transaction. A PRAGMA does not count as a transaction.
         if ended && statement.pragma.is_none() && self.client.is_on(settings::DEFER_FOREIGN_KEYS) {
-            if let Err(error) = dialect::restore_foreign_keys(&self.client) {
-                log::warn!(error:%; "foreign keys may remain deferred in a session");
-            }
             self.change(Change {
                 name: settings::DEFER_FOREIGN_KEYS,
                 value: 0,
@@ -175,6 +172,12 @@ impl Session {
     pub(super) fn change(&self, change: Change) {
         let Change { name, value } = change;
         let is_on = value != 0;
+        if name == settings::DEFER_FOREIGN_KEYS
+            && !is_on
+            && let Err(error) = dialect::restore_foreign_keys(&self.client)
+        {
+            log::warn!(error:%; "foreign keys may remain deferred in a session");
+        }
         match name {
             // As in SQLite, this has no effect in a transaction.
             settings::FOREIGN_KEYS if self.in_transaction() => return,

@@ -15,12 +15,13 @@
 //! foreign key the orphans are counted.
 
 use limbo_core::schema::{BTreeTable, ForeignKey};
+use turso_parser::ast::ResolveType;
 
 use super::{Session, Statement, Step};
 use crate::context::settings;
 use crate::dialect;
 use crate::error::{Error, code};
-use crate::foreign_keys::orphan_queries;
+use crate::foreign_keys::{defer_pragma, orphan_queries, returning};
 use crate::guard::Kind;
 use crate::pragma::Change;
 
@@ -76,27 +77,6 @@ impl Session {
         Ok(left > 0 && left > count(&self.database.connect()?)?)
     }
 
-    /// Retries a DELETE without the deferred keys. The engine fails when it looks up the numeric parent of a deleted
-    /// child whose deferred key is text. Such a child cannot have a parent, so the lookup is unnecessary.
-    fn delete(&self, statement: &mut Statement, error: Error) -> Result<Step, Error> {
-        let deleted = dialect::deleted_from(&self.client, statement.inner.get_sql());
-        let has_deferred = |table: &BTreeTable| table.foreign_keys.iter().any(|key| key.deferred);
-        let Some((table, is_temporary)) = deleted.filter(|(table, _)| has_deferred(table)) else {
-            return Err(error);
-        };
-        statement.inner.reset_best_effort();
-        if !is_temporary {
-            let delete = || self.advance(statement);
-            return dialect::without_deferred_keys(&self.client, &table.name, delete)?;
-        }
-        let is_hidden = |child: &BTreeTable, key: &ForeignKey| {
-            child.name == table.name
-                && key.deferred
-                && !key.parent_table.eq_ignore_ascii_case(&table.name)
-        };
-        dialect::without_temporary_keys(&self.client, is_hidden, || self.advance(statement))
-    }
-
     /// Retries a statement that has failed with `error` and was rolled back, if the error may be spurious. Otherwise
     /// returns the error.
     pub(super) fn retry_failed(
@@ -104,9 +84,6 @@ impl Session {
         statement: &mut Statement,
         error: Error,
     ) -> Result<Step, Error> {
-        if statement.kind == Kind::Change && error.code() & 0xff == code::MISMATCH {
-            return self.delete(statement, error);
-        }
         if statement.kind == Kind::Control && error.code() == code::CONSTRAINT_FOREIGNKEY {
             // This is the RELEASE of the savepoint that began the transaction.
             return self.commit_anyway(statement, error);
@@ -114,8 +91,6 @@ impl Session {
         if !statement.changes_rows()
             || error.code() != code::CONSTRAINT_FOREIGNKEY
             || self.client.is_on(settings::DEFER_FOREIGN_KEYS)
-            // Its rows would be returned before its success is known.
-            || statement.inner.num_columns() > 0
         {
             return Err(error);
         }
@@ -133,6 +108,11 @@ impl Session {
             });
             is_touched && (is_autocommit || !key.deferred)
         };
+        if statement.inner.num_columns() > 0 {
+            let is_immediate =
+                |child: &BTreeTable, key: &ForeignKey| !key.deferred && is_asked(child, key);
+            return self.retry_returning(statement, is_immediate);
+        }
         if is_autocommit {
             let begun = self.connection.execute("BEGIN IMMEDIATE");
             begun.map_err(|error| self.explain_write(error))?;
@@ -149,6 +129,21 @@ impl Session {
         checked.and(ended)?;
         self.connection.set_changes(changes);
         Ok(Step::Done)
+    }
+
+    /// Runs a statement with RETURNING to its first row. It [checks](returning) the selected keys before that.
+    fn retry_returning(
+        &self,
+        statement: &mut Statement,
+        is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
+    ) -> Result<Step, Error> {
+        let queries = orphan_queries::queries(&self.connection, is_asked);
+        self.client.recompile_statements();
+        let start = || self.advance_atomically(statement);
+        let started = queries.and_then(|it| returning::with_check(&self.connection, it, start));
+        // The check is valid for this run only.
+        self.client.recompile_statements();
+        started.map_err(|error| self.explain_write(error))?
     }
 
     /// Runs a statement in a transaction with all keys deferred. If it increases the number of orphans of the selected
@@ -168,8 +163,15 @@ impl Session {
             counted.map_err(|error| self.explain_write(error))
         };
         run("SAVEPOINT ferrolite_mend")?;
+        let is_fail = statement.inner.get_program().prepared().resolve_type == ResolveType::Fail;
         let retry_failed = || {
-            self.run_deferred(statement, &is_asked)?;
+            match self.run_deferred(statement, &is_asked) {
+                // OR FAIL has stopped before the row that might have resolved the violation.
+                Err(other) if is_fail && other.code() & 0xff == code::CONSTRAINT => {
+                    return Err(error);
+                }
+                done => done?,
+            }
             let left = orphans()?;
             if left > 0 {
                 // The orphans may date from a time when keys were not enforced.
@@ -209,7 +211,7 @@ impl Session {
             });
         };
         let counted = dialect::take_counted_foreign_keys(&self.client, &is_counted)?;
-        defer(1);
+        defer(defer_pragma::FOR_RETRY);
         let is_hidden = |child: &BTreeTable, key: &ForeignKey| {
             dialect::is_passive_key(key) && is_counted(child, key)
         };
@@ -219,7 +221,7 @@ impl Session {
             statement.inner.reset_best_effort();
         }
         let restored = dialect::restore_foreign_keys(&self.client);
-        let restored = restored.and(dialect::put_back_foreign_keys(&self.client, counted));
+        let restored = restored.and(dialect::put_back_foreign_keys(&self.connection, counted));
         defer(0);
         done?;
         Ok(restored?)

@@ -14,7 +14,7 @@
 //!
 //! The additional tag `columns` prints the names and declared types of result columns. `{{N text}}` stands for `N` copies of
 //! the text. An optimization must give the same results when it is switched off. A case stops at its first error, unless it
-//! has the tag `continues`.
+//! has the tag `continues`. With the tag `code` it is one statement, and prints its error code.
 //!
 //! A canary that fails after an engine upgrade marks a rule that may be deleted. Set `UPDATE_GOLDENFILES=1` to
 //! regenerate the output of the scripts.
@@ -174,6 +174,8 @@ impl Runner {
         let RuleInfo { name, kind, .. } = self.rule;
         let run = |session: &mut Session| match has("continues") {
             true => run_each(session, sql),
+            false if has("code") => run_first(session, &mut { sql }, false)
+                .unwrap_or_else(|error| format!("error {}: {error}", error.code())),
             false => run_all(session, sql, has("columns")).0,
         };
         let (results, fired) =

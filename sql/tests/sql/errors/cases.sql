@@ -397,7 +397,6 @@ INSERT INTO p VALUES (1, 1, 1), (2, 2, 2)
 INSERT INTO c VALUES (1, 2)
 DELETE FROM p WHERE id = 1 => 787 FOREIGN KEY constraint failed
 DELETE FROM p WHERE id = 2 => 1811 FOREIGN KEY constraint failed
--- but: 787 FOREIGN KEY constraint failed
 UPDATE p SET id = 5 WHERE id = 1 => 787 FOREIGN KEY constraint failed
 DROP TABLE p => 1811 FOREIGN KEY constraint failed
 -- but: 787 FOREIGN KEY constraint failed

@@ -221,7 +221,7 @@ fn the_index_keeps_its_definition() {
 
 /// The engine panics on such names, or acts on the table that the unquoted name refers to.
 #[test]
-fn actions_on_names_that_begin_with_a_quote_are_refused() {
+fn actions_on_names_that_begin_with_a_quote() {
     for name in [r#""""ref""#, r#""'ref'""#, r#""[ref]""#, r#""`""#] {
         play(&format!(
             "CREATE TABLE p(k INT PRIMARY KEY, v)
@@ -229,14 +229,14 @@ fn actions_on_names_that_begin_with_a_quote_are_refused() {
             INSERT INTO p VALUES (1, 0), (2, 0)
             INSERT INTO c VALUES (1, 2), (2, 1)
             UPDATE p SET v = 1
-            DELETE FROM p WHERE k = 1 => !begins with a quote character
-            DROP TABLE p => !begins with a quote character
-            ALTER TABLE c RENAME {name} TO parent
+            REPLACE INTO p VALUES (1, 2) => !begins with a quote character
+            DROP TABLE p => !FOREIGN KEY constraint failed
             DELETE FROM p WHERE k = 1
             SELECT * FROM c => 2|1
+            ALTER TABLE c RENAME {name} TO parent
             ALTER TABLE c RENAME TO {name}
-            DELETE FROM p => !begins with a quote character
-            CREATE TEMP TABLE t({name} REFERENCES t ON DELETE CASCADE) => !begins with a quote character"
+            DELETE FROM p
+            SELECT count(*) FROM {name} => 0"
         ));
     }
 }

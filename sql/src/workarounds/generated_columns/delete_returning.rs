@@ -1,0 +1,77 @@
+//! DELETE with RETURNING, where a generated column precedes a stored one.
+//!
+//! ```sql
+//! CREATE TABLE t(a, b AS (a * 2), c);
+//! DELETE FROM t RETURNING a, b, c;
+//! ```
+//!
+//! The engine loads the deleted row in declared order, but copies it for RETURNING as if the generated columns came
+//! last. It makes one copy for the subqueries and one for the result. Both are redirected to the right registers.
+
+use limbo_core::schema::BTreeTable;
+use limbo_core::vdbe::insn::Insn;
+use limbo_core::{LimboError, PreparedProgram};
+
+use super::row_writes;
+use crate::ast::visit::Result;
+use crate::engine::instructions::{copy_at, is_called, numbered, redirect_copy, table_of};
+
+pub(crate) fn applies(program: &PreparedProgram) -> bool {
+    deletion(program).is_some()
+}
+
+/// The address at which such a statement deletes its row, and the table.
+fn deletion(program: &PreparedProgram) -> Option<(usize, &BTreeTable)> {
+    if is_called(program) || program.result_columns.is_empty() {
+        return None;
+    }
+    let (address, table) = numbered(program).find_map(|(address, it)| match it {
+        Insn::Delete { cursor_id, .. } => {
+            let table = table_of(program, *cursor_id)?;
+            table.has_virtual_columns.then_some((address, table))
+        }
+        _ => None,
+    })?;
+    // UPDATE and REPLACE delete rows as well.
+    row_writes(program)
+        .next()
+        .is_none()
+        .then_some((address, table))
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+    let Some((deleted, table)) = deletion(program) else {
+        return Ok(());
+    };
+    let layout = table.column_layout()?;
+    let count = table.columns().len();
+    // The rowid has a register of its own.
+    let columns = table.columns().iter().enumerate();
+    let columns = columns.filter(|(_, column)| !column.is_rowid_alias());
+    let offsets: Vec<_> = columns
+        .map(|(nth, _)| (nth, layout.to_reg_offset(nth)))
+        .collect();
+    if offsets.iter().all(|(nth, offset)| nth == offset) {
+        return Ok(());
+    }
+    // The first register of the row, if a copy of it begins at this address.
+    let row_copied_at = |address: usize| {
+        let mut starts = offsets.iter().map(|(nth, offset)| {
+            let (source, _) = copy_at(program, address + nth)?;
+            source.checked_sub(*offset)
+        });
+        let first = starts.next()??;
+        starts.all(|start| start == Some(first)).then_some(first)
+    };
+    let unknown = || LimboError::InternalError("DELETE does not copy its row".to_owned());
+    let row = row_copied_at(deleted + 1).ok_or_else(unknown)?;
+    let later = deleted + 1 + count..program.insns.len();
+    let mut later = later.filter(|address| row_copied_at(*address) == Some(row));
+    let copies = [deleted + 1, later.next().ok_or_else(unknown)?];
+    for copy in copies {
+        for (nth, _) in &offsets {
+            redirect_copy(program, copy + nth, row + nth);
+        }
+    }
+    Ok(())
+}

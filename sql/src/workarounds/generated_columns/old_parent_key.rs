@@ -1,0 +1,89 @@
+//! ON UPDATE actions of a parent table with generated columns.
+//!
+//! ```sql
+//! CREATE TABLE parent(g AS (n * 2), k TEXT PRIMARY KEY, n);
+//! CREATE TABLE child(k REFERENCES parent ON UPDATE CASCADE);
+//! UPDATE parent SET k = 'new';
+//! ```
+//!
+//! The engine takes the old key from the wrong registers, so the action misses the children and leaves orphans. The key
+//! is taken instead from the entry that the statement has just deleted from the parent's unique index.
+
+use limbo_core::PreparedProgram;
+use limbo_core::vdbe::insn::Insn;
+
+use super::{RowWrite, row_writes};
+use crate::ast::visit::Result;
+use crate::engine::instructions::{copy_at, index_of, is_action, numbered, redirect_copy};
+use crate::engine::programs::at;
+
+pub(crate) fn applies(program: &PreparedProgram) -> bool {
+    row_writes(program).next().is_some() && numbered(program).any(|(_, it)| is_action(it))
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+    let writes: Vec<RowWrite> = row_writes(program).collect();
+    for call in 0..program.insns.len() {
+        let Some(write) = writes.iter().rfind(|write| write.address < call) else {
+            continue;
+        };
+        let Some((copies, new_key)) = key_copies(program, call) else {
+            continue;
+        };
+        let Some(old_key) = deleted_entry(program, write, &new_key) else {
+            continue;
+        };
+        for nth in 0..new_key.len() {
+            redirect_copy(program, copies + nth, old_key + nth);
+        }
+    }
+    Ok(())
+}
+
+/// If an update action is called at this address, returns where its old key is copied, and the registers of its new
+/// key. For a key of `n` columns the call follows `2n` copies, and `n` comparisons of two instructions each.
+fn key_copies(program: &PreparedProgram, call: usize) -> Option<(usize, Vec<usize>)> {
+    let Insn::Program {
+        param_registers, ..
+    } = at(program, call).filter(|it| is_action(it))?
+    else {
+        return None;
+    };
+    let copies = call.checked_sub(2 * param_registers.len())?;
+    let sources = (copies..).zip(param_registers).map(|(address, parameter)| {
+        let (source, destination) = copy_at(program, address)?;
+        (destination == *parameter).then_some(source)
+    });
+    let mut sources: Vec<usize> = sources.collect::<Option<_>>()?;
+    Some((copies, sources.split_off(param_registers.len() / 2)))
+}
+
+/// The first register of the entry that a write has deleted from the index on these columns of its new row.
+fn deleted_entry(program: &PreparedProgram, write: &RowWrite, key: &[usize]) -> Option<usize> {
+    let row = write.first_register(program)?;
+    let layout = write.table.column_layout().ok()?;
+    let register = |position: usize| match write.table.columns().get(position)?.is_rowid_alias() {
+        true => Some(write.rowid),
+        false => Some(layout.to_register(row, position)),
+    };
+    numbered(program)
+        .take(write.address)
+        .rev()
+        .find_map(|(_, instruction)| {
+            let &Insn::IdxDelete {
+                start_reg,
+                cursor_id,
+                ..
+            } = instruction
+            else {
+                return None;
+            };
+            let index = index_of(program, cursor_id)?;
+            let registers = index.columns.iter().map(|it| register(it.pos_in_table));
+            let is_parent_key = index.unique
+                && index.where_clause.is_none()
+                && index.table_name.eq_ignore_ascii_case(&write.table.name)
+                && registers.eq(key.iter().copied().map(Some));
+            is_parent_key.then_some(start_reg)
+        })
+}
