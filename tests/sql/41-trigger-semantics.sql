@@ -197,3 +197,8 @@ CREATE TABLE stock(item TEXT PRIMARY KEY, n INT); CREATE TABLE price(item TEXT, 
 INSERT INTO stock VALUES ('a', 2) ON CONFLICT DO UPDATE SET n = n + excluded.n RETURNING n, (SELECT count(*) FROM price);
 INSERT INTO stock AS s VALUES ('b', 1), ('a', 1), ('c', 1) ON CONFLICT (item) DO UPDATE SET n = s.n + 1
   RETURNING item, (SELECT cents * n FROM price WHERE price.item = stock.item) AS worth, item IN (SELECT item FROM price), EXISTS (SELECT 1 FROM price WHERE cents = n * 20);
+-- @ a recursive DELETE trigger aborts a statement with OR FAIL
+PRAGMA recursive_triggers = ON; CREATE TABLE t(a); CREATE TABLE queue(n); CREATE TABLE done(n UNIQUE); INSERT INTO queue VALUES (1), (2), (3); INSERT INTO done VALUES (3);
+CREATE TRIGGER starts AFTER INSERT ON t BEGIN DELETE FROM queue WHERE n = NEW.a; END;
+CREATE TRIGGER continues AFTER DELETE ON queue BEGIN INSERT INTO done VALUES (OLD.n); DELETE FROM queue WHERE n = OLD.n + 1; END;
+INSERT OR FAIL INTO t VALUES (1); SELECT * FROM queue; BEGIN; INSERT INTO t VALUES (9); INSERT OR ROLLBACK INTO t VALUES (1); COMMIT; SELECT * FROM t;

@@ -25,6 +25,7 @@ use limbo_core::vdbe::insn::{Insn, Subprogram};
 use limbo_core::{PrepareContext, PreparedProgram, QueryMode, Statement};
 use turso_parser::ast::{ResolveType, Stmt};
 
+use super::conflicts::do_update_aborts;
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
 use crate::context::temporary::{ROOT, Schemas};
@@ -98,6 +99,7 @@ pub(crate) fn apply(
     }
     let mut linker = Linker {
         edits,
+        names_abort: do_update_aborts::may_apply(root),
         carriers: Carriers::new(client, adjust),
         links: HashMap::new(),
         updating: Vec::new(),
@@ -153,6 +155,8 @@ type Link = Arc<OnceLock<Weak<PreparedProgram>>>;
 /// Builds an edited copy of each program that a statement can reach.
 struct Linker<'a> {
     edits: &'a Edits,
+    /// Whether the statement needs [`do_update_aborts`].
+    names_abort: bool,
     carriers: Carriers<'a>,
     /// The copies, by the address of their original. The statement and `carriers` keep the originals alive.
     links: HashMap<(*const PreparedProgram, Option<Part>), Link>,
@@ -205,6 +209,10 @@ impl Linker<'_> {
         }
         if self.edits.converts_new_row {
             new_row::edit(&mut editor);
+        }
+        // The statement that compiled a carrier may have had another conflict clause.
+        if self.names_abort && call.program.is_subprogram {
+            do_update_aborts::edit(&mut editor.program);
         }
         Ok(editor)
     }
