@@ -9,11 +9,13 @@ import json
 import re
 import sqlite3
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 from causes import symptom
 
 TOKEN = re.compile(r"""\s*(x?'(?:[^']|'')*'|[\w."]+|->>|->|<>|<=|>=|\|\||\S)""")
+AGGREGATES = ("count", "sum", "total", "min", "max")
+AFTER_GROUP_BY = ("HAVING", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT")
 
 
 class Engine:
@@ -47,10 +49,27 @@ def without_parameters(statement: dict) -> dict:
     return statement | {"sql": re.sub(r"\?", lambda _: literal(next(values)), statement["sql"]), "params": []}
 
 
-def shorter_texts(sql: str) -> Iterator[str]:
-    """Yields the text without a balanced run of tokens, with a constant in its place, or without a pair of parentheses. Long runs come first."""
+def indivisible(tokens: list[re.Match]) -> list[tuple[int, int]]:
+    """The positions of the GROUP BY clauses and of the aggregates' names with their parentheses. Without a part of them, a query may have bare columns."""
+    spans = []
+    for first, start in enumerate(tokens[:-1]):
+        if start[1] in AGGREGATES:
+            spans.append((start.start(1), tokens[first + 1].end()))
+        elif start[1] == "GROUP" and tokens[first + 1][1] == "BY":
+            depth, end = 0, start
+            for token in tokens[first:]:
+                depth += (token[1] == "(") - (token[1] == ")")
+                if depth < 0 or token[1] in AFTER_GROUP_BY:
+                    break
+                end = token
+            spans.append((start.start(1), end.end()))
+    return spans
+
+
+def edits(sql: str) -> list[tuple[int, int, str]]:
+    """Edits that remove a balanced run of tokens, put a constant in its place, or remove a pair of parentheses. Those that save most come first."""
     tokens = list(TOKEN.finditer(sql))
-    edits = []
+    found = []
     for first, start in enumerate(tokens):
         depth = 0
         for end in tokens[first:]:
@@ -58,13 +77,14 @@ def shorter_texts(sql: str) -> Iterator[str]:
             if depth < 0:
                 break
             if depth == 0:
-                edits.append((start.start(), end.end(), ""))
+                found.append((start.start(), end.end(), ""))
                 if end is not start and end[1] in (")", "END"):
-                    edits.append((start.start(1), end.end(), "1"))
+                    found.append((start.start(1), end.end(), "1"))
                     if start[1] == "(":
-                        edits.append((start.start(1), end.end(), " " + sql[start.end() : end.start()]))
-    for start, end, replacement in sorted(edits, key=lambda edit: edit[0] - edit[1] + len(edit[2])):
-        yield sql[:start] + replacement + sql[end:]
+                        found.append((start.start(1), end.end(), " " + sql[start.end() : end.start()]))
+    for low, high in indivisible(tokens):
+        found = [(start, end, text) for start, end, text in found if end <= low or start >= high or start <= low and end >= high]
+    return sorted(found, key=lambda edit: edit[0] - edit[1] + len(edit[2]))
 
 
 def outcome(database: sqlite3.Connection, statement: dict) -> list[str] | None:
@@ -118,14 +138,15 @@ class Minimizer:
             with contextlib.closing(self.connect()) as database:
                 for earlier in before:
                     outcome(database, earlier)
-                for sql in shorter_texts(statement["sql"]):
-                    candidate = statement | {"sql": sql}
+                for start, end, replacement in edits(sql := statement["sql"]):
+                    edit = (sql[max(start - 4, 0) : end], replacement)
+                    candidate = statement | {"sql": sql[:start] + replacement + sql[end:]}
                     # Most candidates do not even compile.
-                    if sql in rejected or outcome(database, candidate | {"sql": f"EXPLAIN {sql}"}) is None:
+                    if edit in rejected or outcome(database, candidate | {"sql": "EXPLAIN " + candidate["sql"]}) is None:
                         continue
                     if self.attempt([*before, candidate, *after]):
                         break
-                    rejected.add(sql)
+                    rejected.add(edit)
                 else:
                     return
 
