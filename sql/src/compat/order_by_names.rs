@@ -8,7 +8,9 @@
 //! A whole term of ORDER BY, with or without COLLATE, refers to the alias. There the engine agrees with SQLite.
 
 use limbo_core::LimboError;
-use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
+use turso_parser::ast::{
+    As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, SortedColumn,
+};
 
 use crate::ast::scope::{self, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
@@ -20,23 +22,33 @@ pub(crate) struct OrderByNames {
     named: usize,
 }
 
-/// Whether a query has a result alias, and has HAVING or sorts by an expression.
+/// Whether a part of a query has a result alias, and has HAVING or sorts by an expression.
 pub(crate) fn may_apply(select: &Select) -> bool {
+    let others = &select.body.compounds;
+    let order_by: &[_] = if others.is_empty() {
+        &select.order_by
+    } else {
+        &[]
+    };
+    may_apply_to(&select.body.select, order_by)
+        || others.iter().any(|part| may_apply_to(&part.select, &[]))
+}
+
+fn may_apply_to(one: &OneSelect, order_by: &[SortedColumn]) -> bool {
     let is_name =
         |expr: &Expr| matches!(expr, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_));
     let OneSelect::Select {
         from: Some(_),
         group_by,
         ..
-    } = &select.body.select
+    } = one
     else {
         return false;
     };
     let has_having = group_by.as_ref().is_some_and(|it| it.having.is_some());
-    let is_simple = select.body.compounds.is_empty();
-    let mut terms = select.order_by.iter().filter(|_| is_simple);
+    let mut terms = order_by.iter();
     (has_having || terms.any(|term| !is_name(properties::without_collation(&term.expr))))
-        && scope::has_aliases(&select.body.select)
+        && scope::has_aliases(one)
 }
 
 impl Visitor for OrderByNames {
@@ -48,12 +60,28 @@ impl Visitor for OrderByNames {
         if let Some(with) = &select.with {
             around.define(with);
         }
+        properties::sorted_members(select).try_for_each(|(part, order_by)| {
+            self.one(part, order_by.unwrap_or(&mut Vec::new()), &around)
+        })
+    }
+}
+
+impl OrderByNames {
+    fn one(
+        &mut self,
+        one: &mut OneSelect,
+        order_by: &mut [SortedColumn],
+        around: &Scope<'_>,
+    ) -> Result {
+        if !may_apply_to(one, order_by) {
+            return Ok(());
+        }
         let OneSelect::Select {
             columns,
             from: Some(from),
             group_by,
             ..
-        } = &mut select.body.select
+        } = one
         else {
             return Ok(());
         };
@@ -71,7 +99,7 @@ impl Visitor for OrderByNames {
                 ))));
             }
         });
-        let mut scope = Scope::within(&around);
+        let mut scope = Scope::within(around);
         scope.add_from(from);
         let mut qualify = Qualify {
             columns,
@@ -82,10 +110,7 @@ impl Visitor for OrderByNames {
         if let Some(having) = having {
             visit::expr(having, &scope, &mut qualify)?;
         }
-        if !select.body.compounds.is_empty() {
-            return Ok(());
-        }
-        for term in &mut select.order_by {
+        for term in order_by {
             if !matches!(properties::without_collation(&term.expr), Expr::Id(_)) {
                 visit::expr(&mut term.expr, &scope, &mut qualify)?;
             }

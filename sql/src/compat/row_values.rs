@@ -43,8 +43,19 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, terms: u64) -> Result 
         remaining_terms: COPIED_TERMS + COPIES_PER_TERM * terms,
         tables: 0,
     };
-    upserts::assignments(stmt).try_for_each(|set| rows.assignment(set))?;
+    upserts::assignments(stmt).try_for_each(|set| rows.assignment(set, "in DO UPDATE"))?;
     visit::statement(stmt, scope, &mut rows)
+}
+
+/// Replaces each subquery that an UPDATE of a view assigns to several columns by a list.
+pub(crate) fn split_view_assignments(sets: &mut [Set], schema: &Schema) -> Result {
+    let mut rows = RowValues {
+        schema,
+        remaining_terms: COPIED_TERMS,
+        tables: 0,
+    };
+    let mut sets = sets.iter_mut();
+    sets.try_for_each(|set| rows.assignment(set, "in an UPDATE of a view"))
 }
 
 struct RowValues<'s> {
@@ -151,7 +162,7 @@ impl RowValues<'_> {
     }
 
     /// Makes the right side of `DO UPDATE SET (a, b) = …` a list.
-    fn assignment(&mut self, set: &mut Set) -> Result {
+    fn assignment(&mut self, set: &mut Set, position: &str) -> Result {
         let columns = set.col_names.len();
         if columns == 1 {
             return Ok(());
@@ -164,7 +175,7 @@ impl RowValues<'_> {
                 "{columns} columns assigned {values} values"
             )));
         }
-        supported(self.split(&mut set.expr, columns)?, "in DO UPDATE")
+        supported(self.split(&mut set.expr, columns)?, position)
     }
 }
 

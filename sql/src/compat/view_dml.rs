@@ -8,7 +8,7 @@ use limbo_core::schema::{Schema, Trigger, View};
 use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
     As, Expr, FromClause, InsertBody, JoinOperator, JoinedSelectTable, Name, OneSelect,
-    QualifiedName, ResultColumn, Select, SelectBody, SelectTable, Set, Stmt, TriggerEvent, Update,
+    QualifiedName, ResultColumn, Select, SelectTable, Set, Stmt, TriggerEvent, Update,
 };
 
 use super::instead_of_triggers::{self, Event, select};
@@ -273,31 +273,8 @@ fn value(set: &Set, nth: usize) -> Result<Expr> {
     {
         return Ok((**value).clone());
     }
-    match &*set.expr {
-        Expr::Subquery(query) => {
-            let mut query = query.clone();
-            if let SelectBody {
-                select: OneSelect::Select { columns, .. },
-                compounds,
-            } = &mut query.body
-                && compounds.is_empty()
-                && columns.len() == set.col_names.len()
-                && columns
-                    .iter()
-                    .all(|column| matches!(column, ResultColumn::Expr(..)))
-            {
-                *columns = vec![columns.swap_remove(nth)];
-                return Ok(Expr::Subquery(query));
-            }
-            Err(refusal(
-                "several columns of a view cannot be set from such a query".to_owned(),
-            ))
-        }
-        _ => Err(refusal(format!(
-            "{} columns assigned 1 values",
-            set.col_names.len()
-        ))),
-    }
+    let count = set.col_names.len();
+    Err(refusal(format!("{count} columns assigned 1 values")))
 }
 
 /// Rejects an aggregate or a window function in SET, which would be valid in the query for the affected rows.
@@ -382,6 +359,7 @@ pub(crate) fn rewrite(
         }
         Stmt::Update(update) => {
             check_assignments(update, scope.schema)?;
+            super::row_values::split_view_assignments(&mut update.sets, scope.schema)?;
             let (from, filter) = (update.from.take(), update.where_clause.take());
             let select = target.updated(&update.sets, from, filter)?;
             (

@@ -1,0 +1,26 @@
+-- @ HAVING in a later part of a compound prefers a column to an alias
+CREATE TABLE sale(id INTEGER PRIMARY KEY, amount INT); INSERT INTO sale VALUES (1, 0), (4, 2);
+SELECT 7 AS n UNION ALL SELECT id + 5 AS amount FROM sale GROUP BY id HAVING sum(amount) > 0;
+SELECT 7 AS n UNION ALL SELECT sum(amount) AS amount FROM sale GROUP BY id HAVING sum(amount) > 0;
+SELECT 1 AS n EXCEPT SELECT 9 UNION SELECT id + 5 AS amount FROM (SELECT * FROM sale) GROUP BY id HAVING amount = 0;
+CREATE VIEW totals AS SELECT 0 AS total UNION ALL SELECT sum(amount) AS amount FROM sale HAVING max(amount) > 1; SELECT * FROM totals;
+-- @ an aggregate of a subquery's column that comes from the enclosing query
+CREATE TABLE box(size INT); INSERT INTO box VALUES (2), (5); CREATE TABLE slot(n INT); INSERT INTO slot VALUES (1), (2), (3);
+SELECT (SELECT sum(s.size) FROM (SELECT box.size AS size FROM slot) AS s) AS total FROM box;
+SELECT size FROM box WHERE (SELECT min(s.twice) FROM (SELECT box.size * 2 AS twice FROM slot) AS s) > 4;
+SELECT (SELECT sum(s.one + box.size) FROM (SELECT 1 AS one FROM slot) AS s) AS total FROM box;
+SELECT (SELECT count(*) FILTER (WHERE s.size > 2) FROM (SELECT box.size AS size FROM slot) AS s) AS total FROM box;
+SELECT (SELECT coalesce(s.size, 0) FROM (SELECT box.size AS size FROM slot) AS s GROUP BY 1) AS size FROM box;
+SELECT (SELECT sum(s.one)) AS total FROM (SELECT 1 AS one FROM slot) AS s;
+-- @ several columns of a view are set from a sorted, grouped or compound query
+CREATE TABLE pair(id INTEGER PRIMARY KEY, a, b); INSERT INTO pair VALUES (1, 0, 0), (2, 0, 0); CREATE VIEW shown AS SELECT * FROM pair;
+CREATE TRIGGER stored INSTEAD OF UPDATE ON shown BEGIN UPDATE pair SET a = NEW.a, b = NEW.b WHERE id = OLD.id; END;
+CREATE TABLE offer(x, y); INSERT INTO offer VALUES (1, 9), (2, 8), (3, 7);
+UPDATE shown SET (a, b) = (SELECT x, y FROM offer ORDER BY 1 LIMIT 1); SELECT * FROM pair;
+UPDATE shown SET (a, b) = (SELECT x, y AS price FROM offer WHERE x > shown.id ORDER BY price DESC); SELECT * FROM pair;
+UPDATE shown SET (a, b) = (SELECT count(*), 5 FROM offer WHERE x > 3); SELECT * FROM pair;
+UPDATE shown SET (a, b) = (SELECT id, 3 EXCEPT SELECT 1, 3); SELECT * FROM pair;
+UPDATE shown SET (a, b) = (SELECT * FROM offer WHERE x = shown.id); SELECT * FROM pair;
+-- @ a view keeps its table when a temporary one hides a name with capitals
+CREATE TABLE main.Price(n); INSERT INTO Price VALUES (1); CREATE VIEW main.listed AS SELECT n FROM Price;
+CREATE TEMP TABLE Price(n); INSERT INTO temp.Price VALUES (2); SELECT * FROM listed;
