@@ -176,6 +176,7 @@ impl Nesting {
         let (mut queries, mut compound) = (0_usize, 0_usize);
         let (mut may_be_vector, mut is_first) = (false, false);
         let mut is_announced = false;
+        let mut before = ("", 0);
         for token in tokens.take_while(|token| token.kind != LexemeKind::Semicolon) {
             let word = token.inner();
             // A quoted name may be that of a function or a schema.
@@ -185,6 +186,7 @@ impl Nesting {
                 && VECTOR_FUNCTIONS
                     .iter()
                     .any(|function| word.eq_ignore_ascii_case(function));
+            let (last, last_end) = std::mem::replace(&mut before, (token.text, token.end()));
             let was_first = std::mem::replace(&mut is_first, word == "(");
             let is_nested = open.len() > 1;
             let Some(here) = open.last_mut() else {
@@ -216,6 +218,10 @@ impl Nesting {
                 "," => here.next_element(),
                 ")" | "." | "#" => {}
                 word if word.starts_with(['$', ':', '@']) => {}
+                // The rest of an operator of several characters.
+                "|" | "<" | ">" | "="
+                    if last_end == token.start
+                        && matches!(last, "|" | "<" | ">" | "=" | "!" | "-") => {}
                 _ if token.kind == LexemeKind::Punctuation => here.operators += 1,
                 word => match Keyword::of(word) {
                     Keyword::And => here.next_operand(),

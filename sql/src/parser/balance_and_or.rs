@@ -416,7 +416,7 @@ fn joins_values(kind: TokenType) -> bool {
     )
 }
 
-fn is_value(kind: TokenType) -> bool {
+pub(super) fn is_value(kind: TokenType) -> bool {
     use TokenType::{
         TK_BLOB, TK_FLOAT, TK_ID, TK_INDEXED, TK_INTEGER, TK_JOIN_KW, TK_NULL, TK_STRING,
         TK_VARIABLE,
