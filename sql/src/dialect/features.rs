@@ -38,6 +38,8 @@ pub(super) struct Features {
     pub(super) star: bool,
     /// A `||` whose operands may be blobs.
     pub(super) blob_concat: bool,
+    /// A table with an index on an expression.
+    pub(super) expression_index: bool,
     /// A query that filters, and sorts or groups.
     pub(super) sorted: bool,
     /// A result column that may need a name.
@@ -91,6 +93,10 @@ impl Features {
                     | Stmt::Update(Update { with: Some(_), .. })
             ),
             is_select: matches!(stmt, Stmt::Select(_)),
+            expression_index: crate::workarounds::expression_indexes::is_target_indexed(
+                stmt,
+                scope.schema,
+            ),
             ..Self::default()
         };
         if let Stmt::Update(Update {
@@ -163,6 +169,8 @@ impl Visitor for Features {
             self.forward_reference |= on_forward_reference::may_apply(from, outer)?;
             from_clause::tables(from, &mut |table| {
                 self.views |= expand_views::is_view(table, outer.schema);
+                self.expression_index |=
+                    crate::workarounds::expression_indexes::is_indexed(table, outer.schema);
                 self.subqueries |= matches!(table, SelectTable::Select { .. });
             });
         }

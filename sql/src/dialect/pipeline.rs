@@ -622,7 +622,7 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "blob_concat",
         kind: Workaround,
         applies: |it| it.features.blob_concat && !it.is_definition(),
-        apply: |it| it.visit(blob_concat::BlobConcat::new(it.scope.schema)?),
+        apply: |it| it.visit(blob_concat::BlobConcat),
     },
     // After `rowid_auto_index` and `blob_concat`, which change the conflict target too.
     Rule {
@@ -724,6 +724,19 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| !matches!(it.owner, Owner::Session { .. }),
         apply: |it| triggers::when_names::rewrite(it.stmt, it.scope),
     },
+    // After the optimizer, which brings the expressions of views together with their uses.
+    Rule {
+        name: "expression_index_seek",
+        kind: Workaround,
+        applies: |it| it.features.expression_index,
+        apply: |it| crate::workarounds::expression_indexes::seek::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "expression_index_json",
+        kind: Workaround,
+        applies: |it| it.features.expression_index,
+        apply: |it| crate::workarounds::expression_indexes::json::rewrite(it.stmt, it.scope),
+    },
     // After the optimizer: a flattened view may have brought the condition.
     Rule {
         name: "prefer_filter_index",
@@ -815,6 +828,13 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         apply: |it| {
             it.visit(crate::workarounds::aggregates::inner_aggregates::InnerAggregates::default())
         },
+    },
+    // After the rules that add aggregates.
+    Rule {
+        name: "expression_index_aggregate",
+        kind: Workaround,
+        applies: |it| it.features.expression_index,
+        apply: |it| crate::workarounds::expression_indexes::aggregate::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which inlines most common table expressions.
     Rule {

@@ -7,15 +7,14 @@
 //!
 //! The engine returns a blob for two blobs. If one operand cannot be a blob, the result is a string anyway, and the
 //! expression is not changed. Definitions are not changed either, because their text is stored. So that an index on
-//! such an expression is still used, columns declared as text or numeric are assumed to hold no blobs if the schema has
-//! such an index.
+//! such an expression is still used, its columns are assumed to hold no blobs in that expression if one of them is
+//! declared as text or numeric.
 //!
 //! The engine's strings must be valid UTF-8. Other bytes remain a blob.
 
-use limbo_core::NamespaceId;
-use limbo_core::schema::Schema;
 use turso_parser::ast::{Expr, Literal, Operator};
 
+use super::expression_indexes;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::functions;
@@ -44,35 +43,7 @@ const MAY_BE_BLOB: [&str; 20] = [
     "zeroblob",
 ];
 
-pub(crate) struct BlobConcat {
-    /// Whether an index has an expression with `||`.
-    is_indexed: bool,
-}
-
-impl BlobConcat {
-    pub(crate) fn new(schema: &Schema) -> Result<Self> {
-        let mut found = FindConcat(false);
-        let indexes = schema.indexes(NamespaceId::ROOT);
-        for expr in indexes.flat_map(|index| index.columns.iter().filter_map(|it| it.expr.as_ref()))
-        {
-            visit::expr(&mut (**expr).clone(), &Scope::of(schema), &mut found)?;
-        }
-        Ok(Self {
-            is_indexed: found.0,
-        })
-    }
-}
-
-struct FindConcat(bool);
-
-impl Visitor for FindConcat {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.0 |= matches!(expr, Expr::Binary(_, Operator::Concat, _));
-        Ok(Descend::Yes)
-    }
-}
+pub(crate) struct BlobConcat;
 
 /// Whether the expression is a `||` whose operands may both be blobs.
 pub(crate) fn may_apply(expr: &Expr) -> bool {
@@ -111,12 +82,12 @@ impl Visitor for BlobConcat {
         if !may_apply(expr) {
             return Ok(Descend::Yes);
         }
+        if is_indexed(expr, scope) {
+            return Ok(Descend::Yes);
+        }
         let Expr::Binary(left, _, right) = expr else {
             return Ok(Descend::Yes);
         };
-        if self.is_indexed && (is_typed(left, scope) || is_typed(right, scope)) {
-            return Ok(Descend::Yes);
-        }
         visit::expr(left, scope, self)?;
         visit::expr(right, scope, self)?;
         if may_apply(expr) {
@@ -127,16 +98,16 @@ impl Visitor for BlobConcat {
     }
 }
 
-/// Whether the expression is a column with text or numeric affinity.
-fn is_typed(expr: &Expr, scope: &Scope<'_>) -> bool {
-    let origin = scope.column(expr).and_then(|found| found.origin());
-    origin.is_some_and(|origin| match origin.column {
-        None => true,
-        Some(column) => origin
-            .table
-            .columns()
-            .get(column)
-            .is_some_and(|column| !column.affinity().short_type_name().is_empty()),
+/// Whether a concatenation is part of an index key, and has an operand with text or numeric affinity.
+fn is_indexed(joined: &Expr, scope: &Scope<'_>) -> bool {
+    let Expr::Binary(left, _, right) = joined else {
+        return false;
+    };
+    let origins = [left, right].map(|operand| scope.column(operand)?.origin());
+    origins.into_iter().flatten().any(|origin| {
+        let column = origin.column.and_then(|it| origin.table.columns().get(it));
+        column.is_none_or(|column| !column.affinity().short_type_name().is_empty())
+            && expression_indexes::is_in_key(joined, origin.table.get_name(), scope.schema)
     })
 }
 

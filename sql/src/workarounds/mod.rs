@@ -7,6 +7,7 @@ pub(crate) mod conflicts;
 pub(crate) mod cte_scope;
 pub(crate) mod ephemeral_counts;
 pub(crate) mod expression_column_names;
+pub(crate) mod expression_indexes;
 pub(crate) mod generated_columns;
 pub(crate) mod in_subquery_nulls;
 pub(crate) mod queries;
