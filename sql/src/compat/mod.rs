@@ -2,6 +2,8 @@
 
 pub(crate) mod aggregates;
 pub(crate) mod case_sensitive_like;
+pub(crate) mod constant_index_keys;
+pub(crate) mod dates_in_definitions;
 pub(crate) mod declared_types;
 pub(crate) mod double_quoted_strings;
 pub(crate) mod expand_in_table;

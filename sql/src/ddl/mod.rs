@@ -12,6 +12,7 @@
 pub(crate) mod alter_table;
 mod instead_of;
 pub(crate) mod name_case;
+mod statistics;
 mod stored_text;
 
 use std::collections::HashMap;
@@ -59,6 +60,7 @@ pub(crate) enum Definition {
         is_temporary: bool,
     },
     Vacuum,
+    Analyze,
 }
 
 impl Definition {
@@ -94,6 +96,7 @@ impl Definition {
                 is_temporary,
             }),
             Stmt::Vacuum { into: None, .. } => Some(Self::Vacuum),
+            Stmt::Analyze { .. } => Some(Self::Analyze),
             _ => None,
         }
     }
@@ -114,6 +117,9 @@ impl Definition {
         let connection = &client.connection;
         if let Self::Vacuum = self {
             return vacuum(connection, act);
+        }
+        if let Self::Analyze = self {
+            return statistics::analyze(connection, act);
         }
         let is_autocommit = connection.get_auto_commit();
         begun(connection, "BEGIN", || {
@@ -215,6 +221,15 @@ impl Definition {
                 dialect::check_stored(sql, row.is_temporary)?;
             }
             put(connection, row, &wanted)?;
+            if row.is_temporary
+                && row
+                    .sql
+                    .as_ref()
+                    .is_some_and(|sql| sql.contains(crate::functions::dates::INDIRECT))
+            {
+                // The engine has loaded a partial index from its own text, in which the calls are indirect.
+                dialect::reload_temporary(client, &[])?;
+            }
             if row.rowid == made.rowid && row.kind == "view" && !row.is_temporary {
                 // The engine would derive different column names from its own text.
                 let text = wanted.sql.clone().map(|text| (wanted.name.clone(), text));

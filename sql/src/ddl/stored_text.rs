@@ -49,6 +49,7 @@ fn parsed(text: &str) -> Option<Stmt> {
     let Some(Cmd::Stmt(mut stmt)) = cmd else {
         return None;
     };
+    crate::compat::dates_in_definitions::make_direct(&mut stmt).ok()?;
     // The engine stores these keywords, and SQLite does not.
     let (if_not_exists, name) = match &mut stmt {
         Stmt::CreateTable {

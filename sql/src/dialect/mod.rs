@@ -127,6 +127,7 @@ pub(crate) fn finish(
     statement: Statement,
     info: &StatementInfo,
 ) -> Result<Statement> {
+    let statement = crate::pragma::ignored_checks::skip(statement)?;
     let adjust = |statement, info: &StatementInfo| {
         guard_functions(stages::for_program(statement, info, client.trace.get())?)
     };

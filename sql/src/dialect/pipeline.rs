@@ -78,6 +78,23 @@ pub(super) const TEXT: &[Rule<Text<'static>>] = &[
             Ok(())
         },
     },
+    // After `references_not_null`, whose edit it includes. For CREATE TABLE, `create_table_text` has made the same edits.
+    Rule {
+        name: "constraint_syntax",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            let edited = create_table_text::constraint_syntax::in_added_column(it.sql);
+            it.alter = edited.or(it.alter.take());
+            Ok(())
+        },
+    },
+    Rule {
+        name: "digit_separators",
+        kind: Check,
+        applies: |it| crate::parser::numeric_literals::may_apply(it.sql),
+        apply: |it| crate::parser::numeric_literals::check(it.sql),
+    },
     // After `references_not_null`, whose edit it replaces.
     Rule {
         name: "alter_table_syntax",
@@ -485,6 +502,16 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.in_table,
         apply: |it| it.visit(expand_in_table::ExpandInTable),
     },
+    // Before `double_quoted_strings`, after which such a key looks like a column name in single quotes.
+    Rule {
+        name: "constant_index_keys",
+        kind: Compatibility,
+        applies: |it| it.features.double_quoted && it.is_definition(),
+        apply: |it| {
+            crate::compat::constant_index_keys::rewrite(it.stmt, it.scope);
+            Ok(())
+        },
+    },
     // Before the rules that move expressions: whether a word is a name or a string depends on where it was written.
     Rule {
         name: "double_quoted_strings",
@@ -519,6 +546,13 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| !matches!(it.owner, Owner::Session { .. }) && !it.is_definition(),
         apply: |it| triggers::table_names::rewrite(it.stmt, it.scope),
+    },
+    // After `double_quoted_strings`, which reveals the `"now"` in a call.
+    Rule {
+        name: "dates_in_definitions",
+        kind: Compatibility,
+        applies: |it| it.is_definition(),
+        apply: |it| crate::compat::dates_in_definitions::mark(it.stmt),
     },
     Rule {
         name: "trigger_rowid_affinity",
@@ -927,6 +961,12 @@ pub(super) const SESSION: &[Rule<Rewrite<'static>>] = &[
             it.info.edits.recursion = Some(triggers::recursion::Recursion::of(it.stmt));
             Ok(())
         },
+    },
+    Rule {
+        name: "partial_index_dates",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::CreateIndex { .. }),
+        apply: |it| crate::compat::dates_in_definitions::make_indirect(it.stmt),
     },
     Rule {
         name: "join_order_for_limit",

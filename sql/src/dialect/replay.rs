@@ -43,7 +43,8 @@ pub(super) fn rewrite(cmd: Option<&mut Cmd>) -> Result {
             stages::for_schema(stmt, &Scope::of(&EMPTY_SCHEMA), None)
         }
         (Stmt::CreateIndex { .. }, Some(client)) => {
-            stages::for_schema(stmt, &Scope::of(&client.connection.current_schema()), None)
+            stages::for_schema(stmt, &Scope::of(&client.connection.current_schema()), None)?;
+            crate::compat::dates_in_definitions::make_indirect(stmt)
         }
         (
             Stmt::CreateTrigger {

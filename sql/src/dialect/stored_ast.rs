@@ -63,6 +63,7 @@ pub(crate) fn rewritten_table(mut stmt: Stmt, root_page: i64) -> Result<BTreeTab
 /// Makes a definition unambiguous: words in double quotes that name nothing become string literals.
 pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
     let scope = Scope::of(schema);
+    crate::compat::constant_index_keys::rewrite(stmt, &scope);
     match stmt {
         Stmt::CreateView { select, .. } => visit::select(select, &scope, &mut DoubleQuotedStrings),
         Stmt::CreateTrigger {

@@ -74,6 +74,8 @@ impl Reload {
 
     pub(crate) fn index(&mut self, name: &str, table: &str, root_page: i64, sql: Option<&str>) {
         let [name, table] = [name, table].map(str::to_ascii_lowercase);
+        let marked = sql.and_then(crate::compat::dates_in_definitions::marked_text);
+        let sql = marked.as_deref().or(sql);
         self.rows.push(row("index", &name, &table, root_page, sql));
     }
 

@@ -184,6 +184,14 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
             surround(Some((json::admit_selected, (args_reg, arg_count))), None)
         }
         Insn::VColumn {
+            cursor_id,
+            column: 0,
+            dest,
+        } if reads_json(program, cursor_id) => Some(Change::Convert {
+            run: json::unescape_key,
+            register: dest,
+        }),
+        Insn::VColumn {
             cursor_id, dest, ..
         } if reads_json(program, cursor_id) => surround(None, result(dest)),
         _ => None,
@@ -195,7 +203,7 @@ fn accumulates(aggregate: &str) -> bool {
 }
 
 /// Whether a cursor belongs to `json_each()` or `json_tree()`. The other table-valued functions return numbers or parts of the schema.
-fn reads_json(program: &PreparedProgram, cursor: usize) -> bool {
+pub(super) fn reads_json(program: &PreparedProgram, cursor: usize) -> bool {
     let Some((_, CursorType::VirtualTable(table))) = program.cursor_ref.get(cursor) else {
         return false;
     };
@@ -271,6 +279,7 @@ struct Patcher {
 
 impl Patcher {
     fn patch(&self, program: &mut PreparedProgram) -> Result {
+        json::hidden_columns::edit(program)?;
         let scratch = programs::allocate(program, 1);
         let writes_schema = declared_text::writes_schema(program);
         let mut instructions = std::mem::take(&mut program.insns);
@@ -278,7 +287,8 @@ impl Patcher {
         for (address, (instruction, origin)) in instructions.iter_mut().enumerate() {
             match change(instruction, program) {
                 None => {}
-                Some(Change::Convert { .. }) if writes_schema => {}
+                Some(Change::Convert { .. })
+                    if writes_schema && !matches!(instruction, Insn::VColumn { .. }) => {}
                 Some(Change::Swap {
                     run,
                     arguments,

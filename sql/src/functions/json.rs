@@ -5,7 +5,9 @@
 
 mod binary;
 mod edit;
+pub(super) mod hidden_columns;
 mod path;
+mod valid;
 
 use limbo_core::json::{self, Conv, JsonCacheCell};
 use limbo_core::types::TextSubtype;
@@ -16,6 +18,7 @@ use crate::budget::{admit_value, max_value_bytes};
 use binary::Node;
 
 pub(super) use edit::{BINARY, TEXT, insert, patch, remove, replace, set};
+pub(super) use valid::valid;
 
 /// JSONB is at most this many times as long as the same document as text.
 const BINARY_GROWTH: usize = 2;
@@ -137,6 +140,18 @@ pub(super) fn admit_extract<const JSONB: bool>(arguments: Arguments<'_>) -> Resu
         account(bytes(document).len())?;
     }
     Ok(())
+}
+
+/// Resolves the escapes in the `key` column of `json_each()` and `json_tree()`. The engine resolves only `\"`.
+pub(super) fn unescape_key(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    let key = arguments.get(0);
+    if !bytes(key).contains(&b'\\') {
+        return Ok(key.clone());
+    }
+    // A key that comes from the root path may have a backslash that begins no escape.
+    let unescaped = binary::unescape(bytes(key)).ok();
+    let unescaped = unescaped.and_then(|key| String::from_utf8(key).ok());
+    Ok(unescaped.map_or_else(|| key.clone(), Value::build_text))
 }
 
 pub(super) fn pretty(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {

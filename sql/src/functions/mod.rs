@@ -14,6 +14,7 @@ mod arguments;
 mod bytecode;
 mod compile_options;
 mod concat;
+pub(crate) mod dates;
 pub(crate) mod declared_text;
 mod extensions;
 pub(crate) mod foreign_keys;
@@ -58,7 +59,7 @@ const OWN_FUNCTIONS: [&str; 5] = [
 ];
 
 /// Added functions with their numbers of arguments.
-const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 9] = [
+const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 10] = [
     (affinity::NUMBER, 1..=1),
     (affinity::TEXT, 1..=1),
     (min_max_row::MAX, 2..=3),
@@ -66,6 +67,7 @@ const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 9] = [
     (min_max_row::BESIDE, 1..=1),
     (concat::JOINED, 1..=1),
     (compile_options::USED, 1..=1),
+    (search::MATCH, 2..=2),
     (top_n::FILTER, 1..=1),
     (top_n::RECORD, 3..=4),
 ];
@@ -101,7 +103,7 @@ pub(crate) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, Limb
     if arguments == 0 && name.eq_ignore_ascii_case(total_changes::FUNCTION) {
         return Ok(Some(Func::Dialect(total_changes::FUNCTION.to_owned())));
     }
-    if let Some(function) = subquery::function(name) {
+    if let Some(function) = subquery::function(name).or_else(|| dates::resolve(name)) {
         return Ok(Some(function));
     }
     let Some((name_in_table, guard)) = table::find(name) else {
@@ -143,6 +145,9 @@ fn execute_own(
 ) -> Result<Value, LimboError> {
     if let Some(answer) = top_n::execute(name, arguments) {
         return Ok(answer);
+    }
+    if let Some(answer) = dates::execute(connection, name, arguments) {
+        return answer;
     }
     match name {
         foreign_keys::ENFORCED => {
@@ -187,6 +192,7 @@ fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
         min_max_row::MIN => Some(Ok(min_max_row::pack(Extreme::Min, arguments))),
         min_max_row::BESIDE => Some(Ok(min_max_row::unpack(first))),
         concat::JOINED => Some(Ok(concat::as_text(first))),
+        search::MATCH => Some(Err(search::match_error())),
         compile_options::USED => Some(Ok(compile_options::is_used(first))),
         _ => None,
     }

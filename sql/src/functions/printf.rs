@@ -1,12 +1,12 @@
-//! `printf()` and `format()`: a result is never truncated silently.
+//! `printf()` and `format()`: a result is never truncated silently, and the width of `%c` counts characters.
 //!
 //! ```sql
-//! SELECT printf('%.*c', 3000000, 'x')
+//! SELECT printf('%.*d', 3000000, 7), printf('%3c', 'é')
 //! ```
 //!
 //! SQLite accepts any width and precision. The engine silently caps both at one million. Its function is therefore
 //! called from here, and a truncated result is an error. A result that is merely long, or that a large precision leaves
-//! intact, is not.
+//! intact, is not. Characters, `%` with flags, and padding with spaces beyond that limit are formatted here.
 
 use limbo_core::{LimboError, Value, exec_printf_values};
 
@@ -20,24 +20,20 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
     let Some((format, values)) = arguments.split_first() else {
         return Ok(Value::Null);
     };
-    let text = format.cast_text_ref().unwrap_or_default();
-    let mut greatest = 0;
-    for conversion in conversions(&text, values) {
-        greatest = greatest.max(conversion.greatest()?);
+    let Some(whole) = format.cast_text_ref() else {
+        return Ok(Value::Null);
+    };
+    let text = whole.split_once('\0').map_or(&*whole, |(start, _)| start);
+    let (mut greatest, mut is_plain) = (0, text.len() == whole.len());
+    for conversion in conversions(text, values) {
+        let layout = conversion.layout()?;
+        greatest = greatest.max(layout.width).max(layout.precision);
+        is_plain &= !conversion.is_own();
     }
-    if may_be_long(arguments, text.len(), greatest) {
-        admit(&text, values)?;
+    if is_plain && greatest <= MAX_WIDTH && !may_be_long(arguments, text.len(), greatest) {
+        return exec_printf_values(format, &values.iter().collect::<Vec<_>>());
     }
-    let made = exec_printf_values(format, &values.iter().collect::<Vec<_>>())?;
-    // A string is truncated before the character that does not fit, which has at most four bytes.
-    let may_be_cut =
-        matches!(&made, Value::Text(text) if text.as_str().len() as u64 + 4 > MAX_WIDTH);
-    if may_be_cut && greatest > MAX_WIDTH {
-        return Err(LimboError::ParseError(format!(
-            "printf() width or precision exceeds the limit of {MAX_WIDTH}"
-        )));
-    }
-    Ok(made)
+    in_pieces(text, values)
 }
 
 /// Whether the result is worth measuring first. If not, it has less than a megabyte.
@@ -56,30 +52,66 @@ fn may_be_long(arguments: &[Value], format_bytes: usize, greatest: u64) -> bool 
     ) > SHORT
 }
 
-/// Admits the result by formatting one conversion at a time.
-fn admit(format: &str, values: &[Value]) -> Result<(), LimboError> {
+/// Formats one conversion at a time. The whole result is admitted before it is built.
+fn in_pieces(format: &str, values: &[Value]) -> Result<Value, LimboError> {
     let mut size = 0_usize;
+    each_piece(format, values, |piece| {
+        size = size.saturating_add(piece.len());
+        admit_value(size)
+    })?;
+    let mut result: Option<String> = None;
+    each_piece(format, values, |piece| {
+        let result = result.get_or_insert_with(|| String::with_capacity(size));
+        result.push_str(piece);
+        Ok(())
+    })?;
+    Ok(result.map_or(Value::Null, Value::build_text))
+}
+
+/// Calls `act` for the literal text and for the result of each conversion.
+fn each_piece(
+    format: &str,
+    values: &[Value],
+    mut act: impl FnMut(&str) -> Result<(), LimboError>,
+) -> Result<(), LimboError> {
+    let mut rest = format;
     for conversion in conversions(format, values) {
-        let values: Vec<_> = conversion.values.iter().collect();
-        let piece = exec_printf_values(&Value::build_text(conversion.text.to_owned()), &values)?;
-        let Value::Text(piece) = piece else {
-            // An unknown conversion ends the result.
-            break;
+        if !conversion.literal.is_empty() {
+            act(conversion.literal)?;
+        }
+        // An unknown conversion ends the result.
+        let Some(piece) = conversion.format()? else {
+            return Ok(());
         };
-        size = size.saturating_add(conversion.literal_bytes + piece.as_str().len());
-        admit_value(size)?;
+        act(&piece)?;
         check_interrupt()?;
+        rest = conversion.rest;
     }
-    Ok(())
+    if rest.is_empty() { Ok(()) } else { act(rest) }
 }
 
 /// One conversion of a format, such as `%-*.2f`.
 struct Conversion<'a> {
-    /// The length of the literal text before it.
-    literal_bytes: usize,
+    /// The literal text before it.
+    literal: &'a str,
     text: &'a str,
+    /// The format after it.
+    rest: &'a str,
     /// One for each `*`, and then the value to format.
     values: &'a [Value],
+}
+
+/// The flags, width and precision of a conversion.
+struct Layout<'a> {
+    flags: &'a str,
+    pads_right: bool,
+    width: u64,
+    precision: u64,
+    /// The text after the width, and the values that it takes.
+    after_width: (&'a str, &'a [Value]),
+    /// The length modifier and the type.
+    kind: &'a str,
+    value: Option<&'a Value>,
 }
 
 fn conversions<'a>(
@@ -91,37 +123,121 @@ fn conversions<'a>(
         let is_inside = |sign: char| sign.is_ascii_digit() || "-+ #,!.*lh".contains(sign);
         let mut after = rest.get(1..)?.trim_start_matches(is_inside).chars();
         let has_value = !matches!(after.next(), Some('%' | 'n'));
-        let (text, after) = rest.split_at(rest.len() - after.as_str().len());
+        let (text, rest) = rest.split_at(rest.len() - after.as_str().len());
         let count = text.matches('*').count() + usize::from(has_value);
         let (own, others) = values.split_at(count.min(values.len()));
-        (format, values) = (after, others);
+        (format, values) = (rest, others);
         Some(Conversion {
-            literal_bytes: literal.len(),
+            literal,
             text,
+            rest,
             values: own,
         })
     })
 }
 
-impl Conversion<'_> {
-    /// Returns the larger of its width and precision.
-    fn greatest(&self) -> Result<u64, LimboError> {
-        let mut greatest = 0;
-        let written = self.text.split(|sign: char| !sign.is_ascii_digit());
-        for digits in written.filter(|digits| !digits.is_empty()) {
-            greatest = greatest.max(digits.parse().unwrap_or(u64::MAX));
+impl<'a> Conversion<'a> {
+    /// Whether the engine formats it wrongly.
+    fn is_own(&self) -> bool {
+        self.text.ends_with('c') || self.text.len() > 2 && self.text.ends_with('%')
+    }
+
+    fn layout(&self) -> Result<Layout<'a>, LimboError> {
+        let text = self.text.get(1..).unwrap_or_default();
+        let mut rest = text.trim_start_matches(['-', '+', ' ', '#', ',', '!', '0']);
+        let flags = text.strip_suffix(rest).unwrap_or_default();
+        let mut values = self.values;
+        let width = amount(&mut rest, &mut values)?;
+        let after_width = (rest, values);
+        let mut precision = 0;
+        if let Some(digits) = rest.strip_prefix('.') {
+            rest = digits;
+            precision = amount(&mut rest, &mut values)?;
         }
-        for given in self.values.iter().take(self.text.matches('*').count()) {
-            greatest = greatest.max(amount(given)?);
-        }
-        Ok(greatest)
+        Ok(Layout {
+            flags,
+            pads_right: flags.contains('-') || width < 0,
+            width: width.unsigned_abs(),
+            precision: precision.unsigned_abs(),
+            after_width,
+            kind: rest,
+            value: values.first(),
+        })
+    }
+
+    /// Returns the formatted value, or `None` if the conversion is unknown.
+    fn format(&self) -> Result<Option<String>, LimboError> {
+        let layout = self.layout()?;
+        let (piece, length) = match layout.kind.trim_start_matches('l') {
+            "c" => {
+                let text = layout.value.and_then(Value::cast_text_ref);
+                let first = text.and_then(|text| text.chars().next());
+                let (first, count) = (first.unwrap_or('\0'), size(layout.precision.max(1)));
+                admit_value(count.saturating_mul(first.len_utf8()))?;
+                (first.to_string().repeat(count), count)
+            }
+            "%" => ("%".to_owned(), 1),
+            _ if layout.width > MAX_WIDTH && !layout.flags.contains('0') => {
+                let (text, values) = layout.after_width;
+                let text = format!("%{}{text}", layout.flags);
+                let Some(piece) = by_engine(&text, values, layout.precision)? else {
+                    return Ok(None);
+                };
+                let length = match layout.flags.contains('!') {
+                    true => piece.chars().count(),
+                    false => piece.len(),
+                };
+                (piece, length)
+            }
+            _ => return by_engine(self.text, self.values, layout.width.max(layout.precision)),
+        };
+        let missing = size(layout.width).saturating_sub(length);
+        admit_value(missing.saturating_add(piece.len()))?;
+        let padding = " ".repeat(missing);
+        Ok(Some(match layout.pads_right {
+            true => piece + &padding,
+            false => padding + &piece,
+        }))
     }
 }
 
-/// Returns the magnitude that a value supplies for a `*`. Its sign selects the side to pad.
-fn amount(given: &Value) -> Result<u64, LimboError> {
-    let number = exec_printf_values(&Value::build_text("%d"), &[given])?.to_string();
-    Ok(number.parse().map_or(u64::MAX, i64::unsigned_abs))
+/// Lets the engine format one conversion. `greatest` is the larger of its width and precision.
+fn by_engine(text: &str, values: &[Value], greatest: u64) -> Result<Option<String>, LimboError> {
+    let values: Vec<_> = values.iter().collect();
+    let Value::Text(piece) = exec_printf_values(&Value::build_text(text.to_owned()), &values)?
+    else {
+        return Ok(None);
+    };
+    // A string is truncated before the character that does not fit, which has at most four bytes.
+    if greatest > MAX_WIDTH && piece.as_str().len() as u64 + 4 > MAX_WIDTH {
+        return Err(LimboError::ParseError(format!(
+            "printf() width or precision exceeds the limit of {MAX_WIDTH}"
+        )));
+    }
+    Ok(Some(piece.as_str().to_owned()))
+}
+
+/// Consumes a width or precision: digits, or a `*` and its value.
+fn amount(text: &mut &str, values: &mut &[Value]) -> Result<i64, LimboError> {
+    if let Some(rest) = text.strip_prefix('*') {
+        *text = rest;
+        let Some(given) = values.split_off_first() else {
+            return Ok(0);
+        };
+        let number = exec_printf_values(&Value::build_text("%d"), &[given])?.to_string();
+        return Ok(number.parse().unwrap_or(i64::MAX));
+    }
+    let rest = text.trim_start_matches(|sign: char| sign.is_ascii_digit());
+    let digits = text.strip_suffix(rest).unwrap_or_default();
+    *text = rest;
+    Ok(match digits {
+        "" => 0,
+        digits => digits.parse().unwrap_or(i64::MAX),
+    })
+}
+
+fn size(amount: u64) -> usize {
+    usize::try_from(amount).unwrap_or(usize::MAX)
 }
 
 #[cfg(test)]
@@ -145,9 +261,9 @@ mod tests {
     #[test]
     fn truncation_is_an_error() {
         for call in [
-            "printf('%1000001s', 'x')",
-            "FORMAT('%.*c', 3000000, 'x')",
-            "printf('%d%% %n%-*.2f', 7, '-2000000', 0.5)",
+            "printf('%01000001d', 7)",
+            "FORMAT('%.*d', 3000000, 7)",
+            "printf('%d%% %n%0*.2f', 7, '2000000', 0.5)",
             "printf('%099999999999999999999999d', 7)",
             "printf('%.2000000s', 'x' || replace(hex(zeroblob(400000)), '00', '😀'))",
         ] {
@@ -163,6 +279,9 @@ mod tests {
     fn long_results_are_accepted() {
         for (call, wanted) in [
             ("printf('%.*c', 1000000, 'x')", "1000000"),
+            ("printf('%1000001s', 'x')", "1000001"),
+            ("FORMAT('%.*c', 3000000, 'x')", "3000000"),
+            ("printf('%d%% %n%-*.2f', 7, '-2000000', 0.5)", "2000003"),
             ("printf('%.2000000s', 'abc')", "3"),
             (
                 "printf('%s 5000000 %*d', hex(zeroblob(1000000)), 2, 5000000)",

@@ -66,6 +66,13 @@ pub(super) fn glob(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     Ok(Value::from_i64(matches.into()))
 }
 
+/// In SQLite this function exists, but only a virtual table can implement it.
+pub(super) const MATCH: &str = "match";
+
+pub(super) fn match_error() -> LimboError {
+    LimboError::ParseError("unable to use function MATCH in the requested context".to_owned())
+}
+
 pub(super) fn instr(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     /// Bytes that a comparison of slices handles in one step.
     const COMPARED_AT_ONCE: usize = 32;

@@ -160,16 +160,19 @@ pub(super) fn concat(_: &Connection, arguments: Arguments<'_>) -> Result<Value> 
 }
 
 pub(super) fn concat_ws(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    // The engine ignores blobs here, as it does NULL.
-    let counts = |value: &&Value| matches!(value, Value::Text(_) | Value::Numeric(_));
     let separator = arguments.get(0);
-    if counts(&separator) {
-        let parts = arguments.iter().skip(1).filter(counts);
-        let gaps = parts.clone().count().saturating_sub(1);
-        let separators = gaps.saturating_mul(text_size(separator));
-        admit_value(sum(parts.map(size_unless_number)).saturating_add(separators))?;
+    if matches!(separator, Value::Null) {
+        return Ok(Value::Null);
     }
-    Ok(Value::exec_concat_ws(arguments.iter()))
+    let parts = arguments.iter().skip(1);
+    let parts = parts.filter(|part| !matches!(part, Value::Null));
+    let gaps = parts.clone().count().saturating_sub(1);
+    let separators = gaps.saturating_mul(text_size(separator));
+    admit_value(sum(parts.clone().map(size_unless_number)).saturating_add(separators))?;
+    // The engine's function ignores blobs, as it does NULL.
+    let separator = separator.cast_text_ref().unwrap_or_default();
+    let parts: Vec<_> = parts.filter_map(Value::cast_text_ref).collect();
+    Ok(Value::build_text(parts.join(&*separator)))
 }
 
 /// The `||` operator.
@@ -205,4 +208,19 @@ pub(super) fn admit_strftime(arguments: Arguments<'_>) -> Result {
         size = size.saturating_add(expansion);
     }
     admit_value(size)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use crate::dialect::tests::database;
+
+    /// The SQLite that the SQL cases are recorded with does not have this function.
+    #[test]
+    fn concat_ws_reads_blobs_as_text() {
+        let query = "SELECT concat_ws(x'2d', 'a', x'62', NULL, 1.5)";
+        let mut statement = database(&[]).prepare(query).unwrap();
+        let row = statement.run_collect_rows().unwrap().concat();
+        assert_eq!(row.first().unwrap().to_string(), "a-b-1.5");
+    }
 }

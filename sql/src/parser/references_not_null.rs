@@ -55,7 +55,7 @@ fn places(sql: &str) -> Vec<usize> {
 }
 
 /// Consumes a REFERENCES clause, except for DEFERRABLE, and returns its end.
-fn end_of_clause<'t>(
+pub(crate) fn end_of_clause<'t>(
     tokens: &mut std::iter::Peekable<impl Iterator<Item = Lexeme<'t>>>,
 ) -> Option<usize> {
     let mut end = tokens.next()?.end();

@@ -10,6 +10,7 @@
 pub(crate) mod catalog;
 mod defaults;
 pub(crate) mod foreign_key_check;
+pub(crate) mod ignored_checks;
 mod index_columns;
 mod names;
 pub(crate) mod schema_functions;

@@ -435,13 +435,19 @@ pub(super) fn run_pragma(
     let schema = schema.map(|schema| format!("{}.", literal::identifier(schema)));
     let schema = schema.unwrap_or_default();
     let about = match about {
-        "" => String::new(),
+        // A table can have an empty name.
+        "" if !FUNCTIONS
+            .iter()
+            .any(|it| it.name == name && it.needs_argument) =>
+        {
+            String::new()
+        }
         about => format!("({})", literal::text(about)),
     };
     let sql = format!("PRAGMA {schema}{name}{about}");
     let _nested = Nested::part(connection);
-    let mut statement = guard_functions(connection.prepare_internal(sql)?)?;
-    statement.run_collect_rows()
+    let statement = super::ignored_checks::skip(connection.prepare_internal(sql)?)?;
+    guard_functions(statement)?.run_collect_rows()
 }
 
 /// Sorts the rows of `index_list` in SQLite's order: the newest index first, and the indexes of constraints last.

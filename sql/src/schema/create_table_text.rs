@@ -4,6 +4,7 @@
 //! define a table with the same rows and constraints, and that text is compiled and stored. Everything else remains as
 //! written, including comments, whitespace and names.
 
+pub(crate) mod constraint_syntax;
 mod rowid_type;
 
 use std::ops::{Deref, Range};
@@ -31,7 +32,15 @@ pub(crate) fn kept(sql: &str) -> Result<Option<StoredText>> {
     // This quick test rules out most statements.
     let mut words = Scanner::new(sql);
     let begins = words.next().is_some_and(|word| word.is("create"));
-    let changing = ["without", "stored", "references", "primary"];
+    let changing = [
+        "without",
+        "stored",
+        "references",
+        "primary",
+        "constraint",
+        "deferrable",
+        "check",
+    ];
     if !begins || !changing.iter().any(|word| has_word(sql, word)) {
         return Ok(None);
     }
@@ -69,6 +78,7 @@ fn edits(table: &TableText<'_>) -> Result<Edits> {
     without_rowid::edit(table, &mut edits)?;
     stored_columns::edit(table, &mut edits);
     rowid_type::edit(table, &mut edits);
+    constraint_syntax::edit(table, &mut edits);
     Ok(edits)
 }
 

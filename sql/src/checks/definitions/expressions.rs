@@ -8,6 +8,7 @@ use turso_parser::ast::{
 use super::functions::{self, Call};
 use super::refuse;
 use super::syntax::width;
+use crate::ast::patterns::reads_clock;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
@@ -217,19 +218,4 @@ fn is_probability(expr: &Expr) -> bool {
         return false;
     };
     number.contains(['.', 'e', 'E']) && number.parse().is_ok_and(|it: f64| it <= 1.0)
-}
-
-/// Whether a call depends on the current time or the time zone.
-fn reads_clock(function: &str, arguments: &[Box<Expr>]) -> bool {
-    let Some(time) = functions::time_argument(function) else {
-        return false;
-    };
-    let mut values = arguments.iter().skip(time);
-    arguments.len() == time
-        || values.any(|value| match &**value {
-            Expr::Literal(Literal::String(text)) => ["'now'", "'localtime'", "'utc'"]
-                .iter()
-                .any(|word| text.eq_ignore_ascii_case(word)),
-            _ => false,
-        })
 }

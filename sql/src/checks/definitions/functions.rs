@@ -71,12 +71,3 @@ pub(super) fn classify(name: &str, arguments: usize) -> Call {
         None => Call::Unknown,
     }
 }
-
-/// The position of the time value among the arguments of a date and time function.
-pub(super) fn time_argument(name: &str) -> Option<usize> {
-    match name.to_ascii_lowercase().as_str() {
-        "date" | "datetime" | "julianday" | "time" | "timediff" | "unixepoch" => Some(0),
-        "strftime" => Some(1),
-        _ => None,
-    }
-}

@@ -1,0 +1,67 @@
+//! ANALYZE: `sqlite_stat1` has the names of tables and indexes as they were written.
+//!
+//! The engine writes them in lowercase, and replaces only the rows that it finds under those names. The names are
+//! therefore converted to lowercase for the duration of the statement.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use limbo_core::{Connection, Value};
+
+use super::Result;
+use crate::error::Error;
+use crate::schema::schema_rows::{all_rows, begun, nested, text_value};
+use crate::transaction::Nested;
+
+/// The names that have uppercase letters, by their database and their lowercase form.
+type Names = HashMap<(&'static str, String), String>;
+
+/// Runs ANALYZE with `act`.
+pub(super) fn analyze<T>(
+    connection: &Arc<Connection>,
+    act: impl FnOnce() -> std::result::Result<T, Error>,
+) -> std::result::Result<T, Error> {
+    let objects = all_rows(connection)?.into_iter();
+    let names: Names = objects
+        .filter(|row| row.kind != "trigger" && row.name.bytes().any(|it| it.is_ascii_uppercase()))
+        .map(|row| ((row.database(), row.name.to_ascii_lowercase()), row.name))
+        .collect();
+    if names.is_empty() {
+        return act();
+    }
+    begun(connection, "BEGIN IMMEDIATE", || {
+        respell(connection, &names, str::to_ascii_lowercase)?;
+        let done = act();
+        if !connection.get_auto_commit() {
+            respell(connection, &names, str::to_owned)?;
+        }
+        done
+    })
+}
+
+/// Replaces each of the names in the statistics with what `spell` returns for its written form.
+fn respell(connection: &Arc<Connection>, names: &Names, spell: fn(&str) -> String) -> Result {
+    let objects = all_rows(connection)?;
+    let tables = objects.iter().filter(|row| row.name == "sqlite_stat1");
+    for (table, column) in tables.flat_map(|table| [(table, "tbl"), (table, "idx")]) {
+        let database = table.database();
+        let rows = {
+            let _nested = Nested::part(connection);
+            let query = format!("SELECT rowid, {column} FROM {database}.sqlite_stat1");
+            connection.prepare(query)?.run_collect_rows()?
+        };
+        let update = format!("UPDATE {database}.sqlite_stat1 SET {column} = ?1 WHERE rowid = ?2");
+        for row in rows {
+            if let [rowid, Value::Text(name)] = row.as_slice()
+                && let Some(written) = names.get(&(database, name.as_str().to_ascii_lowercase()))
+            {
+                nested(
+                    connection,
+                    &update,
+                    &[text_value(&spell(written)), rowid.clone()],
+                )?;
+            }
+        }
+    }
+    Ok(())
+}
