@@ -68,3 +68,10 @@ INSERT INTO t(a) VALUES ((5, 6)); UPDATE t SET (a, b) = (1, (2, 3)); INSERT INTO
 SELECT (1, (SELECT 2, 3)) = (1, 2); SELECT sum(a) OVER (PARTITION BY (a, b)) FROM t; SELECT (SELECT * FROM t) IN ((1, 2), (3, 4)); SELECT (1, 2) IN ((SELECT 1, 2), (3, 4));
 SELECT (1, 2) BETWEEN 1 AND 2; SELECT (1, 2) = (SELECT 1, 2, 3); SELECT (a, b) IS NULL FROM t;
 SELECT (1, 2) IN (), (SELECT * FROM t) NOT IN (), (SELECT * FROM (SELECT a FROM t)), * FROM t;
+-- @ a subquery that depends on the outer rowid is not a search key
+CREATE TABLE l(a INT, c); CREATE INDEX i ON l(a); INSERT INTO l VALUES (1, 1), (2, 2), (3, 3); CREATE TABLE r(x, y); INSERT INTO r VALUES (1, 1), (0, 2), (3, 3);
+SELECT a FROM l WHERE (c, a) = (SELECT x, y FROM r WHERE r.rowid = l.rowid) ORDER BY a;
+SELECT a FROM l WHERE a = (SELECT (SELECT x FROM r WHERE r.y = l.oid)) ORDER BY a;
+SELECT a FROM l WHERE a IN (SELECT x FROM (SELECT x FROM r WHERE r.y = l._rowid_ LIMIT 1)) ORDER BY a;
+SELECT l.a FROM l, r WHERE l.a = (SELECT max(n) FROM (SELECT r.rowid + 1 AS n LIMIT 1)) ORDER BY 1;
+DELETE FROM l WHERE (a, c) >= (SELECT y, x + 1 FROM r WHERE r.rowid = l.rowid); SELECT * FROM l ORDER BY a;

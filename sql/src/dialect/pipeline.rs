@@ -870,6 +870,13 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.expression_index,
         apply: |it| crate::workarounds::expression_indexes::aggregate::rewrite(it.stmt, it.scope),
     },
+    // After the rules that nest queries.
+    Rule {
+        name: "nested_outer_rowid",
+        kind: Workaround,
+        applies: |it| it.features.rowid && !it.is_definition(),
+        apply: |it| it.visit(crate::workarounds::nested_outer_rowid::NestedOuterRowid),
+    },
     // After the optimizer, which inlines most common table expressions.
     Rule {
         name: "cte_scope",

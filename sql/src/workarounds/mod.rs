@@ -10,6 +10,7 @@ pub(crate) mod expression_column_names;
 pub(crate) mod expression_indexes;
 pub(crate) mod generated_columns;
 pub(crate) mod in_subquery_nulls;
+pub(crate) mod nested_outer_rowid;
 pub(crate) mod queries;
 pub(crate) mod replace_index_entry;
 pub(crate) mod rowid_auto_index;
