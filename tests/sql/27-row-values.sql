@@ -13,9 +13,8 @@ SELECT CASE (SELECT i.n, i.n * 2 FROM t i WHERE i.n = o.n + 1) WHEN (2, 4) THEN 
 SELECT CASE (SELECT * FROM t WHERE n = 2) WHEN ('2', 'B') THEN 1 END;
 SELECT CASE (n, s) WHEN 1 THEN 1 END FROM t;
 SELECT CASE n WHEN (1, 2) THEN 1 END FROM t;
--- @ rows in a CHECK, a generated column and a partial index
+-- @ rows in a CHECK and a generated column
 CREATE TABLE t(x, y, inside AS ((x, y) BETWEEN (1, 1) AND (2, 2)), CHECK (CASE (x, y) WHEN (3, 3) THEN 0 ELSE 1 END));
-CREATE UNIQUE INDEX i ON t(x) WHERE (x, y) BETWEEN (1, 0) AND (1, 5);
 INSERT INTO t VALUES (1, 2), (1, 9), (4, 4); INSERT INTO t VALUES (3, 3); INSERT INTO t VALUES (1, 3); SELECT * FROM t ORDER BY rowid;
 -- @ each column of a subquery has its own affinity
 CREATE TABLE l(n INTEGER, s TEXT); INSERT INTO l VALUES (7, '7'); CREATE TABLE r(p BLOB, q BLOB); INSERT INTO r VALUES (7, 7);

@@ -7,7 +7,9 @@
 //!
 //! The engine accepts no subquery there, but accepts function calls. `ferrolite_query` runs the query on the same
 //! connection, and so sees the statement's earlier changes, as a subquery does in SQLite. Outer columns become its
-//! parameters. Later rules do not see the query, because it is now a string.
+//! parameters, except those of the conflicting row: a parameter has no affinity and no collation, so the query reads that
+//! row itself by its rowid. For the same reason a comparison with a subquery is part of the query.
+//! Later rules do not see the query, because it is now a string.
 //!
 //! The subqueries of RETURNING are replaced too, because the engine does not evaluate them for a row that it updates.
 
@@ -17,13 +19,16 @@ use std::sync::Arc;
 use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, Statement, StepResult, Value};
 use turso_parser::ast::{
-    Cmd, Expr, FunctionTail, InsertBody, Literal, Name, OneSelect, QualifiedName, ResultColumn,
-    Select, SelectBody, Stmt, Upsert, UpsertDo, Variable, With,
+    As, Cmd, Expr, FromClause, FunctionTail, InsertBody, Literal, Name, OneSelect, Operator,
+    QualifiedName, ResultColumn, Select, SelectBody, SelectTable, Stmt, Upsert, UpsertDo, Variable,
+    With,
 };
 
 use super::expand_views::QualifyTables;
 use super::queries::compound_subquery::CompoundSubquery;
-use crate::ast::scope::Scope;
+use crate::ast::patterns::{is_column, is_literal_or_parameter};
+use crate::ast::row_values::{compares_rows, unwrapped, values};
+use crate::ast::scope::{ROWID, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
 use crate::context::{self, SessionContext};
@@ -60,8 +65,12 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
             alias: None,
             ..tbl_name.clone()
         });
+        let mut replace = ReplaceSubqueries {
+            with: with.as_ref(),
+            table: None,
+        };
         for expr in crate::ast::properties::shown(returning) {
-            visit::expr(expr, &row, &mut ReplaceSubqueries(with.as_ref()))?;
+            visit::expr(expr, &row, &mut replace)?;
         }
     }
     let mut row = Scope::within(scope);
@@ -70,6 +79,14 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
         let table = Arc::clone(table);
         row.add_row("excluded", table);
     }
+    let mut table = tbl_name.clone();
+    if main_only {
+        table.namespace = Some(Name::exact("main".to_owned()));
+    }
+    let mut replace = ReplaceSubqueries {
+        with: with.as_ref(),
+        table: Some(table),
+    };
     let mut next = upsert.as_deref_mut();
     while let Some(Upsert {
         do_clause,
@@ -91,7 +108,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
                         },
                     )?;
                 }
-                visit::expr(expr, &row, &mut ReplaceSubqueries(with.as_ref()))?;
+                visit::expr(expr, &row, &mut replace)?;
             }
         }
         next = further.as_deref_mut();
@@ -99,24 +116,43 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
     Ok(())
 }
 
-/// Holds the WITH of the statement.
-struct ReplaceSubqueries<'w>(Option<&'w With>);
+struct ReplaceSubqueries<'w> {
+    /// The WITH of the statement.
+    with: Option<&'w With>,
+    /// The table from which a query reads the conflicting row. `None` in RETURNING, whose row triggers may have changed.
+    table: Option<QualifiedName>,
+}
 
 impl Visitor for ReplaceSubqueries<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::Subquery(query) => {
-                *expr = call(within(self.0, (**query).clone()), scope)?;
-                Ok(Descend::No)
-            }
+        let query = match expr {
+            Expr::Subquery(query) => (**query).clone(),
             Expr::Exists(_) | Expr::InSelect { .. } | Expr::InTable { .. } => {
-                let asked = std::mem::replace(expr, Expr::Literal(Literal::Null));
-                *expr = call(within(self.0, select(asked)), scope)?;
-                Ok(Descend::No)
+                select(std::mem::take(expr))
             }
-            _ => Ok(Descend::Yes),
+            Expr::Binary(left, operator, right)
+                if compares_rows(*operator) && compares_subquery([left, right]) =>
+            {
+                select(std::mem::take(expr))
+            }
+            _ => return Ok(Descend::Yes),
+        };
+        *expr = call(within(self.with, query), self.table.as_ref(), scope)?;
+        Ok(Descend::No)
+    }
+}
+
+/// Whether the operands of a comparison include a subquery, and otherwise only columns and constants.
+fn compares_subquery(operands: [&Expr; 2]) -> bool {
+    let mut all = Vec::new();
+    for operand in operands {
+        match values(operand) {
+            Some(values) => all.extend(values.iter().map(|value| unwrapped(value))),
+            None => all.push(unwrapped(operand)),
         }
     }
+    all.retain(|value| !is_column(value) && !is_literal_or_parameter(value));
+    !all.is_empty() && all.iter().all(|value| matches!(value, Expr::Subquery(_)))
 }
 
 /// Builds `SELECT expr`.
@@ -151,13 +187,48 @@ fn within(with: Option<&With>, query: Select) -> Select {
     }
 }
 
-fn call(mut query: Select, scope: &Scope<'_>) -> Result<Expr> {
-    visit::select(&mut query, scope, &mut CompoundSubquery)?;
+/// Builds `SELECT (query) FROM table WHERE condition`.
+fn on_row(query: Select, table: &QualifiedName, condition: Expr) -> Select {
+    let mut outer = select(Expr::Subquery(Box::new(query)));
+    if let OneSelect::Select {
+        from, where_clause, ..
+    } = &mut outer.body.select
+    {
+        let mut name = table.clone();
+        let alias = name.alias.take().map(As::As);
+        *from = Some(FromClause {
+            select: Box::new(SelectTable::Table(name, alias, None)),
+            joins: Vec::new(),
+        });
+        *where_clause = Some(Box::new(condition));
+    }
+    outer
+}
+
+fn call(mut query: Select, table: Option<&QualifiedName>, scope: &Scope<'_>) -> Result<Expr> {
+    let target = scope.sources.first();
+    let mut names = ROWID.into_iter();
+    let rowid = names.find(|name| target.is_some_and(|it| it.position(name).is_none()));
     let mut given = Parameterize {
         around: scope,
+        target: target.filter(|_| table.is_some() && rowid.is_some()),
+        reads_target: false,
         arguments: Vec::new(),
     };
     visit::select(&mut query, scope, &mut given)?;
+    if let Some((table, rowid)) = table.zip(rowid).filter(|_| given.reads_target) {
+        let rowid = Expr::Qualified(
+            Name::exact(table.identifier()),
+            Name::exact(rowid.to_owned()),
+        );
+        let is_row = Expr::Binary(
+            Box::new(rowid.clone()),
+            Operator::Equals,
+            Box::new(given.parameter(&rowid)),
+        );
+        query = on_row(query, table, is_row);
+    }
+    visit::select(&mut query, scope, &mut CompoundSubquery)?;
     let text = Expr::Literal(Literal::String(literal::text(&query.to_string())));
     let arguments = std::iter::once(text).chain(given.arguments);
     Ok(Expr::FunctionCall {
@@ -176,30 +247,41 @@ fn call(mut query: Select, scope: &Scope<'_>) -> Result<Expr> {
 /// Turns the outer columns and the statement's parameters in a query into parameters of that query.
 struct Parameterize<'s> {
     around: &'s Scope<'s>,
+    /// The table whose columns remain, and whether the query has any.
+    target: Option<&'s Source>,
+    reads_target: bool,
     arguments: Vec<Expr>,
+}
+
+impl Parameterize<'_> {
+    /// Returns the parameter that receives an argument.
+    fn parameter(&mut self, argument: &Expr) -> Expr {
+        let known = self.arguments.iter().position(|known| known == argument);
+        let position = known.unwrap_or_else(|| {
+            self.arguments.push(argument.clone());
+            self.arguments.len() - 1
+        });
+        let position = u32::try_from(position).unwrap_or(u32::MAX);
+        Expr::Variable(Variable::numbered(
+            NonZero::<u32>::MIN.saturating_add(position),
+        ))
+    }
 }
 
 impl Visitor for Parameterize<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        let is_given = match expr {
-            Expr::Variable(_) => true,
-            Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => scope
-                .column(expr)
-                .is_some_and(|column| self.around.has(column.source)),
-            _ => false,
-        };
-        if !is_given {
-            return Ok(Descend::Yes);
+        let source = is_column(expr).then(|| scope.column(expr)).flatten();
+        let source = source.map(|column| column.source);
+        if source
+            .zip(self.target)
+            .is_some_and(|(own, target)| std::ptr::eq(own, target))
+        {
+            self.reads_target = true;
+        } else if matches!(expr, Expr::Variable(_)) || source.is_some_and(|it| self.around.has(it))
+        {
+            *expr = self.parameter(expr);
         }
-        let known = self.arguments.iter().position(|known| known == expr);
-        let position = known.unwrap_or_else(|| {
-            self.arguments.push(expr.clone());
-            self.arguments.len() - 1
-        });
-        if let Some(number) = u32::try_from(position + 1).ok().and_then(NonZero::new) {
-            *expr = Expr::Variable(Variable::numbered(number));
-        }
-        Ok(Descend::No)
+        Ok(Descend::Yes)
     }
 }
 

@@ -529,11 +529,15 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.row_values && !it.is_definition(),
         apply: |it| crate::checks::row_value_misuse::check(it.stmt, it.scope),
     },
-    // Before the rules for subqueries, which must see those that it builds.
+    // Before the rules for subqueries, which must see those that it builds. No index may be created that needs it,
+    // because VACUUM creates indexes again without the rules.
     Rule {
         name: "row_values",
         kind: Compatibility,
-        applies: |it| it.features.row_values,
+        applies: |it| {
+            let is_index = matches!(it.stmt, Stmt::CreateIndex { .. });
+            it.features.row_values && (!is_index || matches!(it.owner, Owner::Schema))
+        },
         apply: |it| {
             crate::compat::row_values::rewrite(it.stmt, it.scope, it.measured.terms)?;
             it.features = Features::of(it.stmt, it.scope)?;
@@ -592,13 +596,6 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| upsert_subquery::may_apply(it.stmt),
         apply: |it| crate::checks::upsert_target_names::check(it.stmt, it.scope),
     },
-    // Turns subqueries into string literals, which later rules cannot look into.
-    Rule {
-        name: "upsert_subquery",
-        kind: Compatibility,
-        applies: |it| upsert_subquery::may_apply(it.stmt),
-        apply: |it| upsert_subquery::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
-    },
     Rule {
         name: "without_rowid_assignment",
         kind: Check,
@@ -617,6 +614,14 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.rowid && (it.features.has_queries || it.features.subqueries),
         apply: |it| it.visit(crate::workarounds::queries::rowid_scope::RowidScope),
+    },
+    // Turns subqueries into string literals, which later rules cannot look into. After `without_rowid_reference`: it
+    // passes the rowid of any table.
+    Rule {
+        name: "upsert_subquery",
+        kind: Compatibility,
+        applies: |it| upsert_subquery::may_apply(it.stmt),
+        apply: |it| upsert_subquery::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
     },
     // Before `min_max_bare_columns` and the optimizer: the statement as written determines where a column comes from.
     Rule {

@@ -200,7 +200,19 @@ impl<'s> Insert<'s> {
             ResolveType::Ignore => targets_replace || *key != Key::Rowid,
             ResolveType::Fail | ResolveType::Rollback => targets_replace,
         };
-        if !can_plan || !(is_plain || unmatchable.is_some() || others.iter().any(is_mishandled)) {
+        // That rule accepts the clauses of targeted keys too only if there is a last clause.
+        let has_clause = |key: &Key<'s>| {
+            let clause = self.declared(*key);
+            matches!(
+                clause,
+                Some(ResolveType::Ignore | ResolveType::Fail | ResolveType::Rollback)
+            )
+        };
+        let is_needed = is_plain
+            || unmatchable.is_some()
+            || others.iter().any(is_mishandled)
+            || targets_replace && targeted.iter().any(has_clause);
+        if !can_plan || !is_needed {
             return Vec::new();
         }
 
