@@ -217,6 +217,16 @@ pub(crate) fn converts(program: &PreparedProgram) -> bool {
     contains(program, |insn| matches!(insn, Insn::MustBeInt { .. }))
 }
 
+/// Returns whether a program checks a constraint that declares ON CONFLICT FAIL.
+pub(crate) fn has_fail_clause(program: &PreparedProgram) -> bool {
+    contains(program, |insn| match insn {
+        Insn::Halt { on_error, .. } | Insn::HaltIfNull { on_error, .. } => {
+            *on_error == Some(ResolveType::Fail)
+        }
+        _ => false,
+    })
+}
+
 /// Whether a program runs a trigger or a foreign key action.
 pub(crate) fn calls(program: &PreparedProgram) -> bool {
     contains(program, |insn| matches!(insn, Insn::Program { .. }))

@@ -89,3 +89,12 @@ INSERT INTO t AS x(k) VALUES (1) ON CONFLICT DO UPDATE SET n = n + 10 * (SELECT 
 INSERT INTO t(k) VALUES (2) ON CONFLICT DO UPDATE SET n = (SELECT 9 UNION SELECT n + 5) WHERE '1' = (SELECT k FROM u); SELECT * FROM t;
 CREATE TRIGGER g AFTER INSERT ON u BEGIN INSERT INTO t(k) VALUES (new.k) ON CONFLICT DO UPDATE SET n = -1 WHERE s = (SELECT s FROM u WHERE k = new.k); END;
 INSERT INTO u VALUES (2, 'B'); SELECT * FROM t;
+-- @ an UPDATE of the whole table meets its conflicts in rowid order
+CREATE TABLE t(id, a UNIQUE, b UNIQUE); INSERT INTO t VALUES (1, 3, 9), (2, 2, 8), (3, 1, 7);
+UPDATE t SET a = a + 1; UPDATE t SET a = a - 1; UPDATE OR IGNORE t SET a = b * 0 WHERE 1; SELECT * FROM t ORDER BY id;
+UPDATE OR REPLACE t SET b = 0; SELECT * FROM t;
+-- @ a constraint's own FAIL keeps no orphan
+PRAGMA foreign_keys = ON; CREATE TABLE p(id PRIMARY KEY); INSERT INTO p VALUES (1); CREATE TABLE c(a UNIQUE ON CONFLICT FAIL, p REFERENCES p);
+INSERT INTO c VALUES (1, 9), (1, 1); SELECT changes(), count(*) FROM c;
+INSERT INTO c VALUES (1, 1), (2, 1), (1, 1); SELECT changes(), count(*) FROM c;
+BEGIN; INSERT INTO c VALUES (3, 1), (4, 1); INSERT INTO c VALUES (5, 9), (1, 1); COMMIT; SELECT count(*) FROM c;

@@ -192,16 +192,17 @@ impl Visitor for RowValues<'_> {
                 not,
                 start,
                 end,
-            } if row_width(lhs, scope).is_some() => {
-                if self.admit_copies(lhs, 1)? {
-                    let above = compare(lhs, Operator::GreaterEquals, start);
-                    let below = compare(lhs, Operator::LessEquals, end);
-                    let within = Expr::Binary(Box::new(above), Operator::And, Box::new(below));
-                    *expr = *bracketed(match not {
-                        true => Expr::Unary(UnaryOperator::Not, bracketed(within)),
-                        false => within,
-                    });
+            } => {
+                if row_width(lhs, scope).is_none() || !self.admit_copies(lhs, 1)? {
+                    return Ok(Descend::Yes);
                 }
+                let above = compare(lhs, Operator::GreaterEquals, start);
+                let below = compare(lhs, Operator::LessEquals, end);
+                let within = Expr::Binary(Box::new(above), Operator::And, Box::new(below));
+                *expr = *bracketed(match not {
+                    true => Expr::Unary(UnaryOperator::Not, bracketed(within)),
+                    false => within,
+                });
             }
             Expr::Case {
                 base,

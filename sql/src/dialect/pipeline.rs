@@ -922,6 +922,18 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             Ok(())
         },
     },
+    // A command of a trigger cannot have NOT INDEXED.
+    Rule {
+        name: "update_order",
+        kind: Workaround,
+        applies: |it| {
+            matches!(
+                (&it.stmt, it.owner),
+                (Stmt::Update(_), Owner::Session { .. })
+            )
+        },
+        apply: |it| crate::workarounds::conflicts::update_order::rewrite(it.stmt, it.target),
+    },
     Rule {
         name: "without_rowid_update",
         kind: Compatibility,

@@ -2,7 +2,7 @@
 //!
 //! - OR FAIL keeps the rows before the one that violates a constraint. A non-numeric rowid is not a constraint
 //!   violation, so SQLite undoes the whole statement, whereas the engine keeps those rows. The engine also keeps rows
-//!   that have violated a foreign key, which SQLite undoes.
+//!   that have violated a foreign key, which SQLite undoes, under a constraint's own FAIL too.
 //! - With actions of a deferred foreign key, the engine [miscounts children](crate::dialect) and commits a statement
 //!   that leaves orphans.
 //!
@@ -28,15 +28,16 @@ impl Session {
         let program = statement.inner.get_program().prepared();
         let may_mismatch = transaction::converts(program);
         let is_fail = program.resolve_type == ResolveType::Fail;
-        let violable = match is_fail && self.connection.foreign_keys_enabled() {
+        let may_fail = is_fail || transaction::has_fail_clause(program);
+        let violable = match may_fail && self.connection.foreign_keys_enabled() {
             true => dialect::may_violate(&self.client, statement.inner.get_sql()),
             false => None,
         };
-        let may_keep = is_fail
-            && (may_mismatch
-                || violable.is_some()
-                // The engine handles these cases itself.
-                || !transaction::counts_children(program) && !gives_rows);
+        let may_keep = violable.is_some()
+            || is_fail
+                && (may_mismatch
+                    // The engine handles these cases itself.
+                    || !transaction::counts_children(program) && !gives_rows);
         // In a transaction, COMMIT checks for orphans.
         let has_pending_keys = is_autocommit
             && statement.findings.has_deferred_actions

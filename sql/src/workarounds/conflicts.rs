@@ -1,7 +1,8 @@
-//! Workarounds for the engine's handling of conflicts in upserts.
+//! Workarounds for the engine's handling of conflicts.
 
 pub(crate) mod do_update_aborts;
 mod insert_program;
 pub(crate) mod resolution_program;
+pub(crate) mod update_order;
 pub(crate) mod upsert_resolution;
 pub(crate) mod upsert_target;
