@@ -139,7 +139,7 @@ mod tests {
                 ),
                 (
                     "INSERT INTO t VALUES (1, 2, 3) ON CONFLICT (a) DO NOTHING",
-                    "INSERT INTO t VALUES (1, 2, 3) ON CONFLICT (a) DO NOTHING",
+                    "INSERT INTO t VALUES (1, 2, 3) ON CONFLICT (a) DO NOTHING ON CONFLICT DO UPDATE SET rowid = rowid",
                 ),
                 (
                     "INSERT INTO u VALUES (1, 2) ON CONFLICT (id) DO NOTHING",
