@@ -171,3 +171,11 @@ CREATE TABLE a(id, x); CREATE TABLE b(id, y); INSERT INTO a VALUES (1, 10); INSE
 SELECT max(y), * FROM a FULL JOIN b USING (id); SELECT y AS id FROM a FULL JOIN b USING (id) ORDER BY +id DESC;
 SELECT id AS id, count(*) FROM a NATURAL RIGHT JOIN b GROUP BY id HAVING id > 1;
 SELECT 0, 0 UNION SELECT max(id), y FROM b ORDER BY b.y DESC; SELECT y, id FROM b UNION SELECT x, a.id FROM a ORDER BY a.id DESC, y;
+-- @ a string is compared with a numeric subquery, with and without an index
+CREATE TABLE account(id INTEGER PRIMARY KEY); CREATE TABLE note(owner TEXT, ref); CREATE TABLE draft(owner TEXT); CREATE INDEX by_owner ON note(owner); CREATE INDEX by_ref ON note(ref);
+INSERT INTO account VALUES (10), (11); INSERT INTO note VALUES ('10', '10'), ('010', 10), ('x', 11); INSERT INTO draft SELECT owner FROM note;
+SELECT owner FROM note WHERE owner = (SELECT id FROM account); SELECT ref FROM note WHERE ((SELECT * FROM account)) IS ref;
+SELECT owner FROM note WHERE owner BETWEEN (SELECT id FROM account) AND (SELECT rowid FROM account); SELECT owner FROM note WHERE (owner, 1) = (SELECT id, 1 FROM account);
+SELECT a.id, d.owner FROM account AS a LEFT JOIN draft AS d ON d.owner = (SELECT a.id);
+SELECT owner FROM (SELECT owner, (SELECT id FROM account) AS first FROM note) WHERE owner = first;
+DELETE FROM note WHERE owner = (SELECT 99 UNION SELECT id FROM account ORDER BY 1); SELECT * FROM note;

@@ -12,7 +12,7 @@ use crate::compat::{
     subquery_column_names,
 };
 use crate::optimizer::{keep_correlated_subquery, prefer_filter_index};
-use crate::workarounds::queries::{boolean_columns, compound_in, subquery_column_affinity};
+use crate::workarounds::queries::{boolean_columns, compound_in, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
 
 /// The constructs in a statement that may need a rewrite.
@@ -72,8 +72,8 @@ pub(super) struct Features {
     pub(super) aggregate_values: bool,
     /// TRUE or FALSE.
     pub(super) boolean: bool,
-    /// A result column that is a scalar subquery, unless it is only in the statement's own result.
-    pub(super) subquery_column: bool,
+    /// A scalar subquery that is compared, or is a result column other than the statement's own.
+    pub(super) subquery_affinity: bool,
     queries: usize,
     /// A WITH clause.
     pub(super) has_with: bool,
@@ -130,6 +130,7 @@ impl Visitor for Features {
         self.case_affinity |= patterns::case_converts_base(expr);
         self.row_values |= crate::ast::row_values::may_be_row(expr);
         self.unnamed_column |= expression_column_names::may_apply(expr);
+        self.subquery_affinity |= subquery_affinity::may_compare(expr);
         self.compound_in |= compound_in::may_apply(expr);
         self.boolean |= boolean_columns::word(expr).is_some();
         self.in_table |= matches!(expr, Expr::InTable { .. });
@@ -149,8 +150,8 @@ impl Visitor for Features {
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         self.indirect |= self.queries > 0;
-        self.subquery_column |=
-            (self.queries > 0 || !self.is_select) && subquery_column_affinity::may_apply(select);
+        self.subquery_affinity |=
+            (self.queries > 0 || !self.is_select) && subquery_affinity::may_apply(select);
         self.queries += 1;
         self.compound |= !select.body.compounds.is_empty();
         self.compound_limit |= compound_limit::may_apply(select);

@@ -816,14 +816,14 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.union_all_limit || it.features.compound && it.features.subqueries,
         apply: |it| it.visit(crate::workarounds::queries::union_all_limit::UnionAllLimit),
     },
-    // After the optimizer: a flattened subquery needs no help.
+    // After the optimizer, which moves scalar subqueries from results into comparisons.
     Rule {
-        name: "subquery_column_affinity",
+        name: "subquery_affinity",
         kind: Workaround,
-        applies: |it| it.features.subquery_column,
-        apply: |it| {
-            crate::workarounds::queries::subquery_column_affinity::rewrite(it.stmt, it.scope)
+        applies: |it| {
+            it.features.subquery_affinity || it.features.row_values && it.features.has_queries
         },
+        apply: |it| crate::workarounds::queries::subquery_affinity::rewrite(it.stmt, it.scope),
     },
     // This rule and the next five follow the optimizer, which can move subqueries and outer columns into aggregates,
     // windows, HAVING and ORDER BY.

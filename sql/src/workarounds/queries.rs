@@ -7,5 +7,5 @@ pub(crate) mod correlated_cte;
 pub(crate) mod empty_in_sort_term;
 pub(crate) mod rowid_scope;
 pub(crate) mod shadowing_cte;
-pub(crate) mod subquery_column_affinity;
+pub(crate) mod subquery_affinity;
 pub(crate) mod union_all_limit;
