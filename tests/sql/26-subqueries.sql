@@ -176,6 +176,7 @@ CREATE TABLE account(id INTEGER PRIMARY KEY); CREATE TABLE note(owner TEXT, ref)
 INSERT INTO account VALUES (10), (11); INSERT INTO note VALUES ('10', '10'), ('010', 10), ('x', 11); INSERT INTO draft SELECT owner FROM note;
 SELECT owner FROM note WHERE owner = (SELECT id FROM account); SELECT ref FROM note WHERE ((SELECT * FROM account)) IS ref;
 SELECT owner FROM note WHERE owner BETWEEN (SELECT id FROM account) AND (SELECT rowid FROM account); SELECT owner FROM note WHERE (owner, 1) = (SELECT id, 1 FROM account);
+SELECT owner FROM note WHERE owner = (SELECT id, id FROM account); SELECT * FROM (SELECT DISTINCT (SELECT id, id FROM account));
 SELECT a.id, d.owner FROM account AS a LEFT JOIN draft AS d ON d.owner = (SELECT a.id);
 SELECT owner FROM (SELECT owner, (SELECT id FROM account) AS first FROM note) WHERE owner = first;
 DELETE FROM note WHERE owner = (SELECT 99 UNION SELECT id FROM account ORDER BY 1); SELECT * FROM note;

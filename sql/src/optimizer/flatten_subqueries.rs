@@ -260,10 +260,9 @@ impl Flatten<'_> {
             };
             let look = ExprProperties::at([&mut **expr], self.schema)?;
             // A column of an enclosing query does not become NULL in the unmatched rows of a LEFT JOIN, and the engine
-            // does not find it in GROUP BY. An aggregate of nothing but such columns belongs to the enclosing query.
+            // does not find it in GROUP BY.
             if is_left
-                || !look.tables.is_subset(&own)
-                || around.has_correlated_aggregate && look.tables.is_empty()
+                || used.is_group && !look.tables.is_subset(&own)
                 || look.collates
                 || self.has_collations && used.is_compared && !is_number(expr)
                 || used.is_group && look.is_constant()
@@ -335,14 +334,12 @@ struct Inner {
     order_by: Vec<SortedColumn>,
 }
 
-/// The properties of the outer query that affect flattening.
+/// How the outer query treats the ORDER BY of a subquery.
 struct Outer {
     /// It has no ORDER BY, and takes over the subquery's.
     takes_order: bool,
     /// The subquery's order has no effect.
     drops_order: bool,
-    /// It has an aggregate and refers to an enclosing query.
-    has_correlated_aggregate: bool,
 }
 
 impl Outer {
@@ -362,7 +359,6 @@ impl Outer {
             return Ok(Self {
                 takes_order: false,
                 drops_order: false,
-                has_correlated_aggregate: false,
             });
         };
         let look = ExprProperties::at(properties::shown(columns), schema)?;
@@ -371,13 +367,7 @@ impl Outer {
             && !look.windows
             && !look.volatile
             && !matches!(distinctness, Some(Distinctness::Distinct));
-        let own = table_names(from);
-        let having = group_by.as_mut().and_then(|it| it.having.as_deref_mut());
-        let grouped = ExprProperties::at(having, schema)?;
         Ok(Self {
-            has_correlated_aggregate: [look, grouped]
-                .iter()
-                .any(|it| it.aggregates && !it.tables.is_subset(&own)),
             takes_order: is_plain && from.joins.is_empty() && order_by.is_some_and(Vec::is_empty),
             drops_order: is_plain
                 && (!from.joins.is_empty()

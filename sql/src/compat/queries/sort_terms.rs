@@ -10,14 +10,13 @@
 //! recognizes none of these.
 //!
 //! Other edits serve the later rules that copy or change a term or its result column. Each column that `*` returns has
-//! its name as an alias, so an otherwise ambiguous name is qualified. A reference to a result column that is an integer
-//! becomes NULL, because a copy of the integer would be a position. In a compound query, `t.a` becomes a position.
+//! its name as an alias, so an otherwise ambiguous name is qualified. In a compound query, `t.a` becomes a position.
 
 use turso_parser::ast::{
     Expr, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
 };
 
-use crate::ast::scope::{self, ResolvedColumn, Scope, Source, is_rowid};
+use crate::ast::scope::{self, ResolvedColumn, Scope, is_rowid};
 use crate::ast::visit::{Result, Visitor};
 use crate::ast::{patterns, properties};
 use crate::compat::subquery_column_names;
@@ -28,87 +27,7 @@ pub(crate) struct SortTerms;
 pub(crate) fn may_apply(query: &mut Select) -> bool {
     let mut found = false;
     each_term(query, |term| found |= plain_spelling(term).is_some());
-    found || may_name_integer(query) || may_name_starred(query) || may_name_by_table(query)
-}
-
-fn may_name_integer(query: &mut Select) -> bool {
-    properties::sorted_members(query).any(|(arm, order_by)| {
-        let OneSelect::Select {
-            columns, group_by, ..
-        } = arm
-        else {
-            return false;
-        };
-        let grouped = group_by.iter().flat_map(|it| &it.exprs);
-        let sorted = order_by
-            .iter()
-            .flat_map(|it| it.iter().map(|term| &term.expr));
-        grouped
-            .clone()
-            .any(|term| is_position_of_integer(term, columns))
-            || grouped
-                .chain(sorted)
-                .any(|term| alias_of_integer(term, columns).is_some())
-    })
-}
-
-/// Whether a term is the position of a result column that is an integer.
-fn is_position_of_integer(term: &Expr, columns: &[ResultColumn]) -> bool {
-    let position = integer(properties::without_collation(term));
-    let up_to_it = position.and_then(|it| columns.get(..usize::try_from(it).ok()?));
-    let Some([before @ .., ResultColumn::Expr(expr, _)]) = up_to_it else {
-        return false;
-    };
-    integer(properties::without_collation(expr)).is_some()
-        && before.iter().all(|it| matches!(it, ResultColumn::Expr(..)))
-}
-
-/// Returns the name in a term that consists of the alias of an integer, inside any signs.
-fn alias_of_integer<'t>(term: &'t Expr, columns: &[ResultColumn]) -> Option<&'t str> {
-    match term {
-        Expr::Id(name) => {
-            let aliased = scope::aliased_in(columns, name.as_str())?;
-            integer(properties::without_collation(aliased)).map(|_| name.as_str())
-        }
-        Expr::Unary(_, inner) | Expr::Collate(inner, _) => alias_of_integer(inner, columns),
-        Expr::Parenthesized(list) if list.len() == 1 => alias_of_integer(list.first()?, columns),
-        _ => None,
-    }
-}
-
-/// Replaces the terms that refer to integers with NULL. A name that is also a column of the query's tables remains.
-fn replace_integers(query: &mut Select, outer: &Scope<'_>) {
-    for (arm, order_by) in properties::sorted_members(query) {
-        let OneSelect::Select {
-            columns,
-            from,
-            group_by,
-            ..
-        } = arm
-        else {
-            continue;
-        };
-        for term in group_by.iter_mut().flat_map(|it| &mut it.exprs) {
-            if is_position_of_integer(term, columns) {
-                **term = Expr::Literal(Literal::Null);
-            }
-        }
-        let mut scope = Scope::within(outer);
-        if let Some(from) = from {
-            scope.add_from(from);
-        }
-        if scope.sources.iter().any(Source::is_unknown) {
-            continue;
-        }
-        let is_column = |name: &str| scope.find(None, name).is_some_and(|it| it.depth == 0);
-        let grouped = group_by.iter_mut().flat_map(|it| &mut it.exprs);
-        let sorted = order_by.into_iter().flatten().map(|term| &mut term.expr);
-        for term in grouped.chain(sorted) {
-            if alias_of_integer(term, columns).is_some_and(|name| !is_column(name)) {
-                **term = Expr::Literal(Literal::Null);
-            }
-        }
-    }
+    found || may_name_starred(query) || may_name_by_table(query)
 }
 
 fn may_name_starred(query: &Select) -> bool {
@@ -211,9 +130,6 @@ impl Visitor for SortTerms {
         let mut around = Scope::within(outer);
         if let Some(with) = &query.with {
             around.define(with);
-        }
-        if may_name_integer(query) {
-            replace_integers(query, &around);
         }
         let mut order_by = std::mem::take(&mut query.order_by);
         let is_compound = !query.body.compounds.is_empty();

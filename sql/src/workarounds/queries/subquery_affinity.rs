@@ -51,9 +51,18 @@ fn compare(operand: &mut Expr, other: &Expr, scope: &Scope<'_>) {
         && !is_subquery(other)
         && !patterns::is_literal_or_parameter(other)
         && scope.affinity(other).is_some_and(|it| !it.is_numeric())
-        && let Some(affinity) = scope.affinity(operand).filter(Affinity::is_numeric)
+        && let Some(affinity) = scalar_affinity(operand, scope).filter(Affinity::is_numeric)
     {
         *operand = with_affinity(std::mem::take(operand), affinity);
+    }
+}
+
+/// Returns the affinity of a subquery that has one column. The engine panics if [`with_affinity`] gets a row value.
+fn scalar_affinity(expr: &Expr, scope: &Scope<'_>) -> Option<Affinity> {
+    let arms = scope.arms(subquery(expr)?);
+    match &**arms.last()? {
+        [only] => Some(only.value?.affinity),
+        _ => None,
     }
 }
 
@@ -118,7 +127,8 @@ impl Visitor for SubqueryAffinity {
             scope.add_from(from);
         }
         for expr in properties::shown(columns).filter(|expr| is_subquery(expr)) {
-            if let Some(affinity) = scope.affinity(expr).filter(|it| *it != Affinity::None) {
+            if let Some(affinity) = scalar_affinity(expr, &scope).filter(|it| *it != Affinity::None)
+            {
                 *expr = with_affinity(std::mem::take(expr), affinity);
             }
         }
