@@ -123,3 +123,11 @@ CREATE TABLE t(a INT CHECK (a <> '' AND a <> 1), b TEXT, CHECK (b IN (1, 2))) ST
 ALTER TABLE t ADD c TEXT DEFAULT '5' CHECK (c BETWEEN 1 AND 6); VACUUM; UPDATE t SET c = '7'; SELECT * FROM t; SELECT sql FROM sqlite_schema;
 -- @ a comment after a new column
 CREATE TABLE t(a); ALTER TABLE t ADD b /* type */ TEXT /* one; two */ /* three */; ALTER TABLE t ADD c; ALTER TABLE t DROP a; SELECT sql FROM sqlite_schema;
+-- @ DROP COLUMN beside a temporary trigger that reads a temporary view
+CREATE TABLE t(a); CREATE TABLE log(a, b); CREATE TEMP VIEW v AS SELECT 1 AS a;
+CREATE TEMP TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log(a) SELECT a FROM v; END; ALTER TABLE log DROP COLUMN b; INSERT INTO t VALUES (5); SELECT * FROM log;
+-- @ a temporary INSTEAD OF trigger on a permanent view follows renames
+-- differs when temporary: SQLite 3.40 cannot rename a column that a temporary view or trigger uses
+-- accepts when temporary: the node renames the column, like SQLite 3.55
+CREATE TABLE t(a, spare); CREATE VIEW v AS SELECT a AS x FROM t; CREATE TEMP TRIGGER g INSTEAD OF INSERT ON v BEGIN INSERT INTO t(a) VALUES (NEW.x); END; INSERT INTO v VALUES (1);
+ALTER TABLE t DROP spare; INSERT INTO v VALUES (2); ALTER TABLE t RENAME TO u; INSERT INTO v VALUES (3); ALTER TABLE u RENAME a TO b; INSERT INTO v VALUES (4); VACUUM; INSERT INTO v VALUES (5); SELECT * FROM u;

@@ -284,6 +284,9 @@ impl Corrections {
             let [kind, name, table] =
                 [kind, name, table].map(|it| it.to_text().unwrap_or_default());
             reload.forget_table(table);
+            if kind == "trigger" {
+                instead_of_triggers::stand_ins(table).for_each(|it| reload.forget_table(&it));
+            }
             match (kind, sql.to_text()) {
                 ("table", _) => {
                     older.push(name);
@@ -347,7 +350,6 @@ impl Corrections {
 
     /// Adds a trigger on a permanent view to the view's stand-in table.
     fn add_to_stand_in(&self, reload: &mut Reload, trigger: &Trigger, schemas: &Schemas) -> Result {
-        instead_of_triggers::stand_ins(&trigger.table_name).for_each(|it| reload.forget_table(&it));
         let view = schemas.main().get_view(ROOT, &trigger.table_name);
         if let Some(view) = view.filter(|_| self.has_stand_ins) {
             let columns = view_columns::of(schemas.visible(), "main", &view);
