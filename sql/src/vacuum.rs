@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ferrolite_wal::view::{FRAME_HEADER_BYTES, WalView};
 use limbo_core::Connection;
 
+use crate::budget;
 use crate::error::{Error, code};
 
 /// An upper estimate of the pages that are written for each page of definitions: names, partly filled pages and interior pages.
@@ -24,7 +25,7 @@ pub(crate) fn check(connection: &Arc<Connection>, view: &WalView) -> Result<(), 
     let pages = number("page_count")?.saturating_sub(number("freelist_count")?);
     // The definitions are written again afterwards. That must not fail, because the engine does not copy INSTEAD OF triggers.
     let query = "SELECT sum(length(CAST(sql AS BLOB))) FROM main.sqlite_schema";
-    let rows = connection.prepare(query)?.run_collect_rows()?;
+    let rows = budget::unstoppable(|| connection.prepare(query)?.run_collect_rows())?;
     let text_bytes = rows.first().and_then(|row| row.first()?.as_int());
     let page_size = u64::from(view.page_size());
     let schema_pages = SCHEMA_GROWTH * text_bytes.unwrap_or(0).unsigned_abs().div_ceil(page_size);

@@ -26,6 +26,7 @@ use limbo_core::schema::{Schema, Table, is_system_table};
 use turso_parser::ast::{AlterTableBody, ColumnDefinition, Name, QualifiedName, Stmt};
 
 use super::Result;
+use crate::checks::expansion;
 use crate::context::{SessionContext, temporary};
 use crate::parser::schema_text;
 use editor::Editor;
@@ -94,6 +95,8 @@ impl Alteration {
         let table = alter.name.clone();
         let alteration = Self { table, change };
         alteration.find_table(visible)?;
+        // The later rules see only a placeholder.
+        expansion::check(stmt, visible)?;
         Ok(Some(alteration))
     }
 
