@@ -1110,6 +1110,12 @@ pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         apply: |it| it.edit(crate::foreign_keys::returning::edit),
     },
     Rule {
+        name: "interrupted_actions",
+        kind: ForeignKeys,
+        applies: |it| triggers::interrupted_actions::may_apply(&it.program),
+        apply: |it| programs::edit_all(&mut it.program, &mut triggers::interrupted_actions::edit),
+    },
+    Rule {
         name: "trigger_conflict_clause",
         kind: Workaround,
         applies: |it| triggers::conflict_clause::may_apply(&it.program),
