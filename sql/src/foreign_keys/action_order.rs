@@ -10,9 +10,13 @@
 //! in-memory schema does not record when a table was created; its root page stands in for that.
 
 use std::cmp::Reverse;
+use std::collections::HashMap;
+use std::sync::Arc;
 
 use limbo_core::PreparedProgram;
+use limbo_core::schema::BTreeTable;
 use limbo_core::vdbe::insn::{Insn, Subprogram};
+use turso_parser::ast::RefAct;
 
 use crate::ast::visit::Result;
 use crate::engine::instructions::{is_action, numbered, table_of};
@@ -24,15 +28,21 @@ pub(crate) fn applies(program: &PreparedProgram) -> bool {
 }
 
 pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
-    let mut address = 0;
+    let (mut address, mut parent) = (0, String::new());
     for calls in program
         .insns
         .chunk_by_mut(|(one, _), (next, _)| is_action(one) && is_action(next))
     {
+        if let [(Insn::Delete { table_name, .. }, _)] = calls {
+            parent.clone_from(table_name);
+        }
         if calls.len() > 1 {
-            // The keys of one table are in declared order.
-            calls.reverse();
-            calls.sort_by_cached_key(|(call, _)| Reverse(child_root_page(call)));
+            let ranked = ranks(calls, &parent).into_iter().zip(calls.to_vec());
+            let mut ranked: Vec<_> = ranked.collect();
+            ranked.sort_by_key(|(rank, _)| Reverse(*rank));
+            for (call, (_, sorted)) in calls.iter_mut().zip(ranked) {
+                *call = sorted;
+            }
         }
         for (call, _) in calls {
             address += 1;
@@ -48,8 +58,27 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
     Ok(())
 }
 
-/// The root page of the table that an action changes. It is unknown for a recursive action, which therefore runs last.
-fn child_root_page(call: &Insn) -> Option<i64> {
+/// Returns for each call the root page of its child table and the number of its key. They are unknown for a recursive
+/// action, which therefore runs last.
+fn ranks(calls: &[(Insn, usize)], parent: &str) -> Vec<Option<(i64, usize)>> {
+    let mut earlier = HashMap::new();
+    let ranks = calls.iter().map(|(call, _)| {
+        let child = child(call)?;
+        // The calls for one table are in the order of its list of keys.
+        let nth = earlier.entry(child.root_page).or_insert(0);
+        let mut keys = child.foreign_keys.iter().filter(|key| {
+            key.parent_table.eq_ignore_ascii_case(parent)
+                && !matches!(key.on_delete, RefAct::NoAction | RefAct::Restrict)
+        });
+        let key = keys.nth(*nth)?;
+        *nth += 1;
+        Some((child.root_page, key.decl_order))
+    });
+    ranks.collect()
+}
+
+/// The table that an action changes.
+fn child(call: &Insn) -> Option<&Arc<BTreeTable>> {
     let Insn::Program {
         program: Subprogram::PreparedProgram(action),
         ..
@@ -58,7 +87,7 @@ fn child_root_page(call: &Insn) -> Option<i64> {
         return None;
     };
     numbered(action).find_map(|(_, instruction)| match instruction {
-        Insn::OpenWrite { cursor_id, .. } => Some(table_of(action, *cursor_id)?.root_page),
+        Insn::OpenWrite { cursor_id, .. } => table_of(action, *cursor_id),
         _ => None,
     })
 }
