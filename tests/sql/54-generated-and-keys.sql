@@ -63,7 +63,7 @@ CREATE TABLE t(k PRIMARY KEY, v) WITHOUT ROWID; INSERT INTO t VALUES (3, 'c'), (
 -- @ a copy of a table without a rowid is in key order
 CREATE TABLE t(k PRIMARY KEY) WITHOUT ROWID; INSERT INTO t VALUES (2), (1); CREATE TABLE u AS SELECT * FROM t; SELECT rowid, k FROM u;
 -- @ the key of a table without a rowid, by the table's name
-CREATE TABLE kv(v COLLATE rtrim, k, g AS (1), part, PRIMARY KEY (part DESC, k COLLATE nocase, part)) WITHOUT ROWID; CREATE TABLE plain(k PRIMARY KEY);
+CREATE TABLE kv(v COLLATE rtrim, k, g AS (1), s AS (2) STORED, part, PRIMARY KEY (part DESC, k COLLATE nocase, part)) WITHOUT ROWID; CREATE TABLE plain(k PRIMARY KEY);
 SELECT name FROM pragma_index_info('kv'); PRAGMA index_xinfo(KV); PRAGMA index_xinfo(sqlite_autoindex_kv_1); PRAGMA index_info(plain);
 -- @ the other indexes of a table without a rowid end in its key
 CREATE TABLE t(a, b, c UNIQUE, PRIMARY KEY (a, b DESC)) WITHOUT ROWID; CREATE INDEX i ON t(c, a); CREATE INDEX j ON t(a COLLATE NoCase);

@@ -15,6 +15,7 @@ use super::names::schema_of;
 use super::schema_functions::Arguments;
 use crate::ast::tables::has_rowid;
 use crate::context::temporary::database_of;
+use crate::schema::stored_columns;
 use crate::schema::without_rowid::{is_automatic, is_primary_key, primary_key_columns};
 
 type Result<T = ()> = std::result::Result<T, LimboError>;
@@ -42,21 +43,30 @@ pub(super) fn adjust(
     let Some((schema, (table, index))) = found else {
         return Ok(());
     };
-    if !has_rowid(&table) {
-        *rows = without_rowid(std::mem::take(rows), &table, index.as_deref(), is_extended);
+    if has_rowid(&table) && !is_extended {
+        return Ok(());
     }
-    if is_extended {
-        let (name, table) = (literal::text(name), literal::text(&table.name));
-        let sql = format!(
-            "SELECT sql FROM {}.sqlite_schema WHERE name COLLATE NOCASE IN ({name}, {table}) AND type <> 'trigger' \
-             ORDER BY type",
-            database_of(schema)
+    let sql = format!(
+        "SELECT sql FROM {}.sqlite_schema WHERE name COLLATE NOCASE IN ({}, {}) AND type <> 'trigger' ORDER BY type",
+        database_of(schema),
+        literal::text(name),
+        literal::text(&table.name)
+    );
+    let texts = connection.prepare_internal(sql)?.run_collect_rows()?;
+    // The text of the index, if it has one, and that of the table.
+    let texts: Vec<&str> = texts.iter().flatten().filter_map(Value::to_text).collect();
+    if !has_rowid(&table) {
+        let stored = stored_columns::positions(texts.last().copied().unwrap_or_default());
+        *rows = without_rowid(
+            std::mem::take(rows),
+            &table,
+            &stored,
+            index.as_deref(),
+            is_extended,
         );
-        let texts = connection.prepare_internal(sql)?.run_collect_rows()?;
-        let texts: Vec<&str> = texts.iter().flatten().filter_map(Value::to_text).collect();
-        for collation in rows.iter_mut().filter_map(|row| row.get_mut(COLLATION)) {
-            spell(collation, &texts);
-        }
+    }
+    for collation in rows.iter_mut().filter_map(|row| row.get_mut(COLLATION)) {
+        spell(collation, &texts);
     }
     Ok(())
 }
@@ -69,9 +79,11 @@ fn find(schema: &Schema, name: &str) -> Option<(Arc<BTreeTable>, Option<Arc<Inde
     (index.is_some() || !has_rowid(&table)).then(|| (table, index.cloned()))
 }
 
+/// Returns the rows for a WITHOUT ROWID table. `stored` are the positions of its STORED generated columns.
 fn without_rowid(
     mut rows: Vec<Vec<Value>>,
     table: &BTreeTable,
+    stored: &[usize],
     index: Option<&Index>,
     is_extended: bool,
 ) -> Vec<Vec<Value>> {
@@ -102,7 +114,8 @@ fn without_rowid(
             rows.clear();
             let columns = table.columns().iter().enumerate();
             let others = columns.filter(|(position, column)| {
-                !column.is_generated() && key.iter().all(|it| it.pos_in_table != *position)
+                (!column.is_generated() || stored.contains(position))
+                    && key.iter().all(|it| it.pos_in_table != *position)
             });
             let others = others.map(|(position, column)| {
                 let mut column = column.clone();
