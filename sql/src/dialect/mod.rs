@@ -69,7 +69,9 @@ pub(crate) use recompile::step as step_guarded;
 pub(crate) use replay::replaying;
 pub(crate) use stages::edit_input;
 pub(crate) use statement_info::StatementInfo;
-pub(crate) use stored_ast::{after_change, on_open, rewritten_table, with_string_literals};
+pub(crate) use stored_ast::{
+    after_change, correct_tables, on_open, rewritten_table, with_string_literals,
+};
 pub(crate) use temporary_reload::edited;
 pub(crate) use temporary_schema::{
     before_dropping_column, before_emptying as before_emptying_temporary,

@@ -111,9 +111,8 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
     if client.is_rewritten(&schema) {
         return Ok(());
     }
-    let tables = table_stage::corrected(&schema, client.trace.get())?;
     drop(schema);
-    defer_pragma::put_back(&client.connection, tables)?;
+    correct_tables(client)?;
     let triggers = |schema: &Schema| rewritten_triggers(schema, client.trace.get());
     exchange(&client.connection, triggers, rewritten_indexes)?;
     parent_affinity::install(&client.connection)?;
@@ -121,10 +120,18 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
     Ok(())
 }
 
+/// Applies the [corrections](table_stage) that the tables of the session's schema lack.
+pub(crate) fn correct_tables(client: &SessionContext) -> Result {
+    let tables = table_stage::corrected(&client.connection.current_schema(), client.trace.get())?;
+    defer_pragma::put_back(&client.connection, tables)
+}
+
 /// Brings the stored ASTs into the form that a statement needs, before it is compiled.
 pub(crate) fn before(client: &SessionContext, stmt: &Stmt) -> Result {
     match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client),
+        // It runs the actions of foreign keys.
+        Stmt::DropTable { .. } => correct_tables(client),
         _ => Ok(()),
     }
 }

@@ -69,6 +69,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
         }
         Stmt::DropTable { tbl_name, .. } if on_temporary => Corrections {
             hidden_keys: mismatched_keys(own, tbl_name.name.as_str()),
+            corrects_tables: !table_stage::corrected(own, None)?.is_empty(),
             ..Corrections::default()
         },
         Stmt::DropTable { .. } if is_reached() => Corrections {

@@ -91,6 +91,7 @@ impl Session {
 
     /// Removes the triggers of a permanent table, and the foreign keys that would interfere, from the session's schema.
     fn before_emptying(&self, table: &str) -> Result<(), Error> {
+        dialect::correct_tables(&self.client)?;
         dialect::drop_own_foreign_keys(&self.client, table)?;
         dialect::hide_foreign_keys(&self.client, table)?;
         Ok(self.connection.with_schema_mut(|schema| {
