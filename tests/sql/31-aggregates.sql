@@ -190,3 +190,14 @@ SELECT max(n), min(n), k FROM t GROUP BY n > 0 ORDER BY max(n);
 -- @ the alias of count(*) in a subquery that is flattened
 CREATE TABLE t(k INT); INSERT INTO t VALUES (1), (1), (2);
 SELECT k, count(*) AS c FROM t GROUP BY k HAVING EXISTS (SELECT 1 FROM (SELECT k AS v FROM t) WHERE v > c);
+-- @ bare columns next to max() keep their affinities
+CREATE TABLE t(at INT, n INT, s TEXT, r REAL, b); INSERT INTO t VALUES (1, 5, '6', 1, 0), (2, 7, '7', 2, 7);
+CREATE TABLE u(s TEXT); INSERT INTO u VALUES ('7');
+SELECT max(at), n = s, s = n, b = s, r = '2', n IN (SELECT '7'), (n, s) = ('7', 7) FROM t;
+SELECT max(at), n AS v FROM t GROUP BY at > 0 HAVING v = '7';
+SELECT max(at), (SELECT count(*) FROM u WHERE u.s = n) FROM t;
+SELECT * FROM (SELECT max(at), n, s FROM t) AS m JOIN u ON u.s = m.n WHERE m.s = 7 AND m.n = '7' AND m.n = 7;
+SELECT '7' IN (SELECT n FROM (SELECT max(at), n FROM t)), (SELECT s FROM t GROUP BY at > 0 ORDER BY max(at)) = 7;
+CREATE TABLE latest AS SELECT max(at) AS at, n, s, r, b FROM t;
+SELECT name, type FROM pragma_table_info('latest');
+SELECT * FROM latest;

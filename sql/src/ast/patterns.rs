@@ -16,6 +16,10 @@ pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
         Expr::Collate(inner, _) => inner,
         expr => expr,
     };
+    let expr = match expr {
+        Expr::MergedColumn(with_affinity) => with_affinity.last()?,
+        expr => expr,
+    };
     let (BESIDE, [extreme]) = arguments(expr)? else {
         return None;
     };

@@ -388,8 +388,6 @@ impl<'a> Scope<'a> {
     fn output(&self, expr: &Expr, alias: Option<&As>) -> Output {
         let beside = patterns::beside(expr);
         let column = self.column(beside.unwrap_or(expr));
-        let is_bare_column =
-            beside.is_some() || column.as_ref().is_some_and(ResolvedColumn::is_bare_column);
         let name = match (alias, &column) {
             (Some(alias), _) if alias.is_explicit() => alias.name().as_str().to_owned(),
             (_, Some(found)) => found.name().to_owned(),
@@ -413,7 +411,6 @@ impl<'a> Scope<'a> {
             name,
             origin,
             value,
-            is_bare_column,
             is_unknown: false,
         }
     }

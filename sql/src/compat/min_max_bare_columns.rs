@@ -10,11 +10,13 @@
 //! from the aggregation. If there are several such aggregates, the last one selects the row. If no row passes its
 //! FILTER, the first row is selected, or without GROUP BY that of an aggregate without FILTER.
 //!
+//! The call gets the affinity and the collation of the column that it replaces.
+//!
 //! The rule does not apply to the scalar function `max(a, b)` or the window function `max(a) OVER (…)`.
 
+use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{
-    As, Expr, GroupBy, Literal, Name, OneSelect, Operator, ResultColumn, Select, SortedColumn,
-    UnaryOperator,
+    As, Expr, GroupBy, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
 };
 
 use super::aggregates::split;
@@ -22,6 +24,7 @@ use crate::ast::aggregates::contents::{self, is_aggregate};
 use crate::ast::aggregates::ownership::is_of;
 use crate::ast::patterns::{extreme, is_column};
 use crate::ast::properties;
+use crate::ast::scope::affinity::with_affinity;
 use crate::ast::scope::{Origin, ResolvedColumn, Scope, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::functions::{self, Collation, Extreme};
@@ -86,18 +89,6 @@ impl Selector {
 
 impl Visitor for MinMaxBareColumns {
     const CHANGES_COLUMNS: bool = true;
-
-    /// Subqueries have already been rewritten when the enclosing query is visited.
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        convert(expr, |column| {
-            let found = scope
-                .column(column)
-                .filter(ResolvedColumn::is_bare_column)?;
-            let Origin { table, column } = found.origin()?;
-            functions::conversion(table.columns().get(column?)?)
-        });
-        Ok(Descend::Yes)
-    }
 
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         let mut scope = Scope::within(outer);
@@ -340,7 +331,6 @@ impl Visitor for BareColumns<'_> {
         if contents::is_subquery(expr) {
             return Ok(Descend::No);
         }
-        convert(expr, |column| self.conversion(column));
         let Some(found) = is_column(expr).then(|| self.own_column(expr)).flatten() else {
             return Ok(Descend::Yes);
         };
@@ -351,67 +341,15 @@ impl Visitor for BareColumns<'_> {
             return Ok(Descend::No);
         }
         let value = std::mem::replace(expr, Expr::Literal(Literal::Null));
-        let call = self.call(value);
+        let call = match found.affinity() {
+            None | Some(Affinity::None) => self.call(value),
+            Some(affinity) => with_affinity(self.call(value), affinity),
+        };
         *expr = match collation {
             Collation::Binary => call,
             _ => Expr::Collate(Box::new(call), Name::exact(collation.name().to_owned())),
         };
         Ok(Descend::No)
-    }
-}
-
-/// A comparison with a column applies the column's affinity to the other operand. The call that replaces the column has
-/// no affinity, so the operand is converted explicitly. `conversion` returns the function for that.
-fn convert(comparison: &mut Expr, conversion: impl Fn(&Expr) -> Option<&'static str>) {
-    use Operator::{Equals, Greater, GreaterEquals, Is, IsNot, Less, LessEquals, NotEquals};
-    let (one, others): (&Expr, Vec<&mut Expr>) = match comparison {
-        Expr::Binary(
-            left,
-            Equals | NotEquals | Greater | GreaterEquals | Less | LessEquals | Is | IsNot,
-            right,
-        ) => {
-            if conversion(left).is_some() {
-                (left, vec![right])
-            } else {
-                (right, vec![left])
-            }
-        }
-        Expr::Between {
-            lhs, start, end, ..
-        } => (lhs, vec![start, end]),
-        Expr::InList { lhs, rhs, .. } => (lhs, rhs.iter_mut().map(|one| &mut **one).collect()),
-        Expr::Case {
-            base: Some(base),
-            when_then_pairs,
-            ..
-        } => (
-            base,
-            when_then_pairs
-                .iter_mut()
-                .map(|(when, _)| &mut **when)
-                .collect(),
-        ),
-        _ => return,
-    };
-    let Some(conversion) = conversion(one) else {
-        return;
-    };
-    for other in others {
-        // An operand with an affinity of its own needs no explicit conversion.
-        if !has_affinity(other) {
-            let value = std::mem::replace(other, Expr::Literal(Literal::Null));
-            *other = functions::expr(conversion, vec![value]);
-        }
-    }
-}
-
-/// Whether an expression may have an affinity. A row value counts too, because it cannot be converted as a whole.
-fn has_affinity(expr: &Expr) -> bool {
-    match expr {
-        Expr::Parenthesized(inner) => !matches!(&**inner, [inner] if !has_affinity(inner)),
-        Expr::Collate(inner, _) => has_affinity(inner),
-        Expr::Cast { .. } | Expr::Subquery(_) => true,
-        _ => is_column(expr),
     }
 }
 
@@ -430,11 +368,6 @@ impl BareColumns<'_> {
     fn own_column(&self, expr: &Expr) -> Option<ResolvedColumn<'_>> {
         let found = self.scope.column(expr);
         found.filter(|found| is_of(self.scope, found.source))
-    }
-
-    fn conversion(&self, expr: &Expr) -> Option<&'static str> {
-        let Origin { table, column } = self.own_column(expr)?.origin()?;
-        functions::conversion(table.columns().get(column?)?)
     }
 }
 

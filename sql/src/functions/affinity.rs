@@ -1,21 +1,10 @@
 //! Explicit affinity conversions. `ferrolite_as_number(x)` and `ferrolite_as_text(x)` convert a value as a comparison
-//! with a numeric or a text column does.
+//! with a numeric or a text column does. No rewrite calls them any more; they remain because releases have listed them.
 
-use limbo_core::schema::Column;
 use limbo_core::{LimboError, Value};
 
 pub(super) const NUMBER: &str = "ferrolite_as_number";
 pub(super) const TEXT: &str = "ferrolite_as_text";
-
-/// Returns the function that applies a column's affinity, or `None` if that affinity converts nothing.
-pub(crate) fn conversion(column: &Column) -> Option<&'static str> {
-    let affinity = column.affinity();
-    if affinity.is_numeric() {
-        Some(NUMBER)
-    } else {
-        (affinity.short_type_name() == "TEXT").then_some(TEXT)
-    }
-}
 
 pub(super) fn as_number(value: &Value) -> Result<Value, LimboError> {
     match value {

@@ -38,7 +38,6 @@ use turso_parser::ast::{Expr, FunctionTail, Name};
 use arguments::Arguments;
 use table::Guard;
 
-pub(crate) use affinity::conversion;
 pub(crate) use arguments::checked;
 pub(crate) use bytecode::{call_template, guard as guard_functions};
 pub(crate) use concat::JOINED;

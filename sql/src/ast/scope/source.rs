@@ -39,8 +39,6 @@ pub(crate) struct Output {
     pub(crate) origin: Option<Origin>,
     /// Its type, if that is known.
     pub(crate) value: Option<ValueType>,
-    /// It is a [bare column](crate::compat::min_max_bare_columns) that has been rewritten to a function call.
-    pub(super) is_bare_column: bool,
     /// It represents any number of columns whose names are unknown.
     pub(crate) is_unknown: bool,
 }
@@ -51,7 +49,6 @@ impl Output {
             name,
             origin: None,
             value: None,
-            is_bare_column: false,
             is_unknown: false,
         }
     }
@@ -199,7 +196,6 @@ impl Source {
                 name: name.to_owned(),
                 origin: self.origin(Some(column)),
                 value: self.affinity(column).map(ValueType::of_column),
-                is_bare_column: self.is_bare_column(Some(column)),
                 is_unknown: name == "*" && self.is_unknown(),
             })
             .collect()
@@ -209,15 +205,6 @@ impl Source {
         match &self.columns {
             Columns::Of(table) => Some(table.columns().get(column)?.affinity()),
             Columns::Made(outputs) => Some(outputs.get(column)?.value?.affinity),
-        }
-    }
-
-    fn is_bare_column(&self, column: Option<usize>) -> bool {
-        match &self.columns {
-            Columns::Of(_) => false,
-            Columns::Made(outputs) => column
-                .and_then(|column| outputs.get(column))
-                .is_some_and(|output| output.is_bare_column),
         }
     }
 
@@ -256,11 +243,6 @@ impl ResolvedColumn<'_> {
     pub(crate) fn affinity(&self) -> Option<Affinity> {
         let declared = |column| self.source.affinity(column);
         self.column.map_or(Some(Affinity::Integer), declared)
-    }
-
-    /// Whether the value passes through a function, and so lacks the column's affinity in comparisons.
-    pub(crate) fn is_bare_column(&self) -> bool {
-        self.source.is_bare_column(self.column)
     }
 
     /// Whether the column is the rowid or its alias.
