@@ -201,3 +201,7 @@ SELECT '7' IN (SELECT n FROM (SELECT max(at), n FROM t)), (SELECT s FROM t GROUP
 CREATE TABLE latest AS SELECT max(at) AS at, n, s, r, b FROM t;
 SELECT name, type FROM pragma_table_info('latest');
 SELECT * FROM latest;
+-- @ ORDER BY where all aggregates of the result are inside window functions
+CREATE TABLE t(k INT, n INT); INSERT INTO t VALUES (1, 6), (2, 9);
+SELECT sum(count(*)) OVER () FROM t ORDER BY sum(n);
+SELECT sum(min(n)) OVER () FROM t ORDER BY k;

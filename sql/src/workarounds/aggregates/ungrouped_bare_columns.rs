@@ -8,6 +8,9 @@
 //! SQLite takes all bare columns from the first row. The engine does so only for a result column without aggregates, in a
 //! query without HAVING. Otherwise it reads them after the scan, when the table is at another row or at none. The bare
 //! columns therefore become result columns [of a separate query](crate::compat::aggregates::split).
+//!
+//! The same split serves an aggregate in ORDER BY, which the engine rejects if those of the result are all inside window
+//! functions. A bare column next to `min()` or `max()` has become such an aggregate.
 
 use turso_parser::ast::{OneSelect, SortedColumn};
 
@@ -36,6 +39,6 @@ fn choose(
             ..
         }
     );
-    let is_needed = shape.is_mixed || has_having;
+    let is_needed = shape.is_mixed || has_having || shape.all.window && shape.order_by.aggregate;
     Ok((is_needed && shape.is_aggregate()).then_some(Stage::Groups))
 }
