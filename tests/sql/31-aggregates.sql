@@ -205,3 +205,19 @@ SELECT * FROM latest;
 CREATE TABLE t(k INT, n INT); INSERT INTO t VALUES (1, 6), (2, 9);
 SELECT sum(count(*)) OVER () FROM t ORDER BY sum(n);
 SELECT sum(min(n)) OVER () FROM t ORDER BY k;
+-- @ aggregates and window functions in the subqueries of an upsert
+CREATE TABLE t(k INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 0);
+CREATE TABLE u(at INT, name TEXT); INSERT INTO u VALUES (1, 'old'), (2, 'new');
+INSERT INTO t VALUES (1, 5) ON CONFLICT DO UPDATE SET v = (SELECT sum(at * excluded.v) + at FROM u HAVING at = k) RETURNING v;
+INSERT INTO t VALUES (1, 0) ON CONFLICT DO UPDATE SET v = (SELECT (SELECT (SELECT sum(at))) FROM u) RETURNING v, (SELECT sum((SELECT k)) OVER () FROM u);
+INSERT INTO t VALUES (1, 0) ON CONFLICT DO UPDATE SET v = 9 WHERE EXISTS (SELECT 1 FROM u GROUP BY name HAVING at IN (SELECT k + 1));
+SELECT * FROM t;
+-- @ an outer aggregate that reads a WITH of its subquery
+-- differs: the aggregate cannot move to the outer query without that WITH
+CREATE TABLE t(n INT); INSERT INTO t VALUES (1), (2);
+SELECT (WITH c(m) AS (SELECT 100) SELECT sum(n + (SELECT m FROM c))) FROM t;
+-- @ a bare column next to max() in a subquery of an upsert
+-- differs: rejected, because such a subquery cannot call the functions that select the row
+CREATE TABLE t(k INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 0);
+CREATE TABLE u(at INT, name TEXT); INSERT INTO u VALUES (1, 'old'), (2, 'new');
+INSERT INTO t VALUES (1, 0) ON CONFLICT DO UPDATE SET v = (SELECT name FROM (SELECT name, max(at) FROM u)) RETURNING v;

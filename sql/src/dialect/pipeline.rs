@@ -615,6 +615,17 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.rowid && (it.features.has_queries || it.features.subqueries),
         apply: |it| it.visit(crate::workarounds::queries::rowid_scope::RowidScope),
     },
+    Rule {
+        name: "upsert_aggregates",
+        kind: Workaround,
+        applies: |it| {
+            let usage = it.features.aggregates;
+            usage.subquery
+                && (usage.has_call() || usage.group_by)
+                && upsert_subquery::may_apply(it.stmt)
+        },
+        apply: |it| crate::workarounds::aggregates::upsert_aggregates::rewrite(it.stmt, it.scope),
+    },
     // Turns subqueries into string literals, which later rules cannot look into. After `without_rowid_reference`: it
     // passes the rowid of any table.
     Rule {

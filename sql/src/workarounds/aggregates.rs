@@ -1,9 +1,10 @@
 //! Workarounds for aggregates and window functions.
 //!
-//! They run after the optimizer, because flattening can move a subquery or an outer column into any of these positions.
+//! Most run after the optimizer, because flattening can move a subquery or an outer column into any of these positions.
 
 pub(crate) mod grouped_subquery;
 pub(crate) mod inner_aggregates;
 pub(crate) mod ungrouped_bare_columns;
+pub(crate) mod upsert_aggregates;
 pub(crate) mod window_collation;
 pub(crate) mod window_subquery;

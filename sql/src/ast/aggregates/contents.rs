@@ -375,6 +375,8 @@ pub(crate) fn unwrapped(term: &mut Expr) -> &mut Expr {
     }
     match term {
         Expr::Collate(inner, _) => unwrapped(inner),
+        // The length is checked above; a pattern would keep `term` borrowed in the last arm.
+        #[allow(clippy::indexing_slicing)]
         Expr::Parenthesized(inner) => unwrapped(&mut inner[0]),
         term => term,
     }

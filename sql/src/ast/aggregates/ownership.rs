@@ -3,6 +3,7 @@
 //! An aggregate belongs to the innermost query whose columns it refers to, in its arguments, ORDER BY or FILTER. If it
 //! refers to no column, it belongs to the query that contains it.
 
+use limbo_core::LimboError;
 use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select, SelectTable};
 
 use super::contents::{Clause, is_aggregate};
@@ -115,9 +116,16 @@ impl<'q> Query<'q> {
             own: false,
             inner: false,
             outer: false,
+            reads_inner_cte: false,
         };
         visit::expr(expr, at.scope, &mut names)?;
         Ok(match at.is_in_subquery {
+            true if names.own && !names.inner && names.reads_inner_cte => {
+                return Err(LimboError::ParseError(
+                    "an aggregate of an enclosing query cannot read a WITH of the subquery that contains it; move the \
+                     WITH to the enclosing query".to_owned(),
+                ));
+            }
             true if names.own && !names.inner => Role::Aggregate,
             true => Role::Other,
             false if names.outer && !names.own => Role::OuterAggregate,
@@ -173,6 +181,8 @@ struct Names<'n> {
     own: bool,
     inner: bool,
     outer: bool,
+    /// It reads a common table expression that is not in the scope of the query.
+    reads_inner_cte: bool,
 }
 
 impl Visitor for Names<'_> {
@@ -186,14 +196,13 @@ impl Visitor for Names<'_> {
         Ok(Descend::Yes)
     }
 
-    /// An aggregate cannot leave the subquery that defines a common table expression that it reads.
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
         for from in from_clause::froms(select) {
             from_clause::tables(from, &mut |table| {
                 if let SelectTable::Table(name, ..) = table {
                     let cte =
                         |scope: &Scope<'_>| scope.cte(name).map(|(cte, _)| std::ptr::from_ref(cte));
-                    self.inner |= cte(self.at.scope) != cte(&self.query.scope);
+                    self.reads_inner_cte |= cte(self.at.scope) != cte(&self.query.scope);
                 }
             });
         }
