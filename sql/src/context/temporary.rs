@@ -188,6 +188,12 @@ pub(crate) fn is_target(own: &Schema, stmt: &Stmt) -> bool {
             return (qualifier.is_none() || is(qualifier, "temp"))
                 && own.triggers(ROOT).any(|trigger| is_named(&trigger.name));
         }
+        Stmt::DropIndex { idx_name, .. } => {
+            let qualifier = idx_name.namespace.as_ref();
+            let is_named = |name: &str| name.eq_ignore_ascii_case(idx_name.name.as_str());
+            return (qualifier.is_none() || is(qualifier, "temp"))
+                && own.indexes(ROOT).any(|index| is_named(&index.name));
+        }
         _ => return false,
     };
     is(qualifier, "temp") || qualifier.is_none() && defines(own, name.as_str())

@@ -59,6 +59,8 @@ pub(crate) enum Definition {
         name: String,
         is_temporary: bool,
     },
+    /// DROP TABLE or DROP INDEX after ANALYZE.
+    DropAnalyzed(statistics::Dropped),
     Vacuum,
     Analyze,
 }
@@ -97,7 +99,7 @@ impl Definition {
             }),
             Stmt::Vacuum { into: None, .. } => Some(Self::Vacuum),
             Stmt::Analyze { .. } => Some(Self::Analyze),
-            _ => None,
+            _ => statistics::Dropped::of(stmt, schema).map(Self::DropAnalyzed),
         }
     }
 
@@ -158,6 +160,7 @@ impl Definition {
                 name,
                 is_temporary,
             } => remove(connection, kind, name, *is_temporary),
+            Self::DropAnalyzed(dropped) => dropped.delete_statistics(connection),
             _ => Ok(()),
         };
         if let Err(error) = put {

@@ -2,13 +2,18 @@
 //!
 //! The engine writes them in lowercase, and replaces only the rows that it finds under those names. The names are
 //! therefore converted to lowercase for the duration of the statement.
+//!
+//! DROP TABLE and DROP INDEX delete the rows of their object, which the engine would keep.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use limbo_core::schema::Schema;
 use limbo_core::{Connection, Value};
+use turso_parser::ast::Stmt;
 
 use super::Result;
+use crate::context::temporary::{self, ROOT};
 use crate::error::Error;
 use crate::schema::schema_rows::{all_rows, begun, nested, text_value};
 use crate::transaction::Nested;
@@ -64,4 +69,55 @@ fn respell(connection: &Arc<Connection>, names: &Names, spell: fn(&str) -> Strin
         }
     }
     Ok(())
+}
+
+/// A table or index that is dropped from a database with statistics.
+#[derive(Debug)]
+pub(crate) struct Dropped {
+    database: &'static str,
+    /// The column of `sqlite_stat1` that names it.
+    column: &'static str,
+    name: String,
+}
+
+impl Dropped {
+    /// Returns the object that a statement drops from `schema`, if it exists and may have statistics.
+    pub(super) fn of(stmt: &Stmt, schema: &Schema) -> Option<Self> {
+        const STATISTICS: &str = "sqlite_stat1";
+        let (column, name, exists) = match stmt {
+            Stmt::DropTable { tbl_name, .. } => {
+                let name = tbl_name.name.as_str();
+                ("tbl", name, schema.get_btree_table(ROOT, name).is_some())
+            }
+            Stmt::DropIndex { idx_name, .. } => {
+                let name = idx_name.name.as_str();
+                let mut indexes = schema.indexes(ROOT);
+                (
+                    "idx",
+                    name,
+                    indexes.any(|it| it.name.eq_ignore_ascii_case(name)),
+                )
+            }
+            _ => return None,
+        };
+        let has_statistics =
+            schema.has_table(ROOT, STATISTICS) && !name.eq_ignore_ascii_case(STATISTICS);
+        (exists && has_statistics).then(|| Self {
+            database: temporary::database_of(schema),
+            column,
+            name: name.to_owned(),
+        })
+    }
+
+    /// Deletes its statistics. Earlier releases wrote the name in lowercase.
+    pub(super) fn delete_statistics(&self, connection: &Arc<Connection>) -> Result {
+        let Self {
+            database,
+            column,
+            name,
+        } = self;
+        let delete =
+            format!("DELETE FROM {database}.sqlite_stat1 WHERE {column} = ?1 COLLATE NOCASE");
+        nested(connection, &delete, &[text_value(name)])
+    }
 }

@@ -129,6 +129,7 @@ pub(crate) fn finish(
     statement: Statement,
     info: &StatementInfo,
 ) -> Result<Statement> {
+    crate::workarounds::generated_columns::not_null::check_enforced(&statement)?;
     let statement = crate::pragma::ignored_checks::skip(statement)?;
     let adjust = |statement, info: &StatementInfo| {
         guard_functions(stages::for_program(statement, info, client.trace.get())?)

@@ -1103,6 +1103,12 @@ pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         apply: |it| it.edit(crate::workarounds::generated_columns::upsert_affinity::edit),
     },
     Rule {
+        name: "generated_unassigned_rowid",
+        kind: Workaround,
+        applies: |it| it.writes(crate::workarounds::generated_columns::unassigned_rowid::applies),
+        apply: |it| it.edit(crate::workarounds::generated_columns::unassigned_rowid::edit),
+    },
+    Rule {
         name: "generated_not_null_error",
         kind: Workaround,
         applies: |it| it.writes(crate::workarounds::generated_columns::not_null::has_check_errors),
@@ -1125,6 +1131,13 @@ pub(super) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         kind: ForeignKeys,
         applies: |it| triggers::interrupted_actions::may_apply(&it.program),
         apply: |it| programs::edit_all(&mut it.program, &mut triggers::interrupted_actions::edit),
+    },
+    // Before the next rule, which removes the mark of OR IGNORE.
+    Rule {
+        name: "ignored_upsert",
+        kind: Workaround,
+        applies: |it| triggers::conflict_clause::may_apply(&it.program),
+        apply: |it| crate::workarounds::conflicts::ignored_upsert::check(&it.program),
     },
     Rule {
         name: "trigger_conflict_clause",

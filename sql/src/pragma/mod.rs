@@ -12,6 +12,7 @@ mod defaults;
 pub(crate) mod foreign_key_check;
 pub(crate) mod ignored_checks;
 mod index_columns;
+pub(crate) mod integrity_check;
 mod names;
 pub(crate) mod schema_functions;
 mod setting_functions;

@@ -16,7 +16,7 @@ use turso_ext::{
 };
 
 use super::names::{self, Kind, Names};
-use super::{catalog, defaults, foreign_key_check, setting_functions};
+use super::{catalog, defaults, foreign_key_check, integrity_check, setting_functions};
 use crate::functions::{function_exists, guard_functions};
 use crate::transaction::Nested;
 
@@ -371,6 +371,10 @@ impl Listed {
                 about,
             )?;
         }
+        if integrity_check::is_check(function.name) && requested.schema.is_none() {
+            let rows = integrity_check::of_all(connection, function.name, about)?;
+            return Ok(Self(rows.into_iter()));
+        }
         let mut rows = run_pragma(
             connection,
             function.name,
@@ -441,6 +445,9 @@ pub(super) fn run_pragma(
             .any(|it| it.name == name && it.needs_argument) =>
         {
             String::new()
+        }
+        limit if integrity_check::is_check(name) && limit.parse::<u32>().is_ok_and(|it| it > 0) => {
+            format!("({limit})")
         }
         about => format!("({})", literal::text(about)),
     };

@@ -32,7 +32,7 @@ pub(crate) fn value(default: &Expr) -> Option<Value> {
         Expr::Id(name) => Some(Value::build_text(name.as_str().to_owned())),
         Expr::Parenthesized(list) if list.len() == 1 => value(list.first()?),
         Expr::Unary(UnaryOperator::Positive, operand) => value(operand),
-        Expr::Unary(UnaryOperator::Negative, operand) => match &**operand {
+        Expr::Unary(UnaryOperator::Negative, operand) => match without_parentheses(operand) {
             Expr::Literal(Literal::Numeric(digits)) if !digits.contains(['x', 'X']) => {
                 number(&format!("-{digits}"))
             }
@@ -43,6 +43,29 @@ pub(crate) fn value(default: &Expr) -> Option<Value> {
             value(expr)?.exec_cast(declared).ok()
         }
         _ => None,
+    }
+}
+
+fn without_parentheses(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::Parenthesized(list) if list.len() == 1 => {
+            list.first().map_or(expr, |it| without_parentheses(it))
+        }
+        _ => expr,
+    }
+}
+
+/// Whether a default negates a string such as `'3.0'`. SQLite stores a REAL for it, but reads an INTEGER from a record
+/// that lacks the column.
+pub(crate) fn has_two_values(default: &Expr) -> bool {
+    match without_parentheses(default) {
+        Expr::Unary(UnaryOperator::Negative, operand)
+            if matches!(value(operand), Some(Value::Text(_) | Value::Blob(_))) =>
+        {
+            matches!(value(default), Some(Value::Numeric(Numeric::Float(real))) if f64::from(real).fract() == 0.0)
+        }
+        Expr::Unary(_, operand) | Expr::Cast { expr: operand, .. } => has_two_values(operand),
+        _ => false,
     }
 }
 

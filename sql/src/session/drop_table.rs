@@ -4,7 +4,7 @@
 //! the children itself, but finds [only some of them](crate::dialect) and does not defer the check of deferred keys.
 //! Where that matters, the rows are really deleted first, without firing the table's triggers. The same is done if a
 //! foreign key refers to columns of the table that are not a key, because the engine would then refuse to drop the
-//! table.
+//! table. Otherwise the rows of a parent table are only counted, for `changes()`.
 
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
@@ -42,6 +42,51 @@ impl Session {
         is_concerned.then_some((table, is_temporary))
     }
 
+    /// Returns the query for `changes()`, if the statement drops a table for which SQLite compiles a DELETE.
+    pub(super) fn to_be_counted(&self, statement: &Statement) -> Option<String> {
+        if statement.kind != Kind::Other || !self.connection.foreign_keys_enabled() {
+            return None;
+        }
+        let (table, is_temporary) = dropped(statement.inner.get_sql(), &self.client)?;
+        let (database, schema) = match is_temporary {
+            true => ("temp", self.client.temporary.schema()?),
+            false => ("main", self.connection.current_schema()),
+        };
+        let known = schema.get_btree_table(MAIN, &table)?;
+        let is_parent = schema
+            .tables(MAIN)
+            .filter_map(|it| it.btree())
+            .any(|child| {
+                let mut keys = child.foreign_keys.iter();
+                keys.any(|key| key.parent_table.eq_ignore_ascii_case(&table))
+            });
+        if is_parent {
+            let table = literal::identifier(&table);
+            return Some(format!("SELECT count(*) FROM {database}.{table}"));
+        }
+        // SQLite skips the DELETE of a child table unless a deferred violation is pending.
+        let is_deferred = known.foreign_keys.iter().any(|key| key.deferred);
+        is_deferred.then(|| "SELECT 0".to_owned())
+    }
+
+    /// Runs the statement that drops a table, and counts the result of the query `count` as deleted rows.
+    pub(super) fn count_and_drop(
+        &self,
+        count: &str,
+        statement: &mut Statement,
+    ) -> Result<Step, Error> {
+        let count = self.connection.prepare(count);
+        let rows = count.and_then(|mut count| count.run_collect_rows());
+        let rows = rows.map_err(|error| self.explain_write(error))?;
+        let rows = rows
+            .first()
+            .and_then(|row| row.first()?.as_int())
+            .unwrap_or(0);
+        // The engine's total includes the rows that foreign key actions change.
+        let (step, total) = self.uncounted(|| (self.run(statement), self.total_changes()));
+        step.inspect(|_| self.set_counters(rows, total + rows))
+    }
+
     /// Deletes the rows of a table, and runs the statement that drops it.
     pub(super) fn empty_and_drop(
         &self,
@@ -67,7 +112,10 @@ impl Session {
                 "DELETE FROM {database}.{}",
                 literal::identifier(table)
             ))?;
-            self.advance(statement)
+            match statement.findings.definition {
+                Some(_) => self.uncounted(|| self.run(statement)),
+                None => self.advance(statement),
+            }
         };
         let dropped: Result<Step, Error> = drop();
         let dropped = match dialect::show_foreign_keys(&self.client) {

@@ -105,7 +105,9 @@ impl Session {
         } else {
             Kind::Pragma
         };
-        let prepared = self.compile(&plan.text, kind, marks)?;
+        let all_checks = pragma::integrity_check::select(&pragma)
+            .filter(|_| self.client.temporary.schema().is_some());
+        let prepared = self.compile(all_checks.as_deref().unwrap_or(&plan.text), kind, marks)?;
         Ok(prepared.map(|statement| Statement {
             tail: pragma.tail,
             pragma: Some(Pragma {

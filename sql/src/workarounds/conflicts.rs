@@ -1,6 +1,7 @@
 //! Workarounds for the engine's handling of conflicts.
 
 pub(crate) mod do_update_aborts;
+pub(crate) mod ignored_upsert;
 mod insert_program;
 pub(crate) mod resolution_program;
 pub(crate) mod update_order;

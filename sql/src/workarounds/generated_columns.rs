@@ -8,6 +8,7 @@ pub(crate) mod new_rowid;
 pub(crate) mod not_null;
 pub(crate) mod old_parent_key;
 pub(crate) mod reindex;
+pub(crate) mod unassigned_rowid;
 pub(crate) mod upsert_affinity;
 
 use std::sync::Arc;

@@ -34,6 +34,14 @@ pub(super) fn add(editor: &Editor<'_>, column: &ColumnDefinition, text: &str) ->
     if let Some(reason) = needs_empty_table(editor, column, added) {
         return refuse(reason);
     }
+    let is_ambiguous = column.constraints.iter().any(|own| {
+        matches!(&own.constraint, ColumnConstraint::Default(value) if constant_defaults::has_two_values(value))
+    });
+    if is_ambiguous && !added.affinity().is_numeric() {
+        return refuse(
+            "a default that negates a string is not supported for existing rows; write it as a number",
+        );
+    }
     // Nodes of earlier releases would read a wrong value from a record that lacks the column.
     let is_misread = column.constraints.iter().any(|own| {
         matches!(&own.constraint, ColumnConstraint::Default(value) if !constant_defaults::is_plain(value))

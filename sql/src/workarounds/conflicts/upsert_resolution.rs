@@ -103,10 +103,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema, allowed: Allowed) -> Res
     };
     let table = table.name.as_str();
     if allowed != Allowed::Nothing && triggered(schema, table, is_insert).any(is_upsert) {
-        return Err(LimboError::ParseError(format!(
-            "OR IGNORE is not supported in this statement, because it fires a trigger with ON CONFLICT … DO UPDATE \
-             through {table}, and the SQL engine would skip that update; remove OR IGNORE"
-        )));
+        return Err(skipped_update(table));
     }
     Ok(None)
 }
@@ -332,7 +329,15 @@ fn pop(clauses: &mut Option<Box<Upsert>>) -> Option<Box<Upsert>> {
     }
 }
 
-fn is_upsert(command: &TriggerCmd) -> bool {
+/// The error for an OR IGNORE on `table` that a trigger with DO UPDATE would inherit.
+pub(super) fn skipped_update(table: &str) -> LimboError {
+    LimboError::ParseError(format!(
+        "OR IGNORE is not supported in this statement, because it fires a trigger with ON CONFLICT … DO UPDATE \
+         through {table}, and the SQL engine would skip that update; remove OR IGNORE"
+    ))
+}
+
+pub(super) fn is_upsert(command: &TriggerCmd) -> bool {
     matches!(command, TriggerCmd::Insert { upsert, .. } if upserts::updates(upsert.as_deref()))
 }
 

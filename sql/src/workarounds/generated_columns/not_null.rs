@@ -10,21 +10,27 @@
 //!
 //! The engine's in-memory table therefore gets a CHECK constraint for the column, and loses NOT NULL if that could fail
 //! wrongly. In the program, the error of that CHECK is turned into the error of NOT NULL.
+//!
+//! A CHECK has no conflict clause, so the error says that the column's own clause was not applied. Under
+//! `ignore_check_constraints` the engine omits the CHECK, and a write that depends on it is rejected.
 
 use std::sync::Arc;
 
-use limbo_core::PreparedProgram;
 use limbo_core::schema::{
     BTreeTable, CheckConstraint, Column, collect_column_dependencies_of_expr,
 };
-use limbo_core::vdbe::insn::Insn;
-use turso_parser::ast::{Expr, Name};
+use limbo_core::vdbe::insn::{InsertFlags, Insn};
+use limbo_core::{LimboError, PreparedProgram, Statement};
+use turso_parser::ast::{Expr, Name, ResolveType};
 
+use super::row_writes;
 use crate::ast::visit::Result;
 use crate::engine::instructions::numbered;
+use crate::engine::programs::{self, at};
 use crate::error::code;
+use crate::transaction;
 
-/// Precedes `table.column` in the name of such a CHECK. No declared name contains it.
+/// Precedes `table.column` in the name of such a CHECK, and the note on a conflict clause that may follow. No declared name contains it.
 const MARK: char = '\0';
 
 /// Adds the CHECK constraints to a table. They precede the declared ones, as NOT NULL does.
@@ -38,8 +44,15 @@ pub(crate) fn add_checks(table: &mut Arc<BTreeTable>) {
             continue;
         }
         let table = Arc::make_mut(table);
+        let note = match column.notnull_conflict_clause {
+            Some(ResolveType::Ignore | ResolveType::Fail | ResolveType::Rollback) => format!(
+                "{MARK}; the statement was aborted, because the ON CONFLICT clause of this generated column is not \
+                 supported here; use the statement's OR clause"
+            ),
+            _ => String::new(),
+        };
         let check = CheckConstraint {
-            name: Some(format!("{MARK}{}.{name}", table.name)),
+            name: Some(format!("{MARK}{}.{name}{note}", table.name)),
             expr: Expr::NotNull(Box::new(Expr::Id(Name::exact(name.clone())))),
             source: None,
             column: Some(name.clone()),
@@ -100,6 +113,7 @@ pub(crate) fn has_check_errors(program: &PreparedProgram) -> bool {
 
 /// Makes the added constraints fail as NOT NULL does.
 pub(crate) fn edit_errors(program: &mut PreparedProgram) -> Result {
+    let has_or_clause = program.resolve_type != ResolveType::Abort;
     for (instruction, _) in program
         .insns
         .iter_mut()
@@ -114,8 +128,41 @@ pub(crate) fn edit_errors(program: &mut PreparedProgram) -> Result {
         {
             *constraint_info = None;
             *err_code = code::CONSTRAINT_NOTNULL as usize;
-            description.remove(0);
+            let parts = if has_or_clause { 1 } else { 2 };
+            *description = description.split(MARK).skip(1).take(parts).collect();
         }
     }
     Ok(())
+}
+
+/// Rejects a client's statement that needs one of the added constraints while `ignore_check_constraints` is on.
+pub(crate) fn check_enforced(statement: &Statement) -> Result {
+    let program = statement.get_program();
+    let prepared = program.prepared();
+    if program.connection.check_constraints_ignored()
+        && prepared.change_cnt_on
+        && programs::any(prepared, &needs_check)
+    {
+        return Err(LimboError::ParseError(
+            "this statement is not supported under PRAGMA ignore_check_constraints, because the SQL engine would not \
+             check NOT NULL on a generated column; switch the PRAGMA off"
+                .to_owned(),
+        ));
+    }
+    Ok(())
+}
+
+/// Whether a program writes a generated column whose NOT NULL the engine itself may not check.
+fn needs_check(program: &PreparedProgram) -> bool {
+    row_writes(program).any(|write| {
+        let is_update = matches!(
+            at(program, write.address),
+            Some(Insn::Insert { flag, .. }) if flag.has(InsertFlags::SKIP_LAST_ROWID)
+        );
+        // The engine checks an INSERT, and a plain UPDATE without triggers.
+        let is_skipped =
+            is_update && (transaction::calls(program) || row_writes(program).count() > 1);
+        let mut columns = checked_columns(&write.table).filter_map(|it| write.table.get_column(it));
+        columns.any(|(_, column)| is_skipped || !column.notnull())
+    })
 }
