@@ -180,3 +180,62 @@ SELECT owner FROM note WHERE owner = (SELECT id, id FROM account); SELECT * FROM
 SELECT a.id, d.owner FROM account AS a LEFT JOIN draft AS d ON d.owner = (SELECT a.id);
 SELECT owner FROM (SELECT owner, (SELECT id FROM account) AS first FROM note) WHERE owner = first;
 DELETE FROM note WHERE owner = (SELECT 99 UNION SELECT id FROM account ORDER BY 1); SELECT * FROM note;
+-- @ a bare column of a table inside a parenthesized join with an alias
+CREATE TABLE a(id, s COLLATE NOCASE, k INT); CREATE TABLE b(id, n); CREATE TABLE c(id, s);
+INSERT INTO a VALUES (1, 'x', 1), (2, 'y', 2), (3, 'z', 1); INSERT INTO b VALUES (1, 5), (2, 9), (3, 7); INSERT INTO c VALUES (1, 'p'), (2, 'q'), (3, 'r');
+SELECT max(b.n), a.s FROM (a JOIN b USING (id)) AS j; SELECT max(b.n), a.s, c.s FROM c JOIN (a JOIN b USING (id)) AS j ON j.id = c.id;
+SELECT max(b.n), (SELECT a.s) AS s, b.id AS id, a.s = 'Y' AS same, a.k = '2' AS two FROM (a JOIN b ON a.id = b.id) AS j;
+SELECT a.k, max(b.n), a.s FROM (a JOIN b USING (id)) AS j GROUP BY a.k HAVING a.s > 'X' ORDER BY a.s;
+SELECT (SELECT a.s || max(b.n) FROM (a JOIN b USING (id)) AS j) AS s FROM c AS a;
+SELECT a.k, (SELECT count(*) FROM c WHERE c.id < sum(a.id)) AS n FROM (a JOIN b USING (id)) AS j GROUP BY a.k;
+-- @ an index on a column with a unary plus in an aggregate query
+CREATE TABLE t(a, b, n COLLATE NOCASE); CREATE INDEX plus ON t(+a); CREATE INDEX size ON t(abs(a)); CREATE INDEX name ON t(+n); CREATE INDEX next ON t(+(a + 1));
+INSERT INTO t VALUES (1, 5, 'a'), (2, 9, 'B'), (3, 1, 'c'), (2, 4, 'b');
+SELECT +a, count(*) FROM t WHERE +a > 0 GROUP BY b; SELECT abs(a) FROM t WHERE +a > 0 GROUP BY b; SELECT +(a + 1) FROM t WHERE +(a + 1) > 0 GROUP BY b;
+SELECT b FROM t WHERE +a > 0 GROUP BY b HAVING +a > 1 ORDER BY +a DESC, b; SELECT +a, count(*) FROM t GROUP BY +a; SELECT +a, max(b) FROM t WHERE +a > 0;
+SELECT +n = 'b' AS same FROM t WHERE +n > '' GROUP BY b; SELECT b FROM t WHERE +n > '' GROUP BY b ORDER BY +n, b;
+-- @ the last row after IN determines affinity and collation
+CREATE TABLE t(i INT, s TEXT, n COLLATE NOCASE); INSERT INTO t VALUES (1, '2', 'a'), (NULL, NULL, NULL);
+SELECT ('1', 0) IN ((i, 0), (7, 0)) AS p, ('7', 0) IN ((7, 0), (i, 0)) AS q, (7, 0) NOT IN (('7', 0), (i, 0)) AS r, (s, 0) IN (('02', 0), (i, 0)) AS u FROM t;
+SELECT ('A', 0) IN ((n, 0), (s, 0)) AS p, ('A', 0) IN (('a', 0), (n, 0)) AS q FROM t;
+SELECT '1' IN (VALUES (i)) AS p, '1' IN (VALUES (7), (i)) AS q, ('1', 0) IN (VALUES (s, 0), (i, 0)) AS r, '1' IN (VALUES (i), (7)) AS u FROM t;
+SELECT i, ('1', '2') IN ((1, max(s)), (i, 0)) AS p FROM t GROUP BY i;
+SELECT t.i, u.i FROM t LEFT JOIN t AS u ON ('7', t.i) IN ((7, u.i), (u.i, 0));
+CREATE TABLE log(v); CREATE TRIGGER g AFTER UPDATE ON t WHEN (NEW.s, 0) IN ((OLD.s, 0), (OLD.i, 0)) BEGIN INSERT INTO log VALUES (NEW.i); END;
+UPDATE t SET n = 'b' WHERE ('7', 0) IN ((7, 0), (i, 0)); SELECT * FROM log;
+DELETE FROM t WHERE ('1', 0) IN ((i, 0), (7, 0)); SELECT * FROM t;
+-- @ a quoted column named TRUE in definitions
+CREATE TABLE t("true" DEFAULT true, x CHECK (x <> "true" AND NOT false), y AS ("true" + 1)); CREATE UNIQUE INDEX i ON t(x) WHERE "true" > 5;
+INSERT INTO t VALUES (5, 1), (5, 1), (6, 1); INSERT INTO t VALUES (7, 1); INSERT INTO t VALUES (5, 5); SELECT * FROM t;
+ALTER TABLE t ADD COLUMN z DEFAULT false; SELECT * FROM t;
+-- @ an unquoted column named TRUE in definitions
+-- differs: refused, because existing definitions read the word as the constant
+CREATE TABLE t("true", x CHECK (x <> true));
+-- @ a correlated common table expression with a name in double quotes
+CREATE TABLE t(a); INSERT INTO t VALUES (2), (1);
+WITH c AS (SELECT "a" AS v) SELECT (SELECT v FROM c) AS v FROM t; WITH c AS NOT MATERIALIZED (SELECT "a" AS v) SELECT (SELECT v FROM c) AS w, v FROM t, c;
+WITH c AS (SELECT "a" + 1 AS v) UPDATE t SET a = (SELECT v FROM c); SELECT * FROM t;
+-- @ an empty IN in the ORDER BY of a view that is loaded again
+CREATE TABLE t(a, b, c); INSERT INTO t VALUES (1, 9, 0), (2, 8, 0);
+CREATE VIEW v AS SELECT a FROM t ORDER BY a NOT IN (), b LIMIT 1; CREATE VIEW w AS SELECT count(*) AS n FROM t GROUP BY a IN ();
+SELECT * FROM v; ALTER TABLE t RENAME c TO d; SELECT * FROM v; SELECT * FROM w;
+-- @ a column of a subquery is not named TRUE or FALSE
+CREATE TABLE q("true", b); INSERT INTO q VALUES (5, 6), (4, 7);
+CREATE TABLE c AS SELECT true, 5 AS false, b FROM q; SELECT * FROM c; CREATE TABLE d AS SELECT * FROM q; SELECT * FROM d;
+SELECT * FROM (SELECT b, false FROM q); SELECT column1 FROM (SELECT * FROM q); SELECT * FROM (SELECT -b AS "false" FROM q ORDER BY "false" LIMIT 1);
+SELECT * FROM (SELECT * FROM (SELECT b, true FROM q UNION SELECT 1, 2)); SELECT true, "true" FROM q;
+WITH RECURSIVE r AS (SELECT 1 AS n, true UNION ALL SELECT n + 1, false FROM r WHERE n < 2) SELECT * FROM r; WITH w("false") AS (SELECT 5) SELECT * FROM w;
+CREATE VIEW v AS SELECT b, true FROM q; CREATE VIEW u("true") AS SELECT 5; SELECT * FROM v, u; SELECT name FROM pragma_table_info('v');
+CREATE TRIGGER g INSTEAD OF DELETE ON v BEGIN DELETE FROM q WHERE b = OLD.b; END; DELETE FROM v WHERE b = 6; SELECT * FROM q;
+-- @ a compound row value has the affinities of its last part
+CREATE TABLE t(i INT, s TEXT); INSERT INTO t VALUES (1, '2');
+SELECT ('1', 0) = (SELECT i, 0 FROM t UNION ALL SELECT s, 0 FROM t) AS p, (2, 0) = (SELECT s, 0 FROM t UNION ALL SELECT i, 0 FROM t) AS q;
+SELECT ('1', 0) = (SELECT 1, 0 UNION ALL SELECT i, 0 FROM t) AS p, ((SELECT i, 0 FROM t UNION ALL SELECT 1, 0)) = ('1', 0) AS q;
+SELECT (SELECT s, 0 FROM t UNION ALL SELECT i, 0 FROM t) IN (SELECT 2, 0) AS p, (2, 0) BETWEEN (SELECT s, 0 FROM t UNION ALL SELECT i, 0 FROM t) AND (3, 0) AS q;
+-- @ collations of a compound query after IN with a subquery in LIMIT
+CREATE TABLE t(s TEXT, n COLLATE NOCASE); INSERT INTO t VALUES ('a', 'A');
+SELECT 'A' COLLATE NOCASE IN (SELECT s FROM t UNION ALL SELECT n FROM t LIMIT (SELECT 1)) AS p, 'a' IN (SELECT n FROM t UNION ALL SELECT n FROM t LIMIT (SELECT 1)) AS q;
+SELECT n IN (SELECT s FROM t UNION ALL SELECT n FROM t LIMIT (SELECT 1)) AS p, s IN (SELECT n FROM t UNION ALL SELECT s FROM t LIMIT (SELECT 1)) AS q FROM t;
+-- @ the last part's collation after IN with a subquery in LIMIT
+-- differs: refused, because the nested query would have the collation of its first part
+SELECT 'A' IN (SELECT 'a' UNION ALL SELECT 'b' COLLATE NOCASE LIMIT (SELECT 1)) AS p;

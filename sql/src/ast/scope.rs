@@ -259,6 +259,7 @@ impl<'a> Scope<'a> {
             SelectTable::Sub(from, None) => return self.add_from(from),
             SelectTable::Sub(_, alias) => ("", alias.as_ref()),
         };
+        let mut joined = Vec::new();
         let columns = match table {
             SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) => {
                 self.columns_of(name)
@@ -267,11 +268,16 @@ impl<'a> Scope<'a> {
             SelectTable::Sub(from, _) => {
                 let mut inner = Scope::within(self);
                 inner.add_from(from);
-                Columns::Made(inner.star().collect())
+                let columns = inner.star().collect();
+                joined = std::mem::take(&mut inner.sources);
+                Columns::Made(columns)
             }
         };
         let name = alias.map_or(name, |alias| alias.name().as_str());
-        self.sources.push(Source::new(name, columns));
+        self.sources.push(Source {
+            joined,
+            ..Source::new(name, columns)
+        });
     }
 
     fn columns_of(&self, name: &QualifiedName) -> Columns {
@@ -387,7 +393,7 @@ impl<'a> Scope<'a> {
 
     fn output(&self, expr: &Expr, alias: Option<&As>) -> Output {
         let beside = patterns::beside(expr);
-        let column = self.column(beside.unwrap_or(expr));
+        let column = self.column_through_joins(beside.unwrap_or(expr));
         let name = match (alias, &column) {
             (Some(alias), _) if alias.is_explicit() => alias.name().as_str().to_owned(),
             (_, Some(found)) => found.name().to_owned(),
@@ -442,6 +448,30 @@ impl<'a> Scope<'a> {
         }
     }
 
+    /// Like [`column`](Self::column), but also finds a table inside a parenthesized join that has an alias. Such a table
+    /// is not among the [`sources`](Self::sources) of any scope.
+    pub(crate) fn column_through_joins(&self, expr: &Expr) -> Option<ResolvedColumn<'_>> {
+        let (Expr::Qualified(table, column) | Expr::DoublyQualified(_, table, column)) =
+            super::row_values::unwrapped(expr)
+        else {
+            return self.column(expr);
+        };
+        let (table, column) = (table.as_str(), column.as_str());
+        for (depth, scope) in self.levels().enumerate() {
+            if scope.candidates(Some(table)).any(|it| it.may_have(column)) {
+                break;
+            }
+            let found = scope
+                .sources
+                .iter()
+                .find_map(|it| it.qualified(table, column, depth));
+            if found.is_some() {
+                return found;
+            }
+        }
+        self.column(expr)
+    }
+
     /// Whether it is certain that no table in scope has a column of this name.
     pub(crate) fn lacks(&self, column: &str) -> bool {
         let mut sources = self.levels().flat_map(|scope| &scope.sources);
@@ -473,7 +503,7 @@ impl<'a> Scope<'a> {
 
     /// Whether `source` belongs to this scope or an enclosing one.
     pub(crate) fn has(&self, source: &Source) -> bool {
-        self.sources.iter().any(|its| std::ptr::eq(its, source))
+        self.sources.iter().any(|its| its.contains(source))
             || self.outer.is_some_and(|outer| outer.has(source))
     }
 

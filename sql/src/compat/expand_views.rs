@@ -29,6 +29,7 @@ use crate::ast::scope::{self, Output, Relation, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
 use crate::context::temporary;
+use crate::workarounds::queries::empty_in_sort_term;
 
 #[derive(Default)]
 struct ExpandViews {
@@ -91,9 +92,10 @@ pub(crate) fn query_of_view(schema: &Schema, name: QualifiedName) -> Option<Sele
     let nothing = Scope::of(schema);
     let mut table = SelectTable::Table(name, None, None);
     ExpandViews::default().expand(&mut table, &nothing).ok()?;
-    let SelectTable::Select { select, .. } = table else {
+    let SelectTable::Select { mut select, .. } = table else {
         return None;
     };
+    super::queries::boolean_names::rename(&mut select, &nothing);
     Some(select)
 }
 
@@ -150,7 +152,7 @@ impl ExpandViews {
             let words = format!("view {} is circularly defined", view.name);
             return Err(LimboError::ParseError(words));
         }
-        let mut select = view.select_stmt.clone();
+        let mut select = empty_in_sort_term::query_of(&view);
         // Only the schema was in scope where the view was defined.
         let nothing = Scope::of(scope.schema);
         // An unused common table expression may refer to the view itself.

@@ -217,13 +217,13 @@ impl Visitor for Extremes {
 }
 
 /// Returns the collation of an expression without COLLATE, or `None` if it is not one of SQLite's.
-fn collation(expr: &Expr, scope: &Scope<'_>) -> Option<Collation> {
+pub(crate) fn collation(expr: &Expr, scope: &Scope<'_>) -> Option<Collation> {
     match expr {
         Expr::Cast { expr: inner, .. } | Expr::Unary(UnaryOperator::Positive, inner) => {
             collation(inner, scope)
         }
         Expr::Parenthesized(inner) if inner.len() == 1 => collation(inner.first()?, scope),
-        _ => match scope.column(expr) {
+        _ => match scope.column_through_joins(expr) {
             Some(found) => found.collation(),
             None => Some(Collation::Binary),
         },
@@ -246,7 +246,7 @@ pub(crate) fn show_each(columns: &mut Vec<ResultColumn>, scope: &Scope<'_>) {
     for column in columns {
         if let ResultColumn::Expr(shown, alias) = column
             && !alias.as_ref().is_some_and(As::is_explicit)
-            && let Some(found) = scope.column(shown)
+            && let Some(found) = scope.column_through_joins(shown)
         {
             *alias = Some(As::ImplicitColumnName(Name::exact(found.shown_name())));
         }
@@ -366,7 +366,7 @@ impl BareColumns<'_> {
     }
 
     fn own_column(&self, expr: &Expr) -> Option<ResolvedColumn<'_>> {
-        let found = self.scope.column(expr);
+        let found = self.scope.column_through_joins(expr);
         found.filter(|found| is_of(self.scope, found.source))
     }
 }
@@ -374,7 +374,9 @@ impl BareColumns<'_> {
 /// Whether a column is a term of GROUP BY, and has the same value in all rows of a group. Under a collation other than
 /// BINARY, the strings of one group need not be identical.
 pub(crate) fn is_group_key(found: &ResolvedColumn<'_>, terms: &[Expr], scope: &Scope<'_>) -> bool {
-    let mut keys = terms.iter().filter_map(|term| scope.column(term));
+    let mut keys = terms
+        .iter()
+        .filter_map(|term| scope.column_through_joins(term));
     found.collation() == Some(Collation::Binary)
         && keys.any(|key| std::ptr::eq(key.source, found.source) && key.column == found.column)
 }

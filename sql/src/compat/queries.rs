@@ -1,6 +1,7 @@
 //! Forms of queries that the engine lacks.
 
 pub(crate) mod aggregate_values;
+pub(crate) mod boolean_names;
 pub(crate) mod compound_limit;
 pub(crate) mod compound_subquery;
 pub(crate) mod nesting;

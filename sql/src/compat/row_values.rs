@@ -26,6 +26,7 @@ use turso_parser::ast::{
     SelectTable, Set, Stmt, UnaryOperator, With,
 };
 
+use super::queries::compound_subquery::{is_compound, nest_operand};
 use crate::ast::properties::{ExprProperties, alone, bracketed, members};
 use crate::ast::row_values::{compares_rows, may_be_row, unwrapped, width, written_width};
 use crate::ast::scope::Scope;
@@ -136,6 +137,7 @@ impl RowValues<'_> {
         let Expr::InSelect { lhs, .. } = expr else {
             return;
         };
+        keep_affinities(lhs, scope);
         let (Expr::Subquery(query), Some(width)) = (unwrapped(lhs), row_width(lhs, scope)) else {
             return;
         };
@@ -158,6 +160,7 @@ impl RowValues<'_> {
 
     /// Splits an operand of a comparison if it is a row subquery. The engine accepts a volatile one as it is.
     fn operand(&mut self, operand: &mut Expr, scope: &Scope<'_>) -> Result {
+        keep_affinities(operand, scope);
         row_width(operand, scope).map_or(Ok(()), |width| self.split(operand, width).map(drop))
     }
 
@@ -220,6 +223,18 @@ impl Visitor for RowValues<'_> {
             _ => {}
         }
         Ok(Descend::Yes)
+    }
+}
+
+/// Nests a row that is a compound query. It has the affinities of its last arm, which it would lose as a table.
+fn keep_affinities(operand: &mut Expr, scope: &Scope<'_>) {
+    if matches!(unwrapped(operand), Expr::Subquery(query) if is_compound(query))
+        && row_width(operand, scope).is_some()
+    {
+        *operand = unwrapped(operand).clone();
+        if let Expr::Subquery(query) = operand {
+            nest_operand(query, scope);
+        }
     }
 }
 

@@ -26,9 +26,12 @@ use limbo_core::schema::{Schema, Table, is_system_table};
 use turso_parser::ast::{AlterTableBody, ColumnDefinition, Name, QualifiedName, Stmt};
 
 use super::Result;
+use crate::ast::scope::Scope;
 use crate::checks::expansion;
 use crate::context::{SessionContext, temporary};
-use crate::parser::schema_text;
+use crate::parser::{definition, schema_text};
+use crate::schema::schema_rows::all_rows;
+use crate::workarounds::queries::boolean_columns;
 use editor::Editor;
 
 /// An ALTER TABLE statement. It refers to no schema, so it stays valid while other sessions change theirs.
@@ -131,7 +134,9 @@ impl Alteration {
         let changes = connection.changes();
         let done = Editor::open(client, self).and_then(|editor| {
             connection.execute("SAVEPOINT ferrolite_alter")?;
-            let done = self.apply(&editor);
+            let done = self
+                .apply(&editor)
+                .and_then(|()| self.check_indexes(&editor));
             if !connection.get_auto_commit() {
                 crate::budget::unstoppable(|| {
                     if done.is_err() {
@@ -144,6 +149,29 @@ impl Alteration {
         });
         connection.set_changes(changes);
         done
+    }
+
+    /// Fails if the table has gained a column TRUE or FALSE, and one of its indexes has that word without quotes.
+    fn check_indexes(&self, editor: &Editor<'_>) -> Result {
+        let name = match &self.change {
+            Change::RenameColumn { new, .. } => new,
+            Change::AddColumn { column, .. } => &column.col_name,
+            _ => return Ok(()),
+        };
+        if !boolean_columns::is_word(name.as_str()) {
+            return Ok(());
+        }
+        let schemas = editor::Schemas::of(editor.client)?;
+        for row in all_rows(editor.connection())? {
+            if row.kind == "index"
+                && row.is_temporary == editor.target.is_temporary
+                && row.table.eq_ignore_ascii_case(&editor.target.name)
+                && let Some(mut index) = row.sql.as_deref().and_then(definition)
+            {
+                boolean_columns::check_index(&mut index, &Scope::of(schemas.for_row(&row)))?;
+            }
+        }
+        Ok(())
     }
 
     fn apply(&self, editor: &Editor<'_>) -> Result {

@@ -72,6 +72,10 @@ pub(super) struct Features {
     pub(super) aggregate_values: bool,
     /// TRUE or FALSE.
     pub(super) boolean: bool,
+    /// A query that may have a column named TRUE or FALSE.
+    pub(super) boolean_names: bool,
+    /// An IN with rows that contain columns.
+    pub(super) in_rows: bool,
     /// A scalar subquery that is compared, or is a result column other than the statement's own.
     pub(super) subquery_affinity: bool,
     queries: usize,
@@ -84,6 +88,11 @@ pub(super) struct Features {
 }
 
 impl Features {
+    /// Whether the statement has a query. CREATE TABLE AS is the only valid definition that does.
+    pub(super) fn has_query(&self) -> bool {
+        self.queries > 0
+    }
+
     pub(super) fn of(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Self> {
         let mut found = Self {
             has_with: matches!(
@@ -132,6 +141,7 @@ impl Visitor for Features {
         self.unnamed_column |= expression_column_names::may_apply(expr);
         self.subquery_affinity |= subquery_affinity::may_compare(expr);
         self.compound_in |= compound_in::may_apply(expr);
+        self.in_rows |= crate::workarounds::queries::in_rows::may_apply(expr);
         self.boolean |= boolean_columns::word(expr).is_some();
         self.in_table |= matches!(expr, Expr::InTable { .. });
         self.subqueries |= self.in_table
@@ -152,6 +162,10 @@ impl Visitor for Features {
         self.indirect |= self.queries > 0;
         self.subquery_affinity |=
             (self.queries > 0 || !self.is_select) && subquery_affinity::may_apply(select);
+        self.boolean_names |= (self.queries > 0 || !self.is_select)
+            && crate::compat::queries::boolean_names::may_apply(select, outer);
+        self.boolean_names |=
+            crate::compat::queries::boolean_names::is_listed(select.with.as_ref());
         self.queries += 1;
         self.compound |= !select.body.compounds.is_empty();
         self.compound_limit |= compound_limit::may_apply(select);

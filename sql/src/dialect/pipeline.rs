@@ -457,13 +457,47 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "correlated_cte",
         kind: Workaround,
         applies: |it| it.features.cte_and_subquery,
-        apply: |it| crate::workarounds::queries::correlated_cte::rewrite(it.stmt, it.scope),
+        apply: |it| {
+            crate::workarounds::queries::correlated_cte::rewrite(
+                it.stmt,
+                it.scope,
+                it.features.double_quoted,
+            )
+        },
     },
     Rule {
         name: "boolean_columns",
         kind: Workaround,
-        applies: |it| it.features.boolean && !it.is_definition(),
-        apply: |it| it.visit(crate::workarounds::queries::boolean_columns::BooleanColumns),
+        applies: |it| it.features.boolean,
+        apply: |it| match (&it.stmt, it.owner) {
+            (Stmt::CreateIndex { .. }, Owner::Session { .. }) => {
+                crate::workarounds::queries::boolean_columns::check_index(it.stmt, it.scope)
+            }
+            _ if it.is_definition() && !it.features.has_query() => Ok(()),
+            _ => it.visit(crate::workarounds::queries::boolean_columns::BooleanColumns),
+        },
+    },
+    // After `boolean_columns`, which reveals the references to such columns of tables.
+    Rule {
+        name: "boolean_names",
+        kind: Compatibility,
+        applies: |it| it.features.boolean_names,
+        apply: |it| {
+            crate::compat::queries::boolean_names::rewrite(it.stmt, it.scope)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    // Before the rules for VALUES and subqueries, which must see those that it builds.
+    Rule {
+        name: "in_rows",
+        kind: Workaround,
+        applies: |it| it.features.in_rows && !it.is_definition(),
+        apply: |it| {
+            it.visit(crate::workarounds::queries::in_rows::InRows)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
     },
     // Before the rules that read ORDER BY and GROUP BY, which recognize only the usual spellings.
     Rule {

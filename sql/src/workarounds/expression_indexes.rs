@@ -234,7 +234,8 @@ fn negated(operator: Operator) -> Option<Operator> {
 /// Changes an expression so that it keeps its value, affinity and collation, but no longer matches an index key.
 ///
 /// One operand receives a unary `+`. That would remove the affinity from the operand of a comparison, so a comparison is
-/// negated twice instead.
+/// negated twice instead. The operand of a `+` would still match, so it moves into the engine's node for a merged column,
+/// a `coalesce()` that keeps the collation.
 fn disguise(expr: &mut Expr) {
     let operand = match expr {
         Expr::Collate(inner, _) => return disguise(inner),
@@ -258,6 +259,11 @@ fn disguise(expr: &mut Expr) {
         | Expr::IsNull(one)
         | Expr::NotNull(one)
         | Expr::Like { lhs: one, .. } => Some(one),
+        Expr::Unary(UnaryOperator::Positive, one) if !matches!(**one, Expr::Literal(_)) => {
+            let null = Box::new(Expr::Literal(Literal::Null));
+            **one = Expr::MergedColumn(vec![std::mem::take(one), null]);
+            return;
+        }
         // The sign of a number is part of its literal.
         Expr::Unary(_, one) => Some(one).filter(|one| !matches!(***one, Expr::Literal(_))),
         _ => None,
@@ -287,6 +293,14 @@ fn disguise_all(
         is_exempt,
         is_revisit: false,
     };
+    // The `+` that disguises one key may form another.
+    if keys
+        .0
+        .iter()
+        .any(|key| matches!(key, Expr::Unary(UnaryOperator::Positive, _)))
+    {
+        visit::expr(expr, scope, &mut visitor)?;
+    }
     visit::expr(expr, scope, &mut visitor)
 }
 

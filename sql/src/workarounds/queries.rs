@@ -5,6 +5,7 @@ pub(crate) mod compound_in;
 pub(crate) mod compound_real_column;
 pub(crate) mod correlated_cte;
 pub(crate) mod empty_in_sort_term;
+pub(crate) mod in_rows;
 pub(crate) mod rowid_scope;
 pub(crate) mod shadowing_cte;
 pub(crate) mod subquery_affinity;

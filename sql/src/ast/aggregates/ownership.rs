@@ -141,7 +141,7 @@ impl<'q> Query<'q> {
             return Role::InnerName;
         }
         let is_alias = |name: &str| self.aliases.iter().any(|it| it.eq_ignore_ascii_case(name));
-        match (scope.column(expr), expr) {
+        match (scope.column_through_joins(expr), expr) {
             (Some(found), _) if is_of(&self.scope, found.source) => Role::Column,
             // NEW and OLD are constants.
             (Some(_), _) => Role::Other,
@@ -158,7 +158,7 @@ impl<'q> Query<'q> {
 /// Whether `source` is one of the query's own tables.
 pub(crate) fn is_of(query: &Scope<'_>, source: &Source) -> bool {
     let mut own = query.sources.iter();
-    own.any(|own| std::ptr::eq(own, source))
+    own.any(|own| own.contains(source))
 }
 
 /// Whether a name in `scope` refers to a column or an alias of a query that is nested in `around`.
@@ -169,7 +169,9 @@ fn is_declared_within(name: &Expr, scope: &Scope<'_>, around: &Scope<'_>) -> boo
             !outer.is_some_and(|(_, outer)| std::ptr::addr_eq(outer, declaring))
         })
     };
-    scope.column(name).is_some_and(|it| !around.has(it.source))
+    scope
+        .column_through_joins(name)
+        .is_some_and(|it| !around.has(it.source))
         || matches!(name, Expr::Id(name) | Expr::Name(name) if is_inner_alias(name.as_str()))
 }
 

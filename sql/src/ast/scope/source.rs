@@ -22,6 +22,8 @@ pub(crate) struct Source {
     pub(super) is_row: bool,
     /// Columns that USING or NATURAL has merged with those of a table further left. `*` omits them.
     pub(crate) merged: Vec<String>,
+    /// The tables inside it, if it is a parenthesized join with an alias. They can still qualify a column.
+    pub(super) joined: Vec<Source>,
 }
 
 pub(super) enum Columns {
@@ -87,6 +89,7 @@ impl Source {
             columns,
             is_row: false,
             merged: Vec::new(),
+            joined: Vec::new(),
         }
     }
 
@@ -117,6 +120,25 @@ impl Source {
             source: self,
             column: None,
         })
+    }
+
+    /// Whether `other` is this table, or one inside this parenthesized join.
+    pub(crate) fn contains(&self, other: &Self) -> bool {
+        std::ptr::eq(self, other) || self.joined.iter().any(|inner| inner.contains(other))
+    }
+
+    /// Resolves a column that is qualified with this table, or with one inside this parenthesized join.
+    pub(super) fn qualified(
+        &self,
+        table: &str,
+        name: &str,
+        depth: usize,
+    ) -> Option<ResolvedColumn<'_>> {
+        if self.name.eq_ignore_ascii_case(table) {
+            return self.column(name, depth).or_else(|| self.rowid(name, depth));
+        }
+        let mut joined = self.joined.iter();
+        joined.find_map(|inner| inner.qualified(table, name, depth))
     }
 
     /// Whether USING or NATURAL has merged this column with one of a table further left.

@@ -11,6 +11,7 @@ use super::syntax::width;
 use crate::ast::patterns::reads_clock;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::workarounds::queries::boolean_columns;
 
 /// Where such an expression is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -170,6 +171,11 @@ impl Visitor for Row<'_> {
                 lhs, start, end, ..
             } => same_width(lhs, start).and(same_width(lhs, end)),
             Expr::Collate(_, name) => collation(name),
+            Expr::Literal(Literal::True | Literal::False) if self.columns.is_some() => {
+                boolean_columns::check_word(expr, |word| {
+                    self.has_column(&Name::exact(word.to_owned()))
+                })
+            }
             Expr::Raise(..) => refuse("RAISE() may only be used within a trigger-program"),
             Expr::Literal(
                 Literal::CurrentDate | Literal::CurrentTime | Literal::CurrentTimestamp,

@@ -42,7 +42,7 @@ fn choose(
         }
         query.walk(expr, clause, |expr, role, at| {
             let is_bare = |terms: &Vec<Expr>| {
-                let found = at.scope.column(expr);
+                let found = at.scope.column_through_joins(expr);
                 found.is_some_and(|found| !is_group_key(&found, terms, &query.scope))
             };
             is_needed |= at.is_in_subquery

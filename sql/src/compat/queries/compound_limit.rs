@@ -9,17 +9,24 @@
 //! compound query, and stops it at the limit. A recursive common table expression must remain a compound query, so it
 //! moves into a WITH of its own.
 
+use limbo_core::LimboError;
 use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, Limit, Literal, QualifiedName, Select, SelectTable, Stmt, With};
+use turso_parser::ast::{
+    Expr, Limit, Literal, OneSelect, QualifiedName, Select, SelectTable, Stmt, With,
+};
 
 use super::compound_subquery::{is_compound, nest_operand};
 use super::nesting::nest_with;
-use crate::ast::from_clause;
+use crate::ast::aggregates::{contents, ownership};
+use crate::ast::patterns::is_column;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
 use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::{from_clause, row_values};
 use crate::compat::expand_in_table::all_of;
+use crate::compat::min_max_bare_columns;
+use crate::functions::Collation;
 
 /// Whether a compound query has a LIMIT or OFFSET other than a decimal number or a parameter.
 pub(crate) fn may_apply(query: &Select) -> bool {
@@ -42,6 +49,11 @@ struct CompoundLimit;
 
 impl Visitor for CompoundLimit {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::InSelect { lhs, rhs, .. } = expr
+            && has_subquery_in_limit(rhs, scope.schema)?
+        {
+            check_collations(lhs, rhs, scope)?;
+        }
         if let Expr::Subquery(query) | Expr::InSelect { rhs: query, .. } = expr
             && has_subquery_in_limit(query, scope.schema)?
         {
@@ -65,6 +77,73 @@ impl Visitor for CompoundLimit {
         }
         Ok(())
     }
+}
+
+/// Rejects an IN that must compare by the collation of the last arm, if that differs from the first arm's, which the
+/// nested query has. A column on the left overrides both, unless the last arm has COLLATE.
+fn check_collations(left: &Expr, query: &Select, outer: &Scope<'_>) -> Result {
+    let scope = ownership::scope_of(query, outer);
+    let first = collations(&query.body.select, &scope)?;
+    let last = query.body.compounds.last();
+    let last = last
+        .map(|arm| collations(&arm.select, &scope))
+        .transpose()?;
+    let row = row_values::values(left);
+    for (at, (first, last)) in first.iter().zip(last.iter().flatten()).enumerate() {
+        let left = row.and_then(|row| row.get(at)).map_or(left, |value| value);
+        let differs = match row_values::unwrapped(left) {
+            Expr::Collate(..) => false,
+            left if is_column(left) => {
+                last.is_explicit && min_max_bare_columns::collation(left, outer) != last.collation
+            }
+            _ => first.collation != last.collation,
+        };
+        if differs {
+            return Err(LimboError::ParseError(
+                "a subquery in the LIMIT of a compound query after IN is not supported if its last part determines \
+                 the collation; add COLLATE to the left side of IN"
+                    .to_owned(),
+            ));
+        }
+    }
+    Ok(())
+}
+
+struct ColumnCollation {
+    collation: Option<Collation>,
+    is_explicit: bool,
+}
+
+/// Returns the collations of the result columns of an arm.
+fn collations(arm: &OneSelect, outer: &Scope<'_>) -> Result<Vec<ColumnCollation>> {
+    let mut scope = Scope::within(outer);
+    let values: Vec<Expr> = match arm {
+        OneSelect::Values(rows) => rows
+            .last()
+            .into_iter()
+            .flatten()
+            .map(|value| (**value).clone())
+            .collect(),
+        OneSelect::Select { columns, from, .. } => {
+            from.iter().for_each(|from| scope.add_from(from));
+            let mut columns = columns.clone();
+            min_max_bare_columns::show_each(&mut columns, &scope);
+            properties::shown(&mut columns)
+                .map(std::mem::take)
+                .collect()
+        }
+    };
+    let collations = values.into_iter().map(|mut value| {
+        let explicit = contents::explicit_collation(&mut value)?;
+        Ok(ColumnCollation {
+            is_explicit: explicit.is_some(),
+            collation: match explicit {
+                Some(name) => Collation::named(name.as_str()),
+                None => min_max_bare_columns::collation(&value, &scope),
+            },
+        })
+    });
+    collations.collect()
 }
 
 fn operands(query: &mut Select) -> impl Iterator<Item = &mut Expr> {

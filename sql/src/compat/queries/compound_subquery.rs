@@ -33,7 +33,7 @@ pub(crate) fn is_compound(query: &Select) -> bool {
 }
 
 /// Nests a compound query that is an operand, and keeps the affinities of its last arm.
-pub(super) fn nest_operand(query: &mut Select, scope: &Scope<'_>) {
+pub(crate) fn nest_operand(query: &mut Select, scope: &Scope<'_>) {
     let arms = scope.arms(query);
     let last = arms.last().map_or(&[][..], |last| last);
     let changed = last.iter().enumerate().map(|(at, output)| {

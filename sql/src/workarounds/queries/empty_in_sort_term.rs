@@ -9,7 +9,8 @@
 //! parsed again from an edited text.
 
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
-use turso_parser::ast::Cmd;
+use limbo_core::schema::View;
+use turso_parser::ast::{Cmd, Select, Stmt};
 
 use crate::parser::balance_and_or;
 
@@ -90,4 +91,12 @@ pub(crate) fn parse(sql: &str) -> Option<Cmd> {
     }
     edited.push_str(sql.get(done..)?);
     balance_and_or::parse(&edited).ok()?.0
+}
+
+/// Returns the query of a view. The engine loads views without the dialect.
+pub(crate) fn query_of(view: &View) -> Select {
+    match may_apply(&view.sql).then(|| parse(&view.sql)).flatten() {
+        Some(Cmd::Stmt(Stmt::CreateView { select, .. })) => select,
+        _ => view.select_stmt.clone(),
+    }
 }

@@ -1,0 +1,171 @@
+//! A column of a subquery, a view or CREATE TABLE AS is never named TRUE or FALSE. It is named after its position.
+//!
+//! ```sql
+//! SELECT * FROM (SELECT a, true FROM t)
+//! SELECT * FROM (SELECT a, true AS column2 FROM t)
+//! ```
+//!
+//! Otherwise the column would hide the constant from the queries that read it.
+
+use turso_parser::ast::{
+    As, CreateTableBody, IndexedColumn, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt,
+    With,
+};
+
+use super::nesting::{nest_with, number_duplicates};
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Result, Visitor};
+use crate::ast::{from_clause, properties};
+use crate::compat::subquery_column_names::written;
+use crate::workarounds::queries::boolean_columns::{is_word, word};
+
+/// Whether a query may return such a column.
+pub(crate) fn may_apply(query: &mut Select, outer: &Scope<'_>) -> bool {
+    let OneSelect::Select { columns, from, .. } = &mut query.body.select else {
+        return false;
+    };
+    let mut has_star = false;
+    let mut is_found = columns.iter().any(|column| match column {
+        ResultColumn::Expr(_, Some(alias)) if alias.is_explicit() => is_word(alias.name().as_str()),
+        ResultColumn::Expr(expr, _) => {
+            word(expr).is_some() || written(expr).is_some_and(|name| is_word(name.as_str()))
+        }
+        ResultColumn::Star | ResultColumn::TableStar(_) => {
+            has_star = true;
+            false
+        }
+    });
+    if let Some(from) = from.as_mut().filter(|_| has_star) {
+        from_clause::tables(from, &mut |table| {
+            if let SelectTable::Table(name, ..) = table
+                && let Some(table) = outer.table(name)
+            {
+                let mut names = table.columns().iter().filter_map(|it| it.name.as_deref());
+                is_found |= names.any(is_word);
+            }
+        });
+    }
+    is_found
+}
+
+/// Whether the column list of a common table expression has such a name.
+pub(crate) fn is_listed(with: Option<&With>) -> bool {
+    let tables = with.into_iter().flat_map(|with| &with.ctes);
+    let mut columns = tables.flat_map(|table| &table.columns);
+    columns.any(|column| is_word(column.col_name.as_str()))
+}
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::statement(stmt, scope, &mut BooleanNames)?;
+    if let Some(Some(with)) = properties::with_of(stmt) {
+        rename_ctes(with, scope);
+    }
+    match stmt {
+        Stmt::CreateTable {
+            body: CreateTableBody::AsSelect(query),
+            ..
+        } => rename(query, scope),
+        Stmt::Update(update) => {
+            if let Some(from) = &mut update.from {
+                from_clause::tables(from, &mut |table| rename_table(table, scope));
+            }
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+struct BooleanNames;
+
+impl Visitor for BooleanNames {
+    const NEEDS_NAMES: bool = false;
+    const NEEDS_DEFINED: bool = true;
+
+    fn select_done(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut scope = Scope::within(outer);
+        if let Some(with) = &mut query.with {
+            rename_ctes(with, outer);
+            scope.define(with);
+        }
+        for from in from_clause::froms(query) {
+            from_clause::tables(from, &mut |table| rename_table(table, &scope));
+        }
+        Ok(())
+    }
+}
+
+fn rename_table(table: &mut SelectTable, scope: &Scope<'_>) {
+    if let SelectTable::Select { select, .. } = table {
+        rename(select, scope);
+    }
+}
+
+fn positional(at: usize) -> String {
+    format!("column{}", at + 1)
+}
+
+/// Returns the new names of a query's columns, if they are known and one of them changes.
+fn new_names(query: &Select, scope: &Scope<'_>) -> Option<Vec<String>> {
+    let outputs = scope.outputs(query);
+    if outputs.iter().any(|it| it.is_unknown) || !outputs.iter().any(|it| is_word(&it.name)) {
+        return None;
+    }
+    let names = outputs
+        .iter()
+        .enumerate()
+        .map(|(at, output)| match is_word(&output.name) {
+            true => positional(at),
+            false => output.name.clone(),
+        });
+    let mut names: Vec<String> = names.collect();
+    number_duplicates(&mut names);
+    Some(names)
+}
+
+/// Uses column lists, because a recursive query cannot be nested.
+fn rename_ctes(with: &mut With, outer: &Scope<'_>) {
+    let mut scope = Scope::within(outer);
+    scope.define(with);
+    for table in &mut with.ctes {
+        if table.columns.is_empty() {
+            let names = new_names(&table.select, &scope).into_iter().flatten();
+            table.columns.extend(names.map(|name| IndexedColumn {
+                col_name: Name::exact(name),
+                collation_name: None,
+                order: None,
+            }));
+        }
+        for (at, column) in table.columns.iter_mut().enumerate() {
+            if is_word(column.col_name.as_str()) {
+                column.col_name = Name::exact(positional(at));
+            }
+        }
+    }
+}
+
+/// Renames the columns of a query. It is nested if it has a `*`, or an alias that its own clauses may use.
+pub(crate) fn rename(query: &mut Select, scope: &Scope<'_>) {
+    let Some(names) = new_names(query, scope) else {
+        return;
+    };
+    let needs_nesting = |column: &ResultColumn| match column {
+        ResultColumn::Expr(_, Some(alias)) => alias.is_explicit() && is_word(alias.name().as_str()),
+        ResultColumn::Expr(_, None) => false,
+        ResultColumn::Star | ResultColumn::TableStar(_) => true,
+    };
+    let outputs = scope.outputs(query);
+    if matches!(&query.body.select, OneSelect::Select { columns, .. } if columns.iter().any(needs_nesting))
+    {
+        nest_with(query, scope, |_, column| column);
+    }
+    let OneSelect::Select { columns, .. } = &mut query.body.select else {
+        return;
+    };
+    for ((column, output), name) in columns.iter_mut().zip(&*outputs).zip(names) {
+        if let ResultColumn::Expr(_, alias) = column
+            && output.name != name
+        {
+            *alias = Some(As::As(Name::exact(name)));
+        }
+    }
+}
