@@ -44,6 +44,8 @@ pub struct Typed {
     limits: Limits,
     /// The common table expressions that are in scope.
     common_tables: Vec<Relation>,
+    /// Those that nothing has read yet. SQLite would not check their names in ALTER TABLE, so they are read next.
+    unused_common_tables: Vec<Relation>,
 }
 
 /// What the current statement may read.
@@ -71,6 +73,7 @@ impl Typed {
             statements: Vec::new(),
             limits: Limits::default(),
             common_tables: Vec::new(),
+            unused_common_tables: Vec::new(),
         }
     }
 

@@ -95,7 +95,8 @@ impl Typed {
     pub(super) fn expression(&mut self, scope: &Scope, of: Type, depth: u8) -> String {
         if self.limits.sources > 0 && self.percent(if scope.rows.is_some() { 20 } else { 9 }) {
             return match &scope.rows {
-                Some(rows) if of == Type::Integer && self.percent(60) => {
+                // SQLite 3.40 rejects a correlated aggregate beside a window function.
+                Some(rows) if of == Type::Integer && !scope.has_windows && self.percent(60) => {
                     self.correlated_aggregate(rows)
                 }
                 _ => self.single_row(scope, &[of]),
@@ -164,8 +165,13 @@ impl Typed {
             return format!("(json_object('k', {document} -> '$.a', 'n', {number}) || '')");
         }
         let function = self.one(&["json_set", "json_insert", "json_replace"]);
-        let paths = ["$.a[#]", "$.a[0]", "$.a[1]", "$.b", "$.c"];
-        let (first, second) = (self.one(&paths), self.one(&paths));
+        let paths = [
+            ("$.a[#]", "$.a[#]"),
+            ("$.a[0]", "$.a[1]"),
+            ("$.b", "$.c"),
+            ("$.c", "$.a[#]"),
+        ];
+        let (first, second) = self.builder.one(&paths).unwrap_or_default();
         format!("({function}({document}, '{first}', {number}, '{second}', 9) || '')")
     }
 

@@ -160,6 +160,8 @@ pub(super) struct Scope {
     pub(super) keys: Option<Vec<String>>,
     /// In an aggregate query, the scope of the aggregates' arguments.
     pub(super) rows: Option<Box<Scope>>,
+    /// Whether the result of the innermost query may have window functions.
+    pub(super) has_windows: bool,
 }
 
 impl Scope {

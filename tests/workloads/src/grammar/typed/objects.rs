@@ -70,7 +70,8 @@ impl Typed {
             )
         } else {
             let query = self.table_query(&Scope::default());
-            (query.sql, query.columns, self.percent(25))
+            // SQLite 3.40 cannot rename a column under a temporary view with a column list.
+            (query.sql, query.columns, !temporary && self.percent(25))
         };
         let list = match is_listed {
             true => format!("({})", names(&columns)),
@@ -193,8 +194,13 @@ impl Typed {
         );
         let scope = self.scope_of(&on, &table.columns, &Scope::default());
         let condition = self.where_clause(&scope, 40);
-        let sql =
-            format!("CREATE {keyword}VIEW {name}({list}) AS SELECT {list} FROM {on}{condition}");
+        // The aliases keep the view's names when a column of the table is renamed.
+        let aliased: Vec<String> = stored
+            .iter()
+            .map(|it| format!("{0} AS {0}", it.name))
+            .collect();
+        let aliased = aliased.join(", ");
+        let sql = format!("CREATE {keyword}VIEW {name} AS SELECT {aliased} FROM {on}{condition}");
         self.finish(Production::CreateView, Kind::Schema, &sql);
         let new: Vec<String> = stored.iter().map(|it| format!("NEW.{}", it.name)).collect();
         let new = new.join(", ");

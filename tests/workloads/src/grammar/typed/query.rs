@@ -81,12 +81,18 @@ impl Typed {
         };
         self.common_tables.truncate(defined);
         query.sql.insert_str(0, &with);
+        // SQLite 3.40 ignores the DISTINCT of a subquery that it reads one row from, even with an OFFSET.
+        let may_skip = matches!(place, Place::Statement | Place::Table)
+            || !query.sql.contains("SELECT DISTINCT");
+        let offset = self.maybe(if may_skip { 25 } else { 0 }, " OFFSET 1");
         if place == Place::Value && !query.is_ordered {
             query.sql += &self.order_by(&query.columns);
-            query.sql += self.one(&[" LIMIT 1", " LIMIT 1", " LIMIT 1 OFFSET 1", ""]);
+            if self.percent(75) {
+                query.sql = format!("{} LIMIT 1{offset}", query.sql);
+            }
         } else if is_ordered {
             query.sql += &self.order_by(&query.columns);
-            query.sql += &self.limit(if place == Place::Statement { 40 } else { 80 });
+            query.sql += &self.limit(if place == Place::Statement { 40 } else { 80 }, offset);
             query.is_ordered = true;
         }
         query
@@ -118,13 +124,13 @@ impl Typed {
         format!(" ORDER BY {}", terms.join(", "))
     }
 
-    fn limit(&mut self, percent: u32) -> String {
+    fn limit(&mut self, percent: u32, offset: &str) -> String {
         if !self.percent(percent) {
             return String::new();
         }
         self.note(Production::Limit);
         let count = self.one(&["1", "2", "2", "3", "3", "5", "5", "-1", "(SELECT 2)"]);
-        format!(" LIMIT {count}{}", self.maybe(25, " OFFSET 1"))
+        format!(" LIMIT {count}{offset}")
     }
 
     /// Defines a common table expression, and brings it into scope.
@@ -151,6 +157,8 @@ impl Typed {
             sources: 1,
             ..Relation::default()
         });
+        self.unused_common_tables
+            .extend(self.common_tables.last().cloned());
         sql
     }
 
@@ -189,7 +197,8 @@ impl Typed {
             let is_grouped = self.percent(70);
             return self.aggregate_select(outer, types, is_grouped);
         }
-        let (from, scope) = self.sources(outer);
+        let (from, mut scope) = self.sources(outer);
+        scope.has_windows = self.percent(16);
         let condition = self.correlated_where(&scope);
         let mut results = self.results(&scope, types);
         if let (Some([key]), Some((sql, column))) = (scope.keys.as_deref(), results.first_mut())
@@ -219,10 +228,9 @@ impl Typed {
     }
 
     fn results(&mut self, scope: &Scope, types: &[Type]) -> Vec<(String, Column)> {
-        let has_windows = self.percent(16);
         let mut results = Vec::new();
         for (position, of) in types.iter().copied().enumerate() {
-            let sql = match has_windows && self.percent(60) {
+            let sql = match scope.has_windows && self.percent(60) {
                 true => self.window_call(scope, of),
                 false => self.expression(scope, of, 1),
             };
@@ -261,6 +269,7 @@ impl Typed {
             outer: rows.outer.clone(),
             keys: Some(keys),
             rows: Some(Box::new(rows.clone())),
+            has_windows: self.percent(16),
         };
         let mut results = Vec::new();
         if let (false, Some(of)) = (is_grouped, types.first()) {
@@ -305,9 +314,13 @@ impl Typed {
 
     /// Returns the contents of a FROM clause, and the scope that it opens.
     fn sources(&mut self, outer: &Scope) -> (String, Scope) {
-        let (mut sql, mut scope) = self.source(outer);
-        while self.limits.sources > 0 && self.percent(35) {
-            let (right_sql, right) = self.source(outer);
+        // In an outer join, SQLite 3.40 does not replace a subquery's column by NULL if it comes from an enclosing query.
+        let is_join = self.limits.sources > 1 && self.percent(40);
+        let uncorrelated = Scope::default();
+        let (mut sql, mut scope) = self.source(if is_join { &uncorrelated } else { outer });
+        scope.outer.clone_from(&outer.outer);
+        for _ in 0..u8::from(is_join) + u8::from(is_join && self.percent(20)) {
+            let (right_sql, right) = self.source(&uncorrelated);
             for term in &mut scope.local {
                 term.bare = None;
             }
@@ -363,7 +376,7 @@ impl Typed {
             .last()
             .cloned()
             .filter(|_| self.percent(60));
-        let relation = common.or_else(|| {
+        let relation = self.unused_common_tables.pop().or(common).or_else(|| {
             let eligible = self.schema.relations.iter().filter(|it| {
                 it.tables & limits.excluded == 0
                     && it.sources <= limits.sources + 1
@@ -409,7 +422,7 @@ impl Typed {
             local: terms.collect(),
             outer: outer.outer.clone(),
             keys: key.map(|key| vec![qualified(key)]),
-            rows: None,
+            ..Scope::default()
         }
     }
 }

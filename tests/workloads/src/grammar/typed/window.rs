@@ -38,10 +38,14 @@ impl Typed {
     fn window_function(&mut self, scope: &Scope, of: Type, is_total: bool) -> (String, bool) {
         let (ranks, picks) = (u32::from(of == Type::Integer), u32::from(is_total));
         match self.weighted(&[5, 2 * ranks, 3 * ranks * picks, 3 * picks, 3 * picks]) {
-            0 => (
-                self.aggregate_call(scope, of, false) + &self.filter(scope),
-                true,
-            ),
+            0 => {
+                let call = self.aggregate_call(scope, of, false);
+                // SQLite 3.40 ignores the FILTER of these two in a moving frame.
+                match call.starts_with("min") || call.starts_with("max") {
+                    true => (call, true),
+                    false => (call + &self.filter(scope), true),
+                }
+            }
             1 => (self.one(&["rank()", "dense_rank()"]).to_owned(), false),
             2 => (self.one(&["row_number()", "ntile(3)"]).to_owned(), false),
             3 => {

@@ -97,14 +97,17 @@ impl Typed {
             }
         };
         if target.object == Object::Table && self.percent(20) {
-            self.note(Production::Returning);
             let column = self
                 .choose(&target.columns, |_| true)
                 .filter(|_| self.percent(50));
-            sql = format!(
-                "{sql} RETURNING {}",
-                column.map_or("*".to_owned(), |it| it.name)
-            );
+            // SQLite 3.40 returns all integers as reals if the first column is REAL.
+            if target.columns.first().is_some_and(|it| it.of != Type::Real) {
+                self.note(Production::Returning);
+                sql = format!(
+                    "{sql} RETURNING {}",
+                    column.map_or("*".to_owned(), |it| it.name)
+                );
+            }
         }
         self.finish(production, Kind::Write, &sql);
         self.finish(Production::Changes, Kind::Read, "SELECT changes()");
