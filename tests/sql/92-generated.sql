@@ -24,3 +24,14 @@ UPDATE shown SET (a, b) = (SELECT * FROM offer WHERE x = shown.id); SELECT * FRO
 -- @ a view keeps its table when a temporary one hides a name with capitals
 CREATE TABLE main.Price(n); INSERT INTO Price VALUES (1); CREATE VIEW main.listed AS SELECT n FROM Price;
 CREATE TEMP TABLE Price(n); INSERT INTO temp.Price VALUES (2); SELECT * FROM listed;
+-- @ aggregates and windows in a subquery of DO UPDATE
+CREATE TABLE best(id INTEGER PRIMARY KEY, v); INSERT INTO best VALUES (1, 0); CREATE TABLE score(n INT, who TEXT); INSERT INTO score VALUES (4, 'a'), (5, 'b'), (3, 'c');
+INSERT INTO best VALUES (1, 1) ON CONFLICT DO UPDATE SET v = (SELECT (SELECT s.n) FROM score AS s GROUP BY s.n ORDER BY 1 DESC); SELECT v FROM best;
+INSERT INTO best VALUES (1, 2) ON CONFLICT DO UPDATE SET v = (SELECT sum((SELECT s.n + excluded.v)) OVER () FROM score AS s); SELECT v FROM best;
+INSERT INTO best VALUES (1, 4) ON CONFLICT DO UPDATE SET v = (SELECT (SELECT count(*) FROM score AS b WHERE b.n < max(a.n)) + best.id FROM score AS a); SELECT v FROM best;
+-- @ the OFFSET of a correlated compound without a limit
+CREATE TABLE item(n INT); INSERT INTO item VALUES (1), (2), (3);
+SELECT (SELECT count(*) FROM (SELECT item.n UNION SELECT 9 LIMIT -1 OFFSET 1)) AS rest FROM item;
+SELECT n FROM item WHERE n IN (SELECT item.n UNION ALL SELECT 3 LIMIT -1 OFFSET 1);
+SELECT (SELECT item.n UNION ALL SELECT item.n + 5 LIMIT 1 + 1 OFFSET 1) AS second FROM item;
+WITH RECURSIVE up(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM up WHERE n < 4 LIMIT -1 OFFSET 1) SELECT n FROM up;

@@ -7,7 +7,8 @@
 //!
 //! The engine evaluates no subquery there, and reads only decimal numbers. The outer query keeps the order of the
 //! compound query, and stops it at the limit. A recursive common table expression must remain a compound query, so it
-//! moves into a WITH of its own.
+//! moves into a WITH of its own. Beside a LIMIT such as `-1`, the engine applies OFFSET only the first time that it
+//! runs a correlated compound query, so that one is nested too.
 
 use limbo_core::LimboError;
 use limbo_core::schema::Schema;
@@ -55,7 +56,7 @@ impl Visitor for CompoundLimit {
             check_collations(lhs, rhs, scope)?;
         }
         if let Expr::Subquery(query) | Expr::InSelect { rhs: query, .. } = expr
-            && has_subquery_in_limit(query, scope.schema)?
+            && needs_outer_query(query, scope.schema)?
         {
             move_limit_out(query, |query| nest_operand(query, scope));
         }
@@ -66,7 +67,7 @@ impl Visitor for CompoundLimit {
         if let Some(with) = &mut query.with {
             nest_recursive(with, outer.schema)?;
         }
-        if has_subquery_in_limit(query, outer.schema)? {
+        if needs_outer_query(query, outer.schema)? {
             move_limit_out(query, |query| nest_with(query, outer, |_, column| column));
         } else if may_apply(query) {
             for operand in operands(query) {
@@ -151,8 +152,9 @@ fn operands(query: &mut Select) -> impl Iterator<Item = &mut Expr> {
     limits.flat_map(|it| std::iter::once(&mut *it.expr).chain(it.offset.as_deref_mut()))
 }
 
-fn has_subquery_in_limit(query: &mut Select, schema: &Schema) -> Result<bool> {
-    Ok(may_apply(query) && ExprProperties::at(operands(query), schema)?.queries)
+fn needs_outer_query(query: &mut Select, schema: &Schema) -> Result<bool> {
+    let has_offset = query.limit.as_ref().is_some_and(|it| it.offset.is_some());
+    Ok(may_apply(query) && (has_offset || ExprProperties::at(operands(query), schema)?.queries))
 }
 
 /// Nests a query, and moves its LIMIT to the outer query, together with the WITH that LIMIT may use.
@@ -172,7 +174,7 @@ fn move_limit_out(query: &mut Select, nest: impl FnOnce(&mut Select)) {
 /// Rewrites `c AS (query LIMIT …)` to `c AS (WITH c AS (query) SELECT * FROM c LIMIT …)` where `c` is recursive.
 fn nest_recursive(with: &mut With, schema: &Schema) -> Result {
     for table in &mut with.ctes {
-        if has_subquery_in_limit(&mut table.select, schema)?
+        if needs_outer_query(&mut table.select, schema)?
             && TableReferences::within(&mut table.select, schema)?.of(&table.tbl_name) > 0
         {
             let limit = table.select.limit.take();
