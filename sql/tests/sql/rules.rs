@@ -37,7 +37,7 @@ fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/rules")
 }
 
-fn script(rule: &RuleInfo) -> String {
+pub fn script(rule: &RuleInfo) -> String {
     let path = directory().join(rule.name);
     fs::read_to_string(path).unwrap_or_else(|_| panic!("{} has no script", rule.name))
 }
