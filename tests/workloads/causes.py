@@ -12,8 +12,10 @@ LISTED = [
     # It checks a temporary view or trigger after it has renamed the column there, but not yet in the table.
     r"ALTER TABLE \S+ RENAME COLUMN \w+ TO (\w+)\naccepted, where SQLite says: error in \w+ \w+: no such column: (\w+\.)?\1",
     # docs/sql.md lists this stored form of a partial index on the child key of a temporary table.
-    r"""SELECT name, tbl_name, sql FROM sqlite_temp_schema .*\nother rows: (\d+) in place of \1; missing \[\([^\]]*\)\], """
-    r"""extra \[(\("'\w+'", "'\w+'", ['"\\]+CREATE INDEX \w+ ON \S+ \(\+ .*?['"]\)(, )?)+\]""",
+    (
+        r"""SELECT name, tbl_name, sql FROM sqlite_temp_schema .*\nother rows: (\d+) in place of \1; missing \[\([^\]]*\)\], """
+        r"""extra \[(\("'\w+'", "'\w+'", ['"\\]+CREATE INDEX \w+ ON \S+ \(\+ .*?['"]\)(, )?)+\]"""
+    ),
 ]
 
 # Seeds that CI runs and that reach an error of SQLite 3.40 for which there is no narrow pattern, each with its symptom.
