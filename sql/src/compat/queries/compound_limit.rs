@@ -51,7 +51,7 @@ struct CompoundLimit;
 impl Visitor for CompoundLimit {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         if let Expr::InSelect { lhs, rhs, .. } = expr
-            && has_subquery_in_limit(rhs, scope.schema)?
+            && needs_outer_query(rhs, scope.schema)?
         {
             check_collations(lhs, rhs, scope)?;
         }
