@@ -35,3 +35,11 @@ SELECT (SELECT count(*) FROM (SELECT item.n UNION SELECT 9 LIMIT -1 OFFSET 1)) A
 SELECT n FROM item WHERE n IN (SELECT item.n UNION ALL SELECT 3 LIMIT -1 OFFSET 1);
 SELECT (SELECT item.n UNION ALL SELECT item.n + 5 LIMIT 1 + 1 OFFSET 1) AS second FROM item;
 WITH RECURSIVE up(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM up WHERE n < 4 LIMIT -1 OFFSET 1) SELECT n FROM up;
+-- @ HAVING in a subquery of DO UPDATE prefers a column to an alias
+CREATE TABLE total(id INTEGER PRIMARY KEY, v); INSERT INTO total VALUES (1, 0); CREATE TABLE part(n INT); INSERT INTO part VALUES (4), (5);
+INSERT INTO total VALUES (1, 1) ON CONFLICT DO UPDATE SET v = (SELECT sum(n) AS n FROM part HAVING max(n) = 5); SELECT v FROM total;
+-- @ integrity_check after a write to a view, beside a temporary table
+CREATE TEMP TABLE scratch(n); CREATE TABLE base(n); INSERT INTO base VALUES (1), (2); CREATE VIEW front AS SELECT n FROM base;
+CREATE TRIGGER removed INSTEAD OF DELETE ON front BEGIN DELETE FROM base WHERE n = OLD.n; END;
+DELETE FROM front WHERE n = 1; PRAGMA integrity_check;
+BEGIN; DELETE FROM front WHERE n = 3; SELECT * FROM pragma_quick_check; DELETE FROM front; COMMIT; SELECT count(*) FROM base;

@@ -20,6 +20,7 @@ use crate::ast::visit::{self, Result, Visitor};
 use crate::ast::{patterns, properties, upserts};
 use crate::compat::aggregates::outer_aggregates;
 use crate::compat::min_max_bare_columns::MinMaxBareColumns;
+use crate::compat::order_by_names::OrderByNames;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result {
     let Stmt::Insert {
@@ -61,6 +62,7 @@ fn rewrite_subqueries(expr: &mut Expr, scope: &Scope<'_>) -> Result {
     let mut copy = expr.clone();
     visit::expr(&mut copy, scope, &mut MinMaxBareColumns)?;
     visit::expr(&mut copy, scope, &mut RejectBareColumns)?;
+    visit::expr(expr, scope, &mut OrderByNames::default())?;
     visit::expr(expr, scope, &mut WindowCollation)?;
     visit::expr(expr, scope, &mut grouped_subquery::visitor())?;
     visit::expr(expr, scope, &mut ungrouped_bare_columns::visitor())?;
