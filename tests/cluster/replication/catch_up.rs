@@ -182,19 +182,20 @@ async fn from_a_snapshot_under_small_changes() {
     load.proceed(500).await;
     let away = cluster.follower().await;
     cluster.node(away).kill();
-    // The leader publishes its position after it has sent the entries, so only one that includes later writes bounds the
-    // node's log.
-    load.proceed(100).await;
-    let leader = cluster.leader().await;
-    let status = eventually("the leader reports its status", async || {
-        cluster.status(leader).await
-    });
-    let has = status.await.last;
-    let mut rounds = 0;
-    while !all_begin_after(&cluster, has).await {
-        rounds += 1;
-        assert!(rounds < MAX_ROUNDS, "the log keeps everything");
-        load.proceed(500).await;
+    // Twice, because a message that the leader queued before the first truncation can still deliver the truncated entries.
+    let mut has = 0;
+    for _ in 0..2 {
+        let leader = cluster.leader().await;
+        let status = eventually("the leader reports its status", async || {
+            cluster.status(leader).await
+        });
+        has = status.await.last;
+        let mut rounds = 0;
+        while !all_begin_after(&cluster, has).await {
+            rounds += 1;
+            assert!(rounds < MAX_ROUNDS, "the log keeps everything");
+            load.proceed(500).await;
+        }
     }
     cluster.node(away).start(&[]).await;
     cluster.caught_up(away).await;
