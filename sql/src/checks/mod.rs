@@ -1,6 +1,7 @@
 //! Checks for statements that SQLite rejects and the engine would accept.
 
 pub(crate) mod aggregate_misuse;
+pub(crate) mod boolean_columns;
 pub(crate) mod definitions;
 pub(crate) mod expansion;
 pub(crate) mod row_value_misuse;

@@ -29,7 +29,7 @@ use crate::ast::scope::{self, Output, Relation, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
 use crate::context::temporary;
-use crate::workarounds::queries::empty_in_sort_term;
+use crate::parser::empty_in_sort_term;
 
 #[derive(Default)]
 struct ExpandViews {

@@ -123,7 +123,7 @@ fn targets(schema: &Schema) -> Vec<&str> {
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
     match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => set_stand_ins(client, true),
-        Stmt::Select(_) if !crate::pragma::integrity_check::is_queried(stmt) => Ok(()),
+        Stmt::Select(_) if !crate::ast::patterns::queries_integrity_check(stmt) => Ok(()),
         _ => set_stand_ins(client, false),
     }
 }

@@ -27,11 +27,11 @@ use turso_parser::ast::{AlterTableBody, ColumnDefinition, Name, QualifiedName, S
 
 use super::Result;
 use crate::ast::scope::Scope;
+use crate::checks::boolean_columns;
 use crate::checks::expansion;
 use crate::context::{SessionContext, temporary};
 use crate::parser::{definition, schema_text};
 use crate::schema::schema_rows::all_rows;
-use crate::workarounds::queries::boolean_columns;
 use editor::Editor;
 
 /// An ALTER TABLE statement. It refers to no schema, so it stays valid while other sessions change theirs.

@@ -6,13 +6,14 @@ use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 use crate::ast::scope::{self, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, patterns};
+use crate::checks::boolean_columns;
 use crate::compat::queries::{aggregate_values, compound_limit, sort_terms};
 use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
     subquery_column_names,
 };
 use crate::optimizer::{keep_correlated_subquery, prefer_filter_index};
-use crate::workarounds::queries::{boolean_columns, compound_in, subquery_affinity};
+use crate::workarounds::queries::{compound_in, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
 
 /// The constructs in a statement that may need a rewrite.

@@ -123,13 +123,13 @@ pub(super) const PARSE: &[Rule<Parse<'static>>] = &[
     Rule {
         name: "empty_in_sort_term",
         kind: Workaround,
-        applies: |it| matches!(&it.result, Ok((_, end)) if it.sql.get(..*end).is_some_and(crate::workarounds::queries::empty_in_sort_term::may_apply)),
+        applies: |it| matches!(&it.result, Ok((_, end)) if it.sql.get(..*end).is_some_and(crate::parser::empty_in_sort_term::may_apply)),
         apply: |it| {
             if let Ok((Some(cmd), end)) = &mut it.result
                 && let Some(parsed) = it
                     .sql
                     .get(..*end)
-                    .and_then(crate::workarounds::queries::empty_in_sort_term::parse)
+                    .and_then(crate::parser::empty_in_sort_term::parse)
             {
                 *cmd = parsed;
             }
@@ -471,10 +471,10 @@ pub(super) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.boolean,
         apply: |it| match (&it.stmt, it.owner) {
             (Stmt::CreateIndex { .. }, Owner::Session { .. }) => {
-                crate::workarounds::queries::boolean_columns::check_index(it.stmt, it.scope)
+                crate::checks::boolean_columns::check_index(it.stmt, it.scope)
             }
             _ if it.is_definition() && !it.features.has_query() => Ok(()),
-            _ => it.visit(crate::workarounds::queries::boolean_columns::BooleanColumns),
+            _ => it.visit(crate::checks::boolean_columns::BooleanColumns),
         },
     },
     // After `boolean_columns`, which reveals the references to such columns of tables.

@@ -77,7 +77,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
             ..Corrections::default()
         },
         Stmt::DropView { .. } | Stmt::DropTrigger { .. } => Corrections::default(),
-        _ if crate::pragma::integrity_check::is_queried(stmt) => Corrections::default(),
+        _ if crate::ast::patterns::queries_integrity_check(stmt) => Corrections::default(),
         _ => return Ok(()),
     };
     load(client, schemas, corrections, None)

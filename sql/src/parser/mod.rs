@@ -3,6 +3,7 @@
 pub(crate) mod balance_and_or;
 pub(crate) mod bracket_identifiers;
 pub(crate) mod deep_expressions;
+pub(crate) mod empty_in_sort_term;
 pub(crate) mod numeric_literals;
 pub(crate) mod references_not_null;
 pub(crate) mod schema_text;

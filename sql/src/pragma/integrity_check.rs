@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Value};
-use turso_parser::ast::{OneSelect, SelectTable, Stmt};
 
 use super::Pragma;
 use super::schema_functions::run_pragma;
@@ -20,20 +19,6 @@ const MAX_PROBLEMS: usize = 100;
 
 pub(super) fn is_check(name: &str) -> bool {
     matches!(name, "integrity_check" | "quick_check")
-}
-
-/// Whether a statement is a query of one of the checks. The stand-in tables of views have no pages, so it must not see them.
-pub(crate) fn is_queried(stmt: &Stmt) -> bool {
-    if let Stmt::Select(query) = stmt
-        && let OneSelect::Select {
-            from: Some(from), ..
-        } = &query.body.select
-        && let SelectTable::Table(table, ..) | SelectTable::TableCall(table, ..) = &*from.select
-    {
-        let mut names = ["pragma_integrity_check", "pragma_quick_check"].into_iter();
-        return names.any(|name| name.eq_ignore_ascii_case(table.name.as_str()));
-    }
-    false
 }
 
 /// Returns the query that replaces a PRAGMA, if it checks all databases.

@@ -1,10 +1,8 @@
 //! Workarounds for subqueries, compound queries and name resolution.
 
-pub(crate) mod boolean_columns;
 pub(crate) mod compound_in;
 pub(crate) mod compound_real_column;
 pub(crate) mod correlated_cte;
-pub(crate) mod empty_in_sort_term;
 pub(crate) mod in_rows;
 pub(crate) mod rowid_scope;
 pub(crate) mod shadowing_cte;

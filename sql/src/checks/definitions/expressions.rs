@@ -11,7 +11,7 @@ use super::syntax::width;
 use crate::ast::patterns::reads_clock;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::workarounds::queries::boolean_columns;
+use crate::checks::boolean_columns;
 
 /// Where such an expression is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -16,8 +16,8 @@ use super::nesting::{nest_with, number_duplicates};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
 use crate::ast::{from_clause, properties};
+use crate::checks::boolean_columns::{is_word, word};
 use crate::compat::subquery_column_names::written;
-use crate::workarounds::queries::boolean_columns::{is_word, word};
 
 /// Whether a query may return such a column.
 pub(crate) fn may_apply(query: &mut Select, outer: &Scope<'_>) -> bool {
