@@ -1,6 +1,6 @@
 //! The rule interface, and the driver that runs a list of rules.
 //!
-//! A [`Rule`] is a named check or rewrite. The rules and their order are in `dialect/pipeline.rs`; the optimizer is one
+//! A [`Rule`] is a named check or rewrite. The rules and their order are in `dialect/pipeline/`; the optimizer is one
 //! of them and has a list of its own. Tests can switch a rule off and see which rules fired through a [`Trace`]. A
 //! session without a trace pays for one atomic load per statement.
 

@@ -1,0 +1,140 @@
+//! Rules on a statement as it was written.
+
+use std::sync::Arc;
+
+use turso_parser::ast::Stmt;
+
+use crate::checks::definitions;
+use crate::compat::instead_of_ddl;
+use crate::context::temporary;
+use crate::ddl::{Definition, alter_table};
+use crate::dialect::stages::{Analysis, Validity};
+use crate::dialect::{stages, temporary_schema};
+use crate::foreign_keys::{replace_reinsert, self_referencing};
+use crate::rule::Rule;
+use crate::rule::RuleKind::{Check, Compatibility, ForeignKeys, Optimization, Workaround};
+use crate::schema::autoincrement;
+use crate::workarounds::{strict_check_types, triggers};
+
+/// Stage 5: rules that need a client's statement as it was written, before views and subqueries are rewritten.
+pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
+    Rule {
+        name: "replace_reinsert",
+        kind: Workaround,
+        applies: |_| true,
+        apply: |it| {
+            it.info.edits.written_back = replace_reinsert::endangered(it.target, it.stmt);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "trigger_new_row",
+        kind: Workaround,
+        applies: |it| triggers::may_fire(it.stmt, it.schemas),
+        apply: |it| {
+            it.info.edits.converts_new_row = true;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "returning_before_triggers",
+        kind: Workaround,
+        applies: |it| triggers::may_fire(it.stmt, it.schemas),
+        apply: |it| {
+            let is_observable = triggers::returning_order::is_observable(it.stmt)?;
+            it.info.edits.returns_before_triggers = is_observable;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "temporary_corrections",
+        kind: ForeignKeys,
+        applies: |_| true,
+        apply: |it| temporary_schema::prepare(it.session, it.stmt, it.schemas),
+    },
+    Rule {
+        name: "deferred_actions",
+        kind: ForeignKeys,
+        applies: |_| true,
+        apply: |it| {
+            it.info.has_deferred_actions = replace_reinsert::acts_on_deferred(it.target, it.stmt);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "self_referencing",
+        kind: Optimization,
+        applies: |it| !it.on_temporary,
+        apply: |it| {
+            it.info.tree = self_referencing::of(it.stmt, it.target);
+            Ok(())
+        },
+    },
+    // Replaces the statement with a placeholder. Before `schema_text`, which must not also treat it as a schema
+    // change; `definitions` recognizes the placeholder and checks the text instead.
+    Rule {
+        name: "instead_of_ddl",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            it.info.triggers = instead_of_ddl::take(it.stmt, it.sent, it.schemas, it.on_temporary)?;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "definitions",
+        kind: Check,
+        applies: |_| true,
+        apply: |it| definitions::check(it.stmt, it.sent),
+    },
+    Rule {
+        name: "schema_text",
+        kind: Compatibility,
+        applies: |it| it.is_run,
+        apply: |it| {
+            let definition = Definition::of(it.stmt, it.parsed, it.target);
+            it.info.definition = definition.map(Arc::new);
+            Ok(())
+        },
+    },
+    // Replaces the statement with a placeholder. After `schema_text`, which would reset the definition.
+    Rule {
+        name: "alter_table",
+        kind: Compatibility,
+        applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
+        apply: |it| {
+            let visible = it.schemas.visible();
+            let alteration = alter_table::Alteration::of(it.stmt, it.sent, visible)?;
+            let definition = alteration.filter(|_| it.is_run).map(Definition::Alter);
+            it.info.definition = definition.map(Arc::new);
+            *it.stmt = instead_of_ddl::nothing();
+            Ok(())
+        },
+    },
+    // After `definitions` and `schema_text`, which must see the keyword that this removes.
+    Rule {
+        name: "autoincrement",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::CreateTable { .. }),
+        apply: |it| autoincrement::take(it.stmt).map(drop),
+    },
+    Rule {
+        name: "strict_check_types",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::CreateTable { .. }),
+        apply: |it| {
+            strict_check_types::rewrite(it.stmt);
+            Ok(())
+        },
+    },
+    // After `definitions`, which checks the body as it was written.
+    Rule {
+        name: "temporary_trigger_body",
+        kind: Compatibility,
+        applies: |it| temporary::creates_trigger(it.stmt, it.on_temporary),
+        apply: |it| {
+            let trace = it.session.trace.get();
+            stages::for_temporary_trigger(it.stmt, it.schemas, Validity::AnySchema, trace)
+        },
+    },
+];

@@ -1,0 +1,148 @@
+//! Rules on compiled programs.
+
+use std::sync::Arc;
+
+use crate::dialect::stages::Compiled;
+use crate::engine::programs;
+use crate::foreign_keys::{action_order, deleted_child, restrict_code, returning};
+use crate::rule::Rule;
+use crate::rule::RuleKind::{Compatibility, ForeignKeys, Workaround};
+use crate::schema::without_rowid;
+use crate::workarounds::conflicts::{do_update_aborts, ignored_upsert, resolution_program};
+use crate::workarounds::generated_columns::{
+    delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, upsert_affinity,
+};
+use crate::workarounds::{ephemeral_counts, in_subquery_nulls, triggers};
+
+/// Stage 10: edits of the compiled program, for faults of the engine's code generator that no AST avoids.
+pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
+    // These two come first: they recognize the parts of an INSERT by their addresses.
+    Rule {
+        name: "do_update_aborts",
+        kind: Workaround,
+        applies: |it| do_update_aborts::may_apply(&it.program),
+        apply: |it| {
+            programs::edit_all(&mut it.program, &mut |program| {
+                do_update_aborts::edit(program);
+                Ok(())
+            })
+        },
+    },
+    Rule {
+        name: "resolution_program",
+        kind: Workaround,
+        applies: |it| it.info.conflicts.is_some(),
+        apply: |it| match &it.info.conflicts {
+            Some(plan) => resolution_program::edit(Arc::make_mut(&mut it.program), plan),
+            None => Ok(()),
+        },
+    },
+    // The rules up to `without_rowid_write_order` recognize sequences of instructions, which later edits may split.
+    Rule {
+        name: "returning_generated_column",
+        kind: Workaround,
+        applies: |it| it.writes(delete_returning::applies),
+        apply: |it| it.edit(delete_returning::edit),
+    },
+    Rule {
+        name: "generated_old_parent_key",
+        kind: Workaround,
+        applies: |it| it.writes(old_parent_key::applies),
+        apply: |it| it.edit(old_parent_key::edit),
+    },
+    Rule {
+        name: "generated_new_rowid",
+        kind: Workaround,
+        applies: |it| it.writes(new_rowid::applies),
+        apply: |it| it.edit(new_rowid::edit),
+    },
+    Rule {
+        name: "deleted_child",
+        kind: ForeignKeys,
+        applies: |it| it.writes(deleted_child::applies),
+        apply: |it| it.edit(deleted_child::edit),
+    },
+    Rule {
+        name: "action_order",
+        kind: ForeignKeys,
+        applies: |it| it.writes(action_order::applies),
+        apply: |it| it.edit(action_order::edit),
+    },
+    Rule {
+        name: "without_rowid_write_order",
+        kind: Compatibility,
+        applies: |it| it.writes(without_rowid::write_order::applies),
+        apply: |it| it.edit(without_rowid::write_order::edit),
+    },
+    Rule {
+        name: "generated_upsert_affinity",
+        kind: Workaround,
+        applies: |it| it.writes(upsert_affinity::applies),
+        apply: |it| it.edit(upsert_affinity::edit),
+    },
+    Rule {
+        name: "generated_unassigned_rowid",
+        kind: Workaround,
+        applies: |it| it.writes(unassigned_rowid::applies),
+        apply: |it| it.edit(unassigned_rowid::edit),
+    },
+    Rule {
+        name: "generated_not_null_error",
+        kind: Workaround,
+        applies: |it| it.writes(not_null::has_check_errors),
+        apply: |it| it.edit(not_null::edit_errors),
+    },
+    Rule {
+        name: "restrict_code",
+        kind: ForeignKeys,
+        applies: |it| it.writes(restrict_code::applies),
+        apply: |it| it.edit(restrict_code::edit),
+    },
+    Rule {
+        name: "returning_foreign_keys",
+        kind: ForeignKeys,
+        applies: |it| it.program.change_cnt_on && returning::applies(),
+        apply: |it| it.edit(returning::edit),
+    },
+    Rule {
+        name: "interrupted_actions",
+        kind: ForeignKeys,
+        applies: |it| triggers::interrupted_actions::may_apply(&it.program),
+        apply: |it| programs::edit_all(&mut it.program, &mut triggers::interrupted_actions::edit),
+    },
+    // Before the next rule, which removes the mark of OR IGNORE.
+    Rule {
+        name: "ignored_upsert",
+        kind: Workaround,
+        applies: |it| triggers::conflict_clause::may_apply(&it.program),
+        apply: |it| ignored_upsert::check(&it.program),
+    },
+    Rule {
+        name: "trigger_conflict_clause",
+        kind: Workaround,
+        applies: |it| triggers::conflict_clause::may_apply(&it.program),
+        apply: |it| {
+            programs::edit_all(&mut it.program, &mut |program| {
+                triggers::conflict_clause::edit(program);
+                Ok(())
+            })
+        },
+    },
+    Rule {
+        name: "in_subquery_nulls",
+        kind: Workaround,
+        applies: |it| programs::any(&it.program, &in_subquery_nulls::may_apply),
+        apply: |it| programs::edit_all(&mut it.program, &mut in_subquery_nulls::edit),
+    },
+    Rule {
+        name: "ephemeral_counts",
+        kind: Workaround,
+        applies: |it| programs::any(&it.program, &ephemeral_counts::may_apply),
+        apply: |it| {
+            programs::edit_all(&mut it.program, &mut |program| {
+                ephemeral_counts::edit(program);
+                Ok(())
+            })
+        },
+    },
+];

@@ -1,0 +1,730 @@
+//! Rules that measure and rewrite the AST.
+
+use turso_parser::ast::Stmt;
+
+use crate::budget::compilation;
+use crate::checks::{
+    aggregate_misuse, boolean_columns, expansion, row_value_misuse, upsert_target_names,
+    window_misuse,
+};
+use crate::compat::aggregates::{
+    aggregate_in_update, outer_aggregates, outer_group_terms, unused_windows,
+};
+use crate::compat::queries::{
+    aggregate_values, boolean_names, compound_limit, compound_subquery, sort_terms,
+};
+use crate::compat::{
+    case_sensitive_like, constant_index_keys, dates_in_definitions, declared_types,
+    double_quoted_strings, expand_in_table, expand_views, insert_transfer, min_max_bare_columns,
+    on_forward_reference, order_by_names, result_alias_in_subquery, row_values, short_circuit,
+    subquery_column_names, upsert_subquery, view_dml,
+};
+use crate::context::settings;
+use crate::dialect::features::Features;
+use crate::dialect::stages::{Owner, Rewrite};
+use crate::optimizer;
+use crate::optimizer::{interrupt_points, join_order_for_limit, prefer_filter_index, top_n_sort};
+use crate::rule::Rule;
+use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
+use crate::schema::{autoincrement, without_rowid};
+use crate::workarounds::aggregates::{
+    grouped_subquery, inner_aggregates, ungrouped_bare_columns, upsert_aggregates,
+    window_collation, window_subquery,
+};
+use crate::workarounds::conflicts::upsert_resolution::Allowed;
+use crate::workarounds::conflicts::{update_order, upsert_resolution, upsert_target};
+use crate::workarounds::expression_indexes::{aggregate, json, seek};
+use crate::workarounds::queries::{
+    compound_in, compound_real_column, correlated_cte, in_rows, rowid_scope, shadowing_cte,
+    subquery_affinity, union_all_limit,
+};
+use crate::workarounds::{
+    blob_concat, case_affinity, cte_scope, expression_column_names, nested_outer_rowid,
+    replace_index_entry, rowid_auto_index, triggers, upsert_replace_constraint,
+};
+
+/// Stage 6: size checks. They precede every rule that copies a part of the statement, and their result determines the
+/// [work limit](crate::ast::work_limit) of the next stage.
+pub(in crate::dialect) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
+    // First, so that the query which it builds on the view is measured and rewritten like any other.
+    Rule {
+        name: "view_dml",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            let temporary = match it.owner {
+                Owner::Schema => None,
+                Owner::TemporaryTrigger(schemas, ..) | Owner::Session { schemas, .. } => {
+                    schemas.temporary()
+                }
+            };
+            it.info.edits.returns_view_rows =
+                view_dml::rewrite(it.stmt, it.target, temporary, it.scope)?;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "expansion_limit",
+        kind: Check,
+        applies: |_| true,
+        apply: |it| {
+            it.measured = expansion::check(it.stmt, it.scope.schema)?;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "trigger_expansion_limit",
+        kind: Check,
+        applies: |it| matches!(it.owner, Owner::Session { .. }),
+        apply: |it| {
+            let Owner::Session {
+                session, schemas, ..
+            } = it.owner
+            else {
+                return Ok(());
+            };
+            let foreign_keys = session.connection.foreign_keys_enabled();
+            let terms = expansion::check_actions(it.stmt, schemas, foreign_keys)?;
+            compilation::watch(&session.connection, terms)
+        },
+    },
+];
+
+/// Stage 7: rewrites of the AST. The statement's [`Features`] determine which of them apply.
+pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
+    // Before `expand_views`, and the rules that expand `*`.
+    Rule {
+        name: "insert_transfer",
+        kind: Compatibility,
+        applies: |it| it.features.star && matches!(it.stmt, Stmt::Insert { .. }),
+        apply: |it| {
+            insert_transfer::rewrite(it.stmt, it.scope.schema);
+            Ok(())
+        },
+    },
+    // Before `expand_views`: the columns of a view are named differently from those of a subquery.
+    Rule {
+        name: "subquery_column_names",
+        kind: Compatibility,
+        applies: |it| {
+            let is_in_trigger = !matches!(it.owner, Owner::Session { .. });
+            (it.features.star || it.features.double_quoted || is_in_trigger)
+                && it.features.subqueries
+        },
+        apply: |it| it.visit(subquery_column_names::SubqueryColumnNames),
+    },
+    // Before the remaining rules, so that they reach the queries of views.
+    Rule {
+        name: "expand_views",
+        kind: Compatibility,
+        applies: |it| (it.features.views || it.features.in_table) && !it.outlives_schema(),
+        apply: |it| {
+            expand_views::rewrite(it.stmt, it.scope)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    // Before the rules that resolve names, because it moves queries to where their names are in scope.
+    Rule {
+        name: "correlated_cte",
+        kind: Workaround,
+        applies: |it| it.features.cte_and_subquery,
+        apply: |it| correlated_cte::rewrite(it.stmt, it.scope, it.features.double_quoted),
+    },
+    Rule {
+        name: "boolean_columns",
+        kind: Workaround,
+        applies: |it| it.features.boolean,
+        apply: |it| match (&it.stmt, it.owner) {
+            (Stmt::CreateIndex { .. }, Owner::Session { .. }) => {
+                boolean_columns::check_index(it.stmt, it.scope)
+            }
+            _ if it.is_definition() && !it.features.has_query() => Ok(()),
+            _ => it.visit(boolean_columns::BooleanColumns),
+        },
+    },
+    // After `boolean_columns`, which reveals the references to such columns of tables.
+    Rule {
+        name: "boolean_names",
+        kind: Compatibility,
+        applies: |it| it.features.boolean_names,
+        apply: |it| {
+            boolean_names::rewrite(it.stmt, it.scope)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    // Before the rules for VALUES and subqueries, which must see those that it builds.
+    Rule {
+        name: "in_rows",
+        kind: Workaround,
+        applies: |it| it.features.in_rows && !it.is_definition(),
+        apply: |it| {
+            it.visit(in_rows::InRows)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    // Before the rules that read ORDER BY and GROUP BY, which recognize only the usual spellings.
+    Rule {
+        name: "sort_terms",
+        kind: Compatibility,
+        applies: |it| it.features.sort_terms,
+        apply: |it| it.visit(sort_terms::SortTerms),
+    },
+    Rule {
+        name: "aggregate_values",
+        kind: Compatibility,
+        applies: |it| it.features.aggregate_values,
+        apply: |it| {
+            aggregate_values::rewrite(it.stmt, it.scope)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "unused_windows",
+        kind: Compatibility,
+        applies: |it| it.features.aggregates.window_clause,
+        apply: |it| it.visit(unused_windows::UnusedWindows),
+    },
+    // Before the rules that change expressions: a column may be named after the text of its expression.
+    Rule {
+        name: "expression_column_names",
+        kind: Workaround,
+        applies: |it| it.features.unnamed_column,
+        apply: |it| it.visit(expression_column_names::ExpressionColumnNames::new(it.stmt)),
+    },
+    // `expand_views` has done this already, except in a temporary trigger.
+    Rule {
+        name: "expand_in_table",
+        kind: Compatibility,
+        applies: |it| it.features.in_table,
+        apply: |it| it.visit(expand_in_table::ExpandInTable),
+    },
+    // Before `double_quoted_strings`, after which such a key looks like a column name in single quotes.
+    Rule {
+        name: "constant_index_keys",
+        kind: Compatibility,
+        applies: |it| it.features.double_quoted && it.is_definition(),
+        apply: |it| {
+            constant_index_keys::rewrite(it.stmt, it.scope);
+            Ok(())
+        },
+    },
+    // Before the rules that move expressions: whether a word is a name or a string depends on where it was written.
+    Rule {
+        name: "double_quoted_strings",
+        kind: Compatibility,
+        applies: |it| it.features.double_quoted,
+        apply: |it| match it.outlives_schema() {
+            true => it.visit(double_quoted_strings::WithoutTables),
+            false => it.visit(double_quoted_strings::DoubleQuotedStrings),
+        },
+    },
+    // A table whose CHECK misuses a row must still load.
+    Rule {
+        name: "row_value_misuse",
+        kind: Check,
+        applies: |it| it.features.row_values && !it.is_definition(),
+        apply: |it| row_value_misuse::check(it.stmt, it.scope),
+    },
+    // Before the rules for subqueries, which must see those that it builds. No index may be created that needs it,
+    // because VACUUM creates indexes again without the rules.
+    Rule {
+        name: "row_values",
+        kind: Compatibility,
+        applies: |it| {
+            let is_index = matches!(it.stmt, Stmt::CreateIndex { .. });
+            it.features.row_values && (!is_index || matches!(it.owner, Owner::Schema))
+        },
+        apply: |it| {
+            row_values::rewrite(it.stmt, it.scope, it.measured.terms)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    // After `expand_views`: a view may use these names too.
+    Rule {
+        name: "trigger_table_names",
+        kind: Workaround,
+        applies: |it| !matches!(it.owner, Owner::Session { .. }) && !it.is_definition(),
+        apply: |it| triggers::table_names::rewrite(it.stmt, it.scope),
+    },
+    // After `double_quoted_strings`, which reveals the `"now"` in a call.
+    Rule {
+        name: "dates_in_definitions",
+        kind: Compatibility,
+        applies: |it| it.is_definition(),
+        apply: |it| dates_in_definitions::mark(it.stmt),
+    },
+    Rule {
+        name: "trigger_rowid_affinity",
+        kind: Workaround,
+        applies: |it| !it.scope.sources.is_empty(),
+        apply: |it| it.visit(triggers::rowid_affinity::RowidAffinity),
+    },
+    Rule {
+        name: "case_affinity",
+        kind: Workaround,
+        applies: |it| it.features.case_affinity,
+        apply: |it| it.visit(case_affinity::CaseAffinity),
+    },
+    // Before `on_forward_reference`, which must see the tables behind an alias in ON, and before
+    // `min_max_bare_columns`, which changes the aliased expression.
+    Rule {
+        name: "result_alias_in_subquery",
+        kind: Compatibility,
+        applies: |it| it.features.alias_reference,
+        apply: |it| it.visit(result_alias_in_subquery::ResultAliasInSubquery),
+    },
+    Rule {
+        name: "on_forward_reference",
+        kind: Compatibility,
+        applies: |it| it.features.forward_reference,
+        apply: |it| on_forward_reference::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "short_circuit",
+        kind: Compatibility,
+        applies: |it| it.features.fallible_call,
+        apply: |it| short_circuit::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "upsert_target_names",
+        kind: Check,
+        applies: |it| upsert_subquery::may_apply(it.stmt),
+        apply: |it| upsert_target_names::check(it.stmt, it.scope),
+    },
+    Rule {
+        name: "without_rowid_assignment",
+        kind: Check,
+        applies: |_| true,
+        apply: |it| without_rowid::check_target(it.stmt, it.target),
+    },
+    // Before `rowid_auto_index`: it qualifies a rowid that would otherwise be ambiguous.
+    Rule {
+        name: "without_rowid_reference",
+        kind: Check,
+        applies: |it| it.features.rowid,
+        apply: |it| it.visit(without_rowid::NoRowid),
+    },
+    Rule {
+        name: "rowid_scope",
+        kind: Workaround,
+        applies: |it| it.features.rowid && (it.features.has_queries || it.features.subqueries),
+        apply: |it| it.visit(rowid_scope::RowidScope),
+    },
+    Rule {
+        name: "upsert_aggregates",
+        kind: Workaround,
+        applies: |it| {
+            let usage = it.features.aggregates;
+            usage.subquery
+                && (usage.has_call() || usage.group_by)
+                && upsert_subquery::may_apply(it.stmt)
+        },
+        apply: |it| upsert_aggregates::rewrite(it.stmt, it.scope),
+    },
+    // Turns subqueries into string literals, which later rules cannot look into. After `without_rowid_reference`: it
+    // passes the rowid of any table.
+    Rule {
+        name: "upsert_subquery",
+        kind: Compatibility,
+        applies: |it| upsert_subquery::may_apply(it.stmt),
+        apply: |it| upsert_subquery::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
+    },
+    // Before `min_max_bare_columns` and the optimizer: the statement as written determines where a column comes from.
+    Rule {
+        name: "declared_types",
+        kind: Compatibility,
+        applies: |it| {
+            it.features.indirect
+                || it.features.min_max
+                || it.features.aggregates.may_show_bare_column()
+        },
+        apply: |it| {
+            it.info.declared = declared_types::types(it.stmt, it.scope);
+            Ok(())
+        },
+    },
+    // After `without_rowid_reference`, which would reject the rowid that this adds.
+    Rule {
+        name: "aggregate_in_update",
+        kind: Compatibility,
+        applies: |it| it.features.aggregates.has_call() && aggregate_in_update::may_apply(it.stmt),
+        apply: |it| {
+            aggregate_in_update::rewrite(it.stmt, it.scope)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "rowid_auto_index",
+        kind: Workaround,
+        applies: |it| it.features.rowid && !it.is_definition(),
+        apply: |it| it.visit(rowid_auto_index::RowidAlias),
+    },
+    Rule {
+        name: "blob_concat",
+        kind: Workaround,
+        applies: |it| it.features.blob_concat && !it.is_definition(),
+        apply: |it| it.visit(blob_concat::BlobConcat),
+    },
+    // After `rowid_auto_index` and `blob_concat`, which change the conflict target too.
+    Rule {
+        name: "upsert_target",
+        kind: Workaround,
+        applies: |it| upsert_subquery::may_apply(it.stmt),
+        apply: |it| upsert_target::rewrite(it.stmt, it.target),
+    },
+    // Before the next two rules, which change the OR clause and reject what this one leaves unresolved.
+    Rule {
+        name: "upsert_resolution",
+        kind: Workaround,
+        applies: |it| upsert_resolution::may_apply(it.stmt),
+        apply: |it| {
+            let Owner::Session {
+                session, schemas, ..
+            } = it.owner
+            else {
+                return upsert_resolution::rewrite(it.stmt, it.target, Allowed::Nothing).map(drop);
+            };
+            let allowed = match session.is_on(settings::RECURSIVE_TRIGGERS) {
+                true => Allowed::PlanWithoutReplace,
+                false => Allowed::Plan,
+            };
+            it.info.conflicts = upsert_resolution::rewrite(it.stmt, it.target, allowed)?;
+            if it.info.conflicts.is_some() {
+                // The engine compiles the UPDATE triggers for an added clause.
+                let foreign_keys = session.connection.foreign_keys_enabled();
+                expansion::check_actions(it.stmt, schemas, foreign_keys)?;
+            }
+            Ok(())
+        },
+    },
+    Rule {
+        name: "upsert_replace_constraint",
+        kind: Workaround,
+        applies: |it| upsert_subquery::may_apply(it.stmt),
+        apply: |it| upsert_replace_constraint::rewrite(it.stmt, it.target),
+    },
+    Rule {
+        name: "replace_index_entry",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
+        apply: |it| replace_index_entry::rewrite(it.stmt, it.target),
+    },
+    // Before the rules that add or move aggregates.
+    Rule {
+        name: "aggregate_misuse",
+        kind: Check,
+        applies: |it| it.features.aggregates.may_be_misplaced(),
+        apply: |it| aggregate_misuse::check(it.stmt, it.scope),
+    },
+    Rule {
+        name: "window_misuse",
+        kind: Check,
+        applies: |it| it.features.aggregates.window || it.features.aggregates.window_clause,
+        apply: |it| {
+            let has_subqueries = it.features.aggregates.subquery;
+            it.visit(window_misuse::WindowMisuse { has_subqueries })
+        },
+    },
+    // Before the remaining rules, which assume that an aggregate belongs to the query that contains it.
+    Rule {
+        name: "outer_aggregates",
+        kind: Compatibility,
+        applies: |it| it.features.aggregates.has_groups() && it.features.aggregates.subquery,
+        apply: |it| it.visit(outer_aggregates::visitor()),
+    },
+    Rule {
+        name: "min_max_bare_columns",
+        kind: Compatibility,
+        applies: |it| it.features.min_max,
+        apply: |it| it.visit(min_max_bare_columns::MinMaxBareColumns),
+    },
+    Rule {
+        name: "order_by_names",
+        kind: Compatibility,
+        applies: |it| it.features.order_by_names,
+        apply: |it| it.visit(order_by_names::OrderByNames::default()),
+    },
+    // Before the optimizer, which pushes the new conditions down and orders joins by them.
+    Rule {
+        name: "row_value_conditions",
+        kind: Optimization,
+        applies: |it| it.features.row_values && it.optimizes(),
+        apply: |it| optimizer::row_value_conditions::rewrite(it.stmt, it.scope),
+    },
+    // After the rules that settle what names and expressions mean, because it moves them between queries.
+    Rule {
+        name: "optimizer",
+        kind: Optimization,
+        applies: |it| it.features.subqueries && it.optimizes(),
+        apply: |it| optimizer::rewrite(it.stmt, it.scope, it.measured, it.trace),
+    },
+    // After the optimizer, which would remove the subqueries that it adds.
+    Rule {
+        name: "trigger_when_names",
+        kind: Workaround,
+        applies: |it| !matches!(it.owner, Owner::Session { .. }),
+        apply: |it| triggers::when_names::rewrite(it.stmt, it.scope),
+    },
+    // After the optimizer, which brings the expressions of views together with their uses.
+    Rule {
+        name: "expression_index_seek",
+        kind: Workaround,
+        applies: |it| it.features.expression_index,
+        apply: |it| seek::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "expression_index_json",
+        kind: Workaround,
+        applies: |it| it.features.expression_index,
+        apply: |it| json::rewrite(it.stmt, it.scope),
+    },
+    // After the optimizer: a flattened view may have brought the condition.
+    Rule {
+        name: "prefer_filter_index",
+        kind: Optimization,
+        applies: |it| it.optimizes() && (it.features.sorted || it.features.subqueries),
+        apply: |it| it.visit(prefer_filter_index::PreferFilterIndex),
+    },
+    // After the optimizer, which pushes conditions on the unconverted column into the arms. Before the next three
+    // rules: the queries that they move into FROM keep their values.
+    Rule {
+        name: "compound_real_column",
+        kind: Workaround,
+        applies: |it| it.features.compound && it.features.subqueries,
+        apply: |it| compound_real_column::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "compound_limit",
+        kind: Compatibility,
+        applies: |it| it.features.compound_limit,
+        apply: |it| compound_limit::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "compound_subquery",
+        kind: Compatibility,
+        applies: |it| it.features.compound && it.features.has_queries,
+        apply: |it| it.visit(compound_subquery::CompoundSubquery),
+    },
+    Rule {
+        name: "compound_in",
+        kind: Workaround,
+        applies: |it| it.features.compound_in,
+        apply: |it| it.visit(compound_in::CompoundIn),
+    },
+    // After the optimizer, which may push a LIMIT into a subquery.
+    Rule {
+        name: "union_all_limit",
+        kind: Workaround,
+        applies: |it| it.features.union_all_limit || it.features.compound && it.features.subqueries,
+        apply: |it| it.visit(union_all_limit::UnionAllLimit),
+    },
+    // After the optimizer, which moves scalar subqueries from results into comparisons.
+    Rule {
+        name: "subquery_affinity",
+        kind: Workaround,
+        applies: |it| {
+            it.features.subquery_affinity || it.features.row_values && it.features.has_queries
+        },
+        apply: |it| subquery_affinity::rewrite(it.stmt, it.scope),
+    },
+    // This rule and the next five follow the optimizer, which can move subqueries and outer columns into aggregates,
+    // windows, HAVING and ORDER BY.
+    Rule {
+        name: "window_collation",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.window && it.features.aggregates.collate,
+        apply: |it| it.visit(window_collation::WindowCollation),
+    },
+    Rule {
+        name: "outer_group_terms",
+        kind: Compatibility,
+        applies: |it| it.features.aggregates.group_by && it.features.aggregates.subquery,
+        apply: |it| it.visit(outer_group_terms::OuterGroupTerms::default()),
+    },
+    Rule {
+        name: "grouped_subquery",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.has_groups() && it.features.aggregates.subquery,
+        apply: |it| it.visit(grouped_subquery::visitor()),
+    },
+    Rule {
+        name: "ungrouped_bare_columns",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.aggregate,
+        apply: |it| it.visit(ungrouped_bare_columns::visitor()),
+    },
+    // After `grouped_subquery`, which separates the aggregates from the windows.
+    Rule {
+        name: "window_subquery",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.window && it.features.aggregates.subquery,
+        apply: |it| it.visit(window_subquery::visitor()),
+    },
+    Rule {
+        name: "inner_aggregates",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.aggregate && it.features.aggregates.subquery,
+        apply: |it| it.visit(inner_aggregates::InnerAggregates::default()),
+    },
+    // After the rules that add aggregates.
+    Rule {
+        name: "expression_index_aggregate",
+        kind: Workaround,
+        applies: |it| it.features.expression_index,
+        apply: |it| aggregate::rewrite(it.stmt, it.scope),
+    },
+    // After the rules that nest queries.
+    Rule {
+        name: "nested_outer_rowid",
+        kind: Workaround,
+        applies: |it| it.features.rowid && !it.is_definition(),
+        apply: |it| it.visit(nested_outer_rowid::NestedOuterRowid),
+    },
+    // After the optimizer, which inlines most common table expressions.
+    Rule {
+        name: "cte_scope",
+        kind: Workaround,
+        applies: |it| it.features.cte_and_subquery,
+        apply: |it| cte_scope::rewrite(it.stmt, it.scope),
+    },
+    // After `cte_scope`, whose copies may have the names of outer tables.
+    Rule {
+        name: "shadowing_cte",
+        kind: Workaround,
+        applies: |it| it.features.cte_and_subquery,
+        apply: |it| it.visit(shadowing_cte::ShadowingCte::default()),
+    },
+    Rule {
+        name: "cte_column_case",
+        kind: Workaround,
+        applies: |it| it.features.has_with,
+        apply: |it| {
+            subquery_column_names::keep_case(it.stmt, it.scope);
+            Ok(())
+        },
+    },
+    // After `cte_scope`, which copies common table expressions. The engine expands those that remain.
+    Rule {
+        name: "cte_expansion_limit",
+        kind: Check,
+        applies: |it| it.features.has_with,
+        apply: |it| it.measured.check_rewritten(it.stmt, it.scope.schema),
+    },
+    // After the optimizer: flattening may have left a query of a single table.
+    Rule {
+        name: "without_rowid_order",
+        kind: Compatibility,
+        applies: |_| true,
+        apply: |it| {
+            without_rowid::order(it.stmt, it.scope.schema);
+            Ok(())
+        },
+    },
+    // A command of a trigger cannot have NOT INDEXED.
+    Rule {
+        name: "update_order",
+        kind: Workaround,
+        applies: |it| {
+            matches!(
+                (&it.stmt, it.owner),
+                (Stmt::Update(_), Owner::Session { .. })
+            )
+        },
+        apply: |it| update_order::rewrite(it.stmt, it.target),
+    },
+    Rule {
+        name: "without_rowid_update",
+        kind: Compatibility,
+        applies: |it| matches!(it.stmt, Stmt::Update(_)),
+        apply: |it| {
+            without_rowid::write_order::collect_rows(it.stmt, it.target);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "without_rowid_last_rowid",
+        kind: Compatibility,
+        applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
+        apply: |it| {
+            it.info.keeps_rowid = without_rowid::is_target(it.stmt, it.target);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "sqlite_sequence_names",
+        kind: Workaround,
+        applies: |_| true,
+        apply: |it| {
+            it.info.counter = autoincrement::counter(it.stmt, it.target);
+            it.info.changes_counters = autoincrement::changes_counters(it.stmt);
+            Ok(())
+        },
+    },
+];
+
+/// Stage 8: rewrites for a client's own statement only. They depend on the session's settings, or on the statement
+/// being the outermost query.
+pub(in crate::dialect) const SESSION: &[Rule<Rewrite<'static>>] = &[
+    Rule {
+        name: "case_sensitive_like",
+        kind: Compatibility,
+        applies: |it| it.is_on(settings::CASE_SENSITIVE_LIKE),
+        apply: |it| it.visit(case_sensitive_like::CaseSensitive),
+    },
+    // After the rules that change the statement's conflict clause.
+    Rule {
+        name: "recursive_triggers",
+        kind: Compatibility,
+        applies: |it| {
+            it.is_on(settings::RECURSIVE_TRIGGERS)
+                && matches!(it.owner, Owner::Session { schemas, .. } if triggers::may_fire(it.stmt, schemas))
+        },
+        apply: |it| {
+            it.info.edits.recursion = Some(triggers::recursion::Recursion::of(it.stmt));
+            Ok(())
+        },
+    },
+    Rule {
+        name: "partial_index_dates",
+        kind: Workaround,
+        applies: |it| matches!(it.stmt, Stmt::CreateIndex { .. }),
+        apply: |it| dates_in_definitions::make_indirect(it.stmt),
+    },
+    Rule {
+        name: "join_order_for_limit",
+        kind: Optimization,
+        applies: |it| it.optimizes(),
+        apply: |it| join_order_for_limit::rewrite(it.stmt, it.scope.schema),
+    },
+    // After the rules that read ORDER BY: it adds a term to ORDER BY, and uses the `+` by which `prefer_filter_index` has ruled out an index.
+    Rule {
+        name: "top_n_sort",
+        kind: Optimization,
+        applies: |it| it.optimizes(),
+        apply: |it| top_n_sort::rewrite(it.stmt, it.scope.schema),
+    },
+];
+
+/// Stage 9: runs last, so that no other rule sees the conditions that it adds. It also runs with the optimizer off.
+pub(in crate::dialect) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
+    name: "interrupt_points",
+    kind: Optimization,
+    applies: |it| {
+        let min_terms = match it.owner {
+            Owner::Session { .. } => interrupt_points::MIN_TERMS,
+            Owner::Schema | Owner::TemporaryTrigger(..) => interrupt_points::MIN_TRIGGER_TERMS,
+        };
+        it.measured.terms >= min_terms
+            && matches!(
+                it.stmt,
+                Stmt::Select(_) | Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
+            )
+    },
+    apply: |it| it.visit(interrupt_points::InterruptPoints),
+}];
