@@ -76,3 +76,14 @@ pub(crate) fn is_action(instruction: &Insn) -> bool {
 pub(crate) fn is_called(program: &PreparedProgram) -> bool {
     program.is_subprogram || program.trigger.is_some()
 }
+
+/// Builds the instruction that fails with one of SQLite's result codes.
+pub(crate) fn halt(code: u32, description: String) -> Insn {
+    Insn::Halt {
+        constraint_info: None,
+        err_code: code as usize,
+        description,
+        on_error: None,
+        description_reg: None,
+    }
+}

@@ -97,9 +97,9 @@ fn edit_called(
 }
 
 /// Returns an address as the target of a jump.
-pub(crate) fn target(address: usize) -> Result<BranchOffset> {
-    let address = u32::try_from(address).map_err(|_| LimboError::TooBig)?;
-    Ok(BranchOffset::Offset(address))
+pub(crate) fn target(address: usize) -> BranchOffset {
+    // No program that fits in memory has more instructions.
+    BranchOffset::Offset(u32::try_from(address).unwrap_or(u32::MAX))
 }
 
 /// Returns the address that a jump leads to.
@@ -111,9 +111,10 @@ pub(crate) fn address(target: BranchOffset) -> Option<usize> {
 }
 
 /// Returns an unconditional jump.
-pub(crate) fn goto(address: usize) -> Result<Insn> {
-    let target_pc = target(address)?;
-    Ok(Insn::Goto { target_pc })
+pub(crate) fn goto(address: usize) -> Insn {
+    Insn::Goto {
+        target_pc: target(address),
+    }
 }
 
 /// Allocates consecutive registers, and returns the first. They are NULL when the program starts.
@@ -143,8 +144,8 @@ pub(crate) fn insert_before(
     address: usize,
     instructions: impl IntoIterator<Item = Insn>,
 ) -> Result {
-    let moved = replace(program, address, goto(program.insns.len())?)?;
+    let moved = replace(program, address, goto(program.insns.len()))?;
     append(program, instructions);
-    append(program, [moved, goto(address + 1)?]);
+    append(program, [moved, goto(address + 1)]);
     Ok(())
 }

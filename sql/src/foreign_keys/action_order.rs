@@ -51,7 +51,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
                     ignore_jump_target, ..
                 } = call
             {
-                *ignore_jump_target = target(address)?;
+                *ignore_jump_target = target(address);
             }
         }
     }

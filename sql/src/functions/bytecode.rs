@@ -297,21 +297,21 @@ impl Patcher {
                     *instruction = self.call(Native::Run(run), arguments, result)?;
                 }
                 Some(Change::Convert { run, register }) => {
-                    let moved = std::mem::replace(instruction, goto(length + appended.len())?);
+                    let moved = std::mem::replace(instruction, goto(length + appended.len()));
                     let call = self.call(Native::Run(run), (register, 1), register)?;
-                    appended.extend([moved, call, goto(address + 1)?].map(|new| (new, *origin)));
+                    appended.extend([moved, call, goto(address + 1)].map(|new| (new, *origin)));
                 }
                 Some(Change::Surround { before, after }) => {
                     let check = |check: Option<(Admit, Span)>| {
                         let call = |(admit, span)| self.call(Native::Admit(admit), span, scratch);
                         check.map(call).transpose()
                     };
-                    let moved = std::mem::replace(instruction, goto(length + appended.len())?);
+                    let moved = std::mem::replace(instruction, goto(length + appended.len()));
                     let block = [
                         check(before)?,
                         Some(moved),
                         check(after)?,
-                        Some(goto(address + 1)?),
+                        Some(goto(address + 1)),
                     ];
                     appended.extend(block.into_iter().flatten().map(|new| (new, *origin)));
                 }

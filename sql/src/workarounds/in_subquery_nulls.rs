@@ -22,6 +22,7 @@ use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 
 use crate::ast::visit::Result;
+use crate::engine::instructions::numbered;
 use crate::engine::programs::{self, goto, target};
 
 /// The prefix of the name of the index that holds a subquery's rows.
@@ -46,7 +47,7 @@ pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
 }
 
 fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
-    let instructions = programs::instructions(program).enumerate();
+    let instructions = numbered(program);
     instructions.filter_map(|(address, instruction)| {
         let (cursor_id, first, count, found, scan) = match *instruction {
             Insn::Found {
@@ -61,7 +62,7 @@ fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
                 record_reg,
                 num_regs,
             } => {
-                let (found, scan) = (target(address + 1).ok()?, programs::address(target_pc)?);
+                let (found, scan) = (target(address + 1), programs::address(target_pc)?);
                 (cursor_id, record_reg, num_regs, found, scan)
             }
             _ => return None,
@@ -123,7 +124,7 @@ fn replace_probe(program: &mut PreparedProgram, probe: &Probe, is_complete: usiz
     let Probe {
         cursor_id, absent, ..
     } = *probe;
-    let (scan, value) = (target(probe.scan)?, programs::allocate(program, 1));
+    let (scan, value) = (target(probe.scan), programs::allocate(program, 1));
     let scan_if_null = |reg| Insn::IsNull {
         reg,
         target_pc: scan,
@@ -132,7 +133,7 @@ fn replace_probe(program: &mut PreparedProgram, probe: &Probe, is_complete: usiz
         value: complete.into(),
         dest: is_complete,
     };
-    programs::replace(program, probe.address, goto(program.insns.len())?)?;
+    programs::replace(program, probe.address, goto(program.insns.len()))?;
     programs::append(program, probe.values.clone().map(scan_if_null));
     let lookup = [
         Insn::Found {
@@ -157,7 +158,7 @@ fn replace_probe(program: &mut PreparedProgram, probe: &Probe, is_complete: usiz
         },
     ];
     programs::append(program, lookup);
-    let next_row = target(program.insns.len())?;
+    let next_row = target(program.insns.len());
     for column in 0..probe.values.len() {
         let read = Insn::Column {
             cursor_id,

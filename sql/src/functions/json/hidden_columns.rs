@@ -5,6 +5,7 @@
 use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::Insn;
 
+use crate::engine::instructions::numbered;
 use crate::engine::programs;
 use crate::functions::arguments::Result;
 use crate::functions::bytecode::reads_json;
@@ -15,7 +16,7 @@ const TYPE: usize = 2;
 const JSON: usize = 8;
 
 pub(in crate::functions) fn edit(program: &mut PreparedProgram) -> Result {
-    let instructions = programs::instructions(program).enumerate();
+    let instructions = numbered(program);
     let reads = instructions.filter_map(|(address, instruction)| match *instruction {
         Insn::VColumn {
             cursor_id,
@@ -27,7 +28,7 @@ pub(in crate::functions) fn edit(program: &mut PreparedProgram) -> Result {
     for (address, cursor_id, argument, dest) in reads.collect::<Vec<_>>() {
         let saved = programs::allocate(program, 1);
         save(program, cursor_id, argument, saved)?;
-        programs::replace(program, address, programs::goto(program.insns.len())?)?;
+        programs::replace(program, address, programs::goto(program.insns.len()))?;
         let read = [
             Insn::VColumn {
                 cursor_id,
@@ -36,10 +37,10 @@ pub(in crate::functions) fn edit(program: &mut PreparedProgram) -> Result {
             },
             Insn::IsNull {
                 reg: dest,
-                target_pc: programs::target(address + 1)?,
+                target_pc: programs::target(address + 1),
             },
             copy(saved, dest),
-            programs::goto(address + 1)?,
+            programs::goto(address + 1),
         ];
         programs::append(program, read);
     }
@@ -48,7 +49,7 @@ pub(in crate::functions) fn edit(program: &mut PreparedProgram) -> Result {
 
 /// Copies an argument to the register `saved` before each scan of a cursor. The default root is `$`.
 fn save(program: &mut PreparedProgram, cursor: usize, argument: usize, saved: usize) -> Result {
-    let instructions = programs::instructions(program).enumerate();
+    let instructions = numbered(program);
     let scans = instructions.filter_map(|(address, instruction)| match *instruction {
         Insn::VFilter {
             cursor_id,

@@ -142,7 +142,7 @@ fn sort_update(
     let seek = Insn::NotExists {
         cursor: collected,
         rowid_reg: sorter.rowid(),
-        target_pc: target(advance)?,
+        target_pc: target(advance),
     };
     append(program, [seek]);
     if let Some((index, db)) = changed_key_index(program, &visit.table) {
@@ -156,7 +156,7 @@ fn sort_update(
             },
             Insn::NoConflict {
                 cursor_id,
-                target_pc: target(advance)?,
+                target_pc: target(advance),
                 record_reg: sorter.fields,
                 num_regs: sorter.key.len(),
             },
@@ -168,7 +168,7 @@ fn sort_update(
         ];
         append(program, lookup);
     }
-    append(program, [goto(rewind + 1)?]);
+    append(program, [goto(rewind + 1)]);
 
     let fill = program.insns.len();
     let start = Insn::Rewind {
@@ -185,15 +185,15 @@ fn sort_update(
     sorter.append_insert(program, visit)?;
     let repeat = Insn::Next {
         cursor_id: collected,
-        pc_if_next: target(each)?,
+        pc_if_next: target(each),
         fullscan: false,
         is_index: false,
     };
-    append(program, [repeat, sorter.sort(end), goto(fetch)?]);
+    append(program, [repeat, sorter.sort(end), goto(fetch)]);
 
-    replace(program, rewind, goto(fill)?)?;
+    replace(program, rewind, goto(fill))?;
     replace(program, visit.address, sorter.copy_rowid(visit))?;
-    replace(program, next, goto(advance)?)?;
+    replace(program, next, goto(advance))?;
     Ok(())
 }
 
@@ -206,34 +206,31 @@ fn sort_delete(
     end: BranchOffset,
 ) -> Result {
     let last = (end.as_offset_int() as usize).saturating_sub(1);
-    let start = target(visit.address)?;
+    let start = target(visit.address);
     if !matches!(at(program, last), Some(Insn::Goto { target_pc }) if *target_pc == start) {
         return Err(unknown_loop());
     }
 
     let (advance, fetch) = sorter.append_fetch(program, end)?;
-    append(
-        program,
-        [sorter.copy_rowid(visit), goto(visit.address + 1)?],
-    );
+    append(program, [sorter.copy_rowid(visit), goto(visit.address + 1)]);
 
     let sort = program.insns.len();
-    append(program, [sorter.sort(end), goto(fetch)?]);
+    append(program, [sorter.sort(end), goto(fetch)]);
 
     let fill = program.insns.len();
     append(program, sorter.open());
     let each = program.insns.len();
     let read = Insn::RowSetRead {
         rowset_reg: rowset,
-        pc_if_empty: target(sort)?,
+        pc_if_empty: target(sort),
         dest_reg: sorter.rowid(),
     };
     append(program, [read]);
     sorter.append_insert(program, visit)?;
-    append(program, [goto(each)?]);
+    append(program, [goto(each)]);
 
-    replace(program, visit.address, goto(fill)?)?;
-    replace(program, last, goto(advance)?)?;
+    replace(program, visit.address, goto(fill))?;
+    replace(program, last, goto(advance))?;
     Ok(())
 }
 
@@ -340,7 +337,7 @@ impl Sorter {
         let seek = Insn::NotExists {
             cursor: visit.cursor,
             rowid_reg: self.rowid(),
-            target_pc: target(program.insns.len() + 1 + self.key.len() + insert.len())?,
+            target_pc: target(program.insns.len() + 1 + self.key.len() + insert.len()),
         };
         append(program, [seek].into_iter().chain(reads).chain(insert));
         Ok(())
@@ -358,7 +355,7 @@ impl Sorter {
         let step = [
             Insn::SorterNext {
                 cursor_id: self.cursor,
-                pc_if_next: target(fetch)?,
+                pc_if_next: target(fetch),
             },
             Insn::Goto { target_pc: end },
             Insn::SorterData {

@@ -6,6 +6,7 @@
 use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::{InsertFlags, Insn};
 
+use crate::engine::instructions::numbered;
 use crate::engine::programs;
 use crate::error::code;
 
@@ -22,7 +23,7 @@ pub(super) fn write(program: &PreparedProgram) -> Option<Write> {
         programs::instructions(program)
             .any(|it| matches!(*it, Insn::OpenWrite { cursor_id, .. } if cursor_id == cursor))
     };
-    let mut instructions = programs::instructions(program).enumerate();
+    let mut instructions = numbered(program);
     instructions.find_map(|(address, instruction)| match *instruction {
         Insn::Insert { cursor, flag, .. }
             if !flag.has(InsertFlags::SKIP_LAST_ROWID) && is_table(cursor) =>

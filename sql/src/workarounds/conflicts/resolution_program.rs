@@ -19,6 +19,7 @@ use turso_parser::ast::ResolveType;
 use super::insert_program::{self, Write};
 use super::upsert_resolution::{Action, Plan};
 use crate::ast::visit::Result;
+use crate::engine::instructions;
 use crate::engine::programs::{self, goto, target};
 use crate::error::code;
 
@@ -67,8 +68,8 @@ pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result {
     let moved = programs::allocate(program, checks.len());
     let return_reg = programs::allocate(program, 1);
     for ((check, _), register) in checks.iter().zip(recorded..) {
-        programs::replace(program, check.jump, goto(program.insns.len())?)?;
-        programs::append(program, [copy(check.rowid, register, 1), goto(check.end)?]);
+        programs::replace(program, check.jump, goto(program.insns.len()))?;
+        programs::append(program, [copy(check.rowid, register, 1), goto(check.end)]);
     }
     let replace = Action::Resolve(ResolveType::Replace);
     if checks.iter().any(|(_, action)| *action == replace) {
@@ -81,15 +82,15 @@ pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result {
     let mut resolution = vec![copy(recorded, moved, checks.len()), forget];
     for ((check, action), reg) in checks.iter().zip(moved..) {
         let response = match *action {
-            Action::Update => goto(check.clause)?,
-            Action::Resolve(ResolveType::Ignore) => goto(row_done)?,
+            Action::Update => goto(check.clause),
+            Action::Resolve(ResolveType::Ignore) => goto(row_done),
             Action::Resolve(ResolveType::Replace) => Insn::Gosub {
-                target_pc: target(check.clause)?,
+                target_pc: target(check.clause),
                 return_reg,
             },
             Action::Resolve(resolution) => halt(check, resolution, program),
         };
-        let target_pc = target(program.insns.len() + resolution.len() + 3)?;
+        let target_pc = target(program.insns.len() + resolution.len() + 3);
         let skip = Insn::IsNull { reg, target_pc };
         resolution.extend([skip, copy(reg, check.rowid, 1), response]);
     }
@@ -146,13 +147,8 @@ fn check(program: &PreparedProgram, address: usize, write: Write) -> Option<Chec
             };
             let alias = table.get_rowid_alias_column();
             let column = alias.and_then(|(_, column)| column.name.as_deref());
-            let halt = Insn::Halt {
-                constraint_info: None,
-                err_code: code::CONSTRAINT_PRIMARYKEY as usize,
-                description: format!("{}.{}", table.name, column.unwrap_or("rowid")),
-                on_error: None,
-                description_reg: None,
-            };
+            let description = format!("{}.{}", table.name, column.unwrap_or("rowid"));
+            let halt = instructions::halt(code::CONSTRAINT_PRIMARYKEY, description);
             (None, target_pc, dst_reg, halt)
         }
         _ => return None,
@@ -172,7 +168,7 @@ fn check(program: &PreparedProgram, address: usize, write: Write) -> Option<Chec
 
 /// Skips a row that violates NOT NULL or CHECK.
 fn skip_invalid(program: &mut PreparedProgram, write: Write, row_done: usize) -> Result {
-    let target_pc = target(row_done)?;
+    let target_pc = target(row_done);
     for (instruction, _) in program.insns.iter_mut().take(write.address) {
         match *instruction {
             Insn::HaltIfNull {
@@ -204,7 +200,7 @@ fn keep_deletions(
         matches!(instruction, Some(Insn::Insert { cursor, .. }) if *cursor == write.cursor)
     };
     let end = (clause..row_done).find(is_rewrite).ok_or_else(unexpected)?;
-    let (row_done, exit) = (target(row_done)?, target(end)?);
+    let (row_done, exit) = (target(row_done), target(end));
     for (instruction, _) in program.insns.iter_mut().take(end).skip(clause) {
         match instruction {
             Insn::Halt { .. }

@@ -77,8 +77,8 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
             continue;
         }
         let start = program.insns.len();
-        let copy = programs::replace(program, address, programs::goto(start)?)?;
-        let convert = programs::target(start + 3)?;
+        let copy = programs::replace(program, address, programs::goto(start))?;
+        let convert = programs::target(start + 3);
         let block = [
             copy,
             Insn::NotNull {
@@ -90,7 +90,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
                 reg: dest,
                 target_pc: None,
             },
-            programs::goto(address + 1)?,
+            programs::goto(address + 1),
         ];
         programs::append(program, block);
     }

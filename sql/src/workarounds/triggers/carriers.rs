@@ -24,13 +24,14 @@ use turso_parser::ast::{
     Expr, Name, Operator, QualifiedName, ResolveType, Stmt, TriggerCmd, TriggerEvent, TriggerTime,
 };
 
-use super::editor::{Editor, callee, calls, instructions};
+use super::editor::{Editor, callee, calls};
 use crate::ast::properties;
 use crate::ast::visit::Result;
 use crate::budget::compilation;
 use crate::checks::expansion;
 use crate::context::SessionContext;
 use crate::context::temporary::{self, ROOT};
+use crate::engine::instructions::numbered;
 use crate::foreign_keys::parent_affinity::{PREFIX, is_internal};
 
 /// The name of the rowid that statements are least likely to assign. Those that do also compile the carriers.
@@ -205,7 +206,7 @@ impl<'a> Carriers<'a> {
     /// Makes a statement begin transactions in the databases that only its DELETE triggers use.
     pub(super) fn add_transactions(&self, editor: &mut Editor<'_>) -> Result {
         for update in &self.deleting {
-            for (_, begin) in instructions(update) {
+            for (_, begin) in numbered(update) {
                 let Insn::Transaction { db, .. } = *begin else {
                     continue;
                 };

@@ -12,7 +12,8 @@ use limbo_core::vdbe::insn::{Insn, Subprogram};
 use limbo_core::{LimboError, PreparedProgram};
 
 use crate::ast::visit::Result;
-use crate::engine::programs::{self, at};
+use crate::engine::instructions::{at_mut, numbered};
+use crate::engine::programs::{self, address, at, goto, target};
 
 /// A copy of a program that is being edited. Addresses always refer to the original.
 pub(super) struct Editor<'a> {
@@ -42,7 +43,7 @@ impl<'a> Editor<'a> {
 
     pub(super) fn get_mut(&mut self, address: usize) -> Option<&mut Insn> {
         let address = self.moved.get(&address).copied().unwrap_or(address);
-        Some(&mut self.program.insns.get_mut(address)?.0)
+        at_mut(&mut self.program, address)
     }
 
     pub(super) fn set(&mut self, address: usize, instruction: Insn) {
@@ -115,10 +116,10 @@ impl Firing {
 }
 
 pub(super) fn firings(program: &PreparedProgram) -> impl Iterator<Item = Firing> {
-    instructions(program).filter_map(|(start, instruction)| match instruction {
+    numbered(program).filter_map(|(start, instruction)| match instruction {
         Insn::ResetOnce { region_end } => Some(Firing {
             start,
-            end: address(*region_end),
+            end: address(*region_end)?,
         }),
         _ => None,
     })
@@ -126,7 +127,7 @@ pub(super) fn firings(program: &PreparedProgram) -> impl Iterator<Item = Firing>
 
 /// Iterates over the calls of triggers and foreign key actions, with their addresses.
 pub(super) fn calls(program: &PreparedProgram) -> impl Iterator<Item = (usize, &Subprogram)> {
-    instructions(program).filter_map(|(address, instruction)| match instruction {
+    numbered(program).filter_map(|(address, instruction)| match instruction {
         Insn::Program { program, .. } => Some((address, program)),
         _ => None,
     })
@@ -139,39 +140,6 @@ pub(super) fn callee(called: &Subprogram) -> Result<Arc<PreparedProgram>> {
             let program = link.get().and_then(Weak::upgrade);
             program.ok_or_else(|| unexpected("a recursive foreign key action"))
         }
-    }
-}
-
-pub(super) fn instructions(
-    program: &PreparedProgram,
-) -> impl DoubleEndedIterator<Item = (usize, &Insn)> + ExactSizeIterator {
-    let instructions = program.insns.iter();
-    instructions.map(|(instruction, _)| instruction).enumerate()
-}
-
-pub(super) fn address(target: BranchOffset) -> usize {
-    target.as_offset_int() as usize
-}
-
-pub(super) fn target(address: usize) -> BranchOffset {
-    // No program that fits in memory has more instructions.
-    BranchOffset::Offset(u32::try_from(address).unwrap_or(u32::MAX))
-}
-
-pub(super) fn goto(address: usize) -> Insn {
-    Insn::Goto {
-        target_pc: target(address),
-    }
-}
-
-/// Builds the instruction that fails with one of SQLite's result codes.
-pub(super) fn halt(code: u32, description: String) -> Insn {
-    Insn::Halt {
-        constraint_info: None,
-        err_code: code as usize,
-        description,
-        on_error: None,
-        description_reg: None,
     }
 }
 

@@ -16,8 +16,9 @@ use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::{Insn, Subprogram};
 use turso_parser::ast::{ResolveType, TriggerTime};
 
-use super::editor::{Firing, calls, firings, halt, unexpected};
+use super::editor::{Firing, calls, firings, unexpected};
 use crate::ast::visit::Result;
+use crate::engine::instructions::halt;
 use crate::engine::programs;
 use crate::error::code;
 
@@ -114,7 +115,7 @@ fn search_again(action: &mut PreparedProgram) -> Result {
         param_registers,
         program: Subprogram::PreparedProgram(Arc::new(search)),
         // The copy never takes it.
-        ignore_jump_target: programs::target(end)?,
+        ignore_jump_target: programs::target(end),
     };
     programs::insert_before(action, end, loads.chain([call]))
 }

@@ -11,8 +11,9 @@ use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::Insn;
 use turso_parser::ast::{TriggerEvent, TriggerTime};
 
-use super::editor::{Editor, Firing, address, firings, goto, instructions};
-use crate::engine::programs::at;
+use super::editor::{Editor, Firing, firings};
+use crate::engine::instructions::numbered;
+use crate::engine::programs::{address, at, goto};
 
 pub(super) fn is_needed(program: &PreparedProgram) -> bool {
     given_rowids(program).next().is_some() || type_checks(program).next().is_some()
@@ -39,7 +40,7 @@ fn given_rowids(program: &PreparedProgram) -> impl Iterator<Item = (usize, usize
         let test = firing.start.checked_sub(2)?;
         match (at(program, test)?, at(program, test + 1)?) {
             (Insn::NotNull { reg, target_pc }, Insn::Integer { value: -1, dest })
-                if reg == dest && address(*target_pc) == firing.start =>
+                if reg == dest && address(*target_pc) == Some(firing.start) =>
             {
                 Some((test, *reg))
             }
@@ -55,7 +56,7 @@ fn type_checks(program: &PreparedProgram) -> impl Iterator<Item = (Firing, &Insn
         if trigger.time != TriggerTime::Before || trigger.event == TriggerEvent::Delete {
             return None;
         }
-        let mut later = instructions(program).skip(firing.end);
+        let mut later = numbered(program).skip(firing.end);
         let (_, next) = later.find(|(_, instruction)| match instruction {
             Insn::TypeCheck { .. } => true,
             Insn::Insert { table_name, .. } => table_name.eq_ignore_ascii_case(&trigger.table_name),

@@ -20,9 +20,11 @@ use turso_parser::ast::{ResolveType, Stmt, TriggerCmd, TriggerEvent};
 
 use super::Call;
 use super::carriers::{self, Carriers};
-use super::editor::{Editor, calls, firings, halt, instructions, target};
+use super::editor::{Editor, calls, firings};
 use crate::ast::visit::Result;
 use crate::budget::Exceeded;
+use crate::engine::instructions::{halt, numbered};
+use crate::engine::programs::target;
 use crate::error::code;
 
 /// SQLite's limit for nested triggers and foreign key actions.
@@ -96,7 +98,7 @@ pub(super) fn clause_at(call: &Call, address: usize) -> Option<ResolveType> {
 /// Returns the trigger command that writes at an address.
 fn command_at(program: &PreparedProgram, address: usize) -> Option<&TriggerCmd> {
     // Each command that writes ends with this instruction.
-    let earlier = instructions(program).take(address);
+    let earlier = numbered(program).take(address);
     let position = earlier
         .filter(|(_, it)| matches!(it, Insn::ResetCount))
         .count();

@@ -20,12 +20,11 @@ use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::{Insn, Subprogram};
 use turso_parser::ast::ResolveType;
 
-use super::editor::{
-    Editor, address, callee, calls, firings, goto, halt, instructions, target, unexpected,
-};
+use super::editor::{Editor, callee, calls, firings, unexpected};
 use super::{Call, Linker, recursion};
 use crate::ast::visit::Result;
-use crate::engine::programs::at;
+use crate::engine::instructions::{halt, numbered};
+use crate::engine::programs::{address, at, goto, target};
 use crate::error::code;
 
 /// A part of the subprogram that deletes one row.
@@ -54,7 +53,7 @@ struct Deletion<'a> {
 }
 
 fn deletions(program: &PreparedProgram) -> Result<Vec<Deletion<'_>>> {
-    let found = instructions(program).filter_map(|(delete, instruction)| match instruction {
+    let found = numbered(program).filter_map(|(delete, instruction)| match instruction {
         // An UPDATE that changes the rowid also deletes its own row, just before it inserts it. The placeholder clause
         // of an upsert returns instead.
         Insn::Delete {
@@ -85,7 +84,7 @@ fn deletion<'a>(
     let earlier = |distance: usize| at(program, seek.checked_sub(distance)?);
     let (index, end, inserts) = match (at(program, seek)?, earlier(2)?) {
         (Insn::NotExists { .. }, _) => (None, missing, false),
-        (_, Insn::NotExists { target_pc, .. }) => (None, address(*target_pc), true),
+        (_, Insn::NotExists { target_pc, .. }) => (None, address(*target_pc)?, true),
         (
             _,
             Insn::NoConflict {
@@ -93,7 +92,7 @@ fn deletion<'a>(
                 target_pc,
                 ..
             },
-        ) => (Some(*cursor_id), address(*target_pc), true),
+        ) => (Some(*cursor_id), address(*target_pc)?, true),
         _ => match earlier(4)? {
             Insn::NoConflict { cursor_id, .. } => (Some(*cursor_id), missing, false),
             _ => return None,
@@ -118,7 +117,7 @@ fn last_seek(
     wanted: usize,
     before: usize,
 ) -> Option<(usize, usize, usize)> {
-    let mut earlier = instructions(program).take(before).rev();
+    let mut earlier = numbered(program).take(before).rev();
     earlier.find_map(|(seek, instruction)| match *instruction {
         Insn::SeekRowid {
             cursor_id: cursor,
@@ -129,14 +128,14 @@ fn last_seek(
             cursor,
             rowid_reg,
             target_pc,
-        } if cursor == wanted => Some((seek, rowid_reg, address(target_pc))),
+        } if cursor == wanted => Some((seek, rowid_reg, address(target_pc)?)),
         _ => None,
     })
 }
 
 /// Returns the address at which a cursor is opened, and its database.
 fn opening(program: &PreparedProgram, cursor: usize) -> Result<(usize, usize)> {
-    let found = instructions(program).find_map(|(address, instruction)| match *instruction {
+    let found = numbered(program).find_map(|(address, instruction)| match *instruction {
         Insn::OpenWrite { cursor_id, db, .. } if cursor_id == cursor => Some((address, db)),
         _ => None,
     });
@@ -147,7 +146,7 @@ impl Part {
     /// Reduces the subprogram of a DELETE to this part.
     pub(super) fn extract(self, editor: &mut Editor<'_>) -> Result {
         let program = editor.original;
-        let found = instructions(program).find_map(|(delete, instruction)| match instruction {
+        let found = numbered(program).find_map(|(delete, instruction)| match instruction {
             // The row is sought again after the BEFORE triggers.
             Insn::Delete { cursor_id, .. } => {
                 Some((delete, last_seek(program, *cursor_id, delete)?))
@@ -339,7 +338,7 @@ impl Updating {
         while let Some(caller) = open.pop() {
             for (_, called) in calls(&caller) {
                 let program = callee(called)?;
-                if instructions(&program).any(|(_, it)| self.is_opened_by(it, &program)) {
+                if numbered(&program).any(|(_, it)| self.is_opened_by(it, &program)) {
                     return Ok(Some(self.table));
                 }
                 if seen.insert(Arc::as_ptr(&program)) {
@@ -359,7 +358,7 @@ impl Updating {
 /// Makes the INSERT of a deletion delay its index entries, and check its keys again.
 fn recheck_keys(editor: &mut Editor<'_>, deletion: &Deletion<'_>) -> Result {
     let program = editor.original;
-    let mut later = instructions(program).skip(deletion.end);
+    let mut later = numbered(program).skip(deletion.end);
     let found = later.find_map(|(address, instruction)| match *instruction {
         Insn::Insert {
             cursor, key_reg, ..
@@ -375,7 +374,7 @@ fn recheck_keys(editor: &mut Editor<'_>, deletion: &Deletion<'_>) -> Result {
     editor.before(insert, [is_free, violation(program, deletion.cursor, None)]);
 
     let (opened, _) = opening(program, deletion.cursor)?;
-    for (address, entry) in instructions(program).take(insert).skip(opened) {
+    for (address, entry) in numbered(program).take(insert).skip(opened) {
         let Insn::IdxInsert {
             cursor_id,
             unpacked_start: Some(key),

@@ -12,11 +12,12 @@ use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::Insn;
 use turso_parser::ast::{Stmt, TriggerEvent, TriggerTime};
 
-use super::editor::{Editor, firings, goto, instructions};
+use super::editor::{Editor, firings};
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::EMPTY_SCHEMA;
 use crate::ast::visit::Result;
-use crate::engine::programs::at;
+use crate::engine::instructions::numbered;
+use crate::engine::programs::{at, goto};
 
 /// Whether a statement is an INSERT with a subquery in RETURNING.
 pub(crate) fn is_observable(stmt: &mut Stmt) -> Result<bool> {
@@ -45,14 +46,14 @@ fn layout(program: &PreparedProgram) -> Option<Layout> {
     });
     let triggers: Vec<_> = triggers.collect();
     let (first, returning) = (triggers.first()?.start, triggers.last()?.end);
-    let mut earlier = instructions(program).take(first).rev();
+    let mut earlier = numbered(program).take(first).rev();
     let (insert, _) = earlier.find(|(_, it)| matches!(it, Insn::Insert { .. }))?;
     // The rows to return are collected in the first ephemeral table.
-    let buffer = instructions(program).find_map(|(_, it)| match it {
+    let buffer = numbered(program).find_map(|(_, it)| match it {
         Insn::OpenEphemeral { cursor_id, .. } => Some(*cursor_id),
         _ => None,
     })?;
-    let mut later = instructions(program).skip(returning);
+    let mut later = numbered(program).skip(returning);
     let (buffered, _) =
         later.find(|(_, it)| matches!(it, Insn::Insert { cursor, .. } if *cursor == buffer))?;
     let last = buffered + 1;

@@ -5,15 +5,17 @@
 
 use limbo_core::vdbe::insn::Insn;
 
-use super::editor::{Editor, firings, goto, instructions, unexpected};
+use super::editor::{Editor, firings, unexpected};
 use crate::ast::visit::Result;
 use crate::compat::instead_of_triggers::is_discard_trigger;
+use crate::engine::instructions::numbered;
+use crate::engine::programs::goto;
 
 pub(super) fn edit(editor: &mut Editor<'_>) -> Result {
     let program = editor.original;
     let jump = firings(program).find_map(|firing| {
         let trigger = firing.trigger(program).filter(|it| is_discard_trigger(it))?;
-        let mut later = instructions(program).skip(firing.end);
+        let mut later = numbered(program).skip(firing.end);
         let (insert, _) = later.find(|(_, instruction)| {
             matches!(instruction, Insn::Insert { table_name, .. } if table_name.eq_ignore_ascii_case(&trigger.table_name))
         })?;
