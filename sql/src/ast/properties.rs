@@ -7,7 +7,7 @@ use limbo_core::{Func, NamespaceId};
 use turso_parser::ast::{
     As, Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, JoinOperator, JoinType,
     JoinedSelectTable, Literal, Name, OneSelect, Operator, ResultColumn, Select, SelectBody,
-    SelectTable, SortedColumn, Stmt, UnaryOperator, Update, With,
+    SelectTable, SortedColumn, Stmt, UnaryOperator, Update, WindowDef, With,
 };
 
 use super::scope::Scope;
@@ -344,6 +344,23 @@ pub(crate) fn alone(select: OneSelect) -> Select {
     }
 }
 
+/// Builds `SELECT columns FROM from`.
+pub(crate) fn plain(columns: Vec<ResultColumn>, from: Option<FromClause>) -> OneSelect {
+    OneSelect::Select {
+        distinctness: None,
+        columns,
+        from,
+        where_clause: None,
+        group_by: None,
+        window_clause: Vec::new(),
+    }
+}
+
+/// Builds `SELECT expr`.
+pub(crate) fn select_value(expr: Expr) -> Select {
+    alone(plain(vec![ResultColumn::Expr(Box::new(expr), None)], None))
+}
+
 /// Builds a FROM clause from a list of tables.
 pub(crate) fn joined(tables: Vec<JoinedSelectTable>) -> Option<FromClause> {
     let mut tables = tables.into_iter();
@@ -403,15 +420,16 @@ pub(crate) fn each(
             act(condition, Clause::Elsewhere)?;
         }
     }
-    for definition in window_clause {
+    window_terms(window_clause).try_for_each(|term| act(term, Clause::Elsewhere))
+}
+
+/// Returns the terms of PARTITION BY and ORDER BY in a WINDOW clause.
+pub(crate) fn window_terms(definitions: &mut [WindowDef]) -> impl Iterator<Item = &mut Expr> {
+    definitions.iter_mut().flat_map(|definition| {
         let window = &mut definition.window;
         let parts = window.partition_by.iter_mut().map(|part| &mut **part);
-        let sorted = window.order_by.iter_mut().map(|term| &mut *term.expr);
-        for expr in parts.chain(sorted) {
-            act(expr, Clause::Elsewhere)?;
-        }
-    }
-    Ok(())
+        parts.chain(window.order_by.iter_mut().map(|term| &mut *term.expr))
+    })
 }
 
 /// Calls `act` for each ON of a FROM clause, and for the arguments of its table-valued functions.

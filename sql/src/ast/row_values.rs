@@ -1,6 +1,6 @@
 //! Row values: lists such as `(a, b)`, and subqueries with several columns.
 
-use turso_parser::ast::{Expr, OneSelect, Operator, ResultColumn, Select};
+use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select};
 
 use super::scope::Scope;
 
@@ -53,19 +53,4 @@ pub(crate) fn written_width(query: &Select) -> Option<usize> {
             columns.iter().all(is_written).then_some(columns.len())
         }
     }
-}
-
-/// Whether an operator accepts rows.
-pub(crate) fn compares_rows(operator: Operator) -> bool {
-    matches!(
-        operator,
-        Operator::Equals
-            | Operator::NotEquals
-            | Operator::Less
-            | Operator::LessEquals
-            | Operator::Greater
-            | Operator::GreaterEquals
-            | Operator::Is
-            | Operator::IsNot
-    )
 }

@@ -81,6 +81,8 @@ pub(crate) struct Scope<'a, C = Cte, A = &'a Expr> {
     views: RefCell<Vec<ViewColumns>>,
     /// The number of views that enclose this scope.
     view_depth: usize,
+    /// The number of queries that the visitor has entered to reach this scope.
+    pub(super) query_depth: usize,
 }
 
 /// A common table expression in a scope of the visitor.
@@ -108,6 +110,7 @@ impl<'a, C, A> Scope<'a, C, A> {
             root: None,
             views: RefCell::default(),
             view_depth: 0,
+            query_depth: 0,
         }
     }
 
@@ -117,6 +120,7 @@ impl<'a, C, A> Scope<'a, C, A> {
             outer: Some(outer),
             root: outer.root.or(Some(outer)),
             view_depth: outer.view_depth,
+            query_depth: outer.query_depth,
             ..Self::outermost(outer.schema, outer.main_only)
         }
     }
@@ -129,6 +133,11 @@ impl<'a, C, A> Scope<'a, C, A> {
             view_depth: user.view_depth + 1,
             ..Self::within(user)
         }
+    }
+
+    /// Returns the number of nested queries that the visitor has entered since it was in `outer`.
+    pub(crate) fn depth_below(&self, outer: &Scope<'_>) -> usize {
+        self.query_depth - outer.query_depth
     }
 
     /// Records the columns that USING or NATURAL merges. The left side of the join begins with the source at `first`,
@@ -163,6 +172,15 @@ impl<'a> Scope<'a> {
     /// Creates a scope that contains only the schema.
     pub(crate) fn of(schema: &'a Schema) -> Self {
         Self::outermost(schema, false)
+    }
+
+    /// Creates the scope in which the arms of a query are resolved. It contains the query's common table expressions.
+    pub(crate) fn for_query(query: &Select, outer: &'a Self) -> Self {
+        let mut scope = Self::within(outer);
+        if let Some(with) = &query.with {
+            scope.define(with);
+        }
+        scope
     }
 
     /// Adds the common table expressions of a WITH, with unknown columns.
@@ -343,10 +361,7 @@ impl<'a> Scope<'a> {
 
     /// Returns the result columns of each arm of a query that appears in this scope.
     pub(crate) fn arms(&self, select: &Select) -> Vec<Rc<[Output]>> {
-        let mut inner = Scope::within(self);
-        if let Some(with) = &select.with {
-            inner.define(with);
-        }
+        let inner = Scope::for_query(select, self);
         let others = select.body.compounds.iter().map(|arm| &arm.select);
         let arms = std::iter::once(&select.body.select).chain(others);
         arms.map(|arm| inner.arm(arm)).collect()

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use limbo_core::NamespaceId;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    Expr, InsertBody, Literal, OneSelect, QualifiedName, ResultColumn, Select, SelectBody, Stmt,
-    TriggerCmd, TriggerEvent, Update,
+    Expr, InsertBody, Literal, OneSelect, QualifiedName, ResultColumn, Select, Stmt, TriggerCmd,
+    TriggerEvent, Update,
 };
 
+use super::properties;
 use super::scope::Scope;
 use super::visit::Result;
 
@@ -132,22 +133,7 @@ pub(crate) fn when(condition: Expr, act: impl FnOnce(&mut Stmt) -> Result) -> Op
         when_then_pairs: vec![(Box::new(condition), Box::new(one))],
         else_expr: None,
     };
-    let mut stmt = Stmt::Select(Select {
-        with: None,
-        body: SelectBody {
-            select: OneSelect::Select {
-                distinctness: None,
-                columns: vec![ResultColumn::Expr(Box::new(case), None)],
-                from: None,
-                where_clause: None,
-                group_by: None,
-                window_clause: Vec::new(),
-            },
-            compounds: Vec::new(),
-        },
-        order_by: Vec::new(),
-        limit: None,
-    });
+    let mut stmt = Stmt::Select(properties::select_value(case));
     act(&mut stmt).ok()?;
     let Stmt::Select(Select { body, .. }) = stmt else {
         return None;

@@ -8,7 +8,7 @@ use turso_parser::ast::{
     TableConstraint, Update, Upsert, UpsertDo, Window, With,
 };
 
-use super::scope::{self, Scope};
+use super::scope::{self, Bindings, Scope};
 use super::work_limit;
 
 pub(crate) type Result<T = ()> = std::result::Result<T, LimboError>;
@@ -75,7 +75,7 @@ pub(crate) fn statement<R: Visitor>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite:
             returning,
             ..
         } => {
-            let outside = definitions(with.as_mut(), scope, rewrite)?;
+            let outside = definitions(with.as_mut(), Scope::within(scope), rewrite)?;
             let mut target = Scope::within(&outside);
             if R::NEEDS_NAMES {
                 target.add_target(tbl_name);
@@ -95,7 +95,7 @@ pub(crate) fn statement<R: Visitor>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite:
             returning,
             ..
         }) => {
-            let outside = definitions(with.as_mut(), scope, rewrite)?;
+            let outside = definitions(with.as_mut(), Scope::within(scope), rewrite)?;
             let mut target = Scope::within(&outside);
             if R::NEEDS_NAMES {
                 target.add_target(tbl_name);
@@ -116,7 +116,7 @@ pub(crate) fn statement<R: Visitor>(stmt: &mut Stmt, scope: &Scope<'_>, rewrite:
             returning,
             ..
         } => {
-            let outside = definitions(with.as_mut(), scope, rewrite)?;
+            let outside = definitions(with.as_mut(), Scope::within(scope), rewrite)?;
             let mut target = Scope::within(&outside);
             if R::NEEDS_NAMES {
                 target.add_target(tbl_name);
@@ -205,7 +205,9 @@ pub(crate) fn select<R: Visitor>(query: &mut Select, outer: &Scope<'_>, rewrite:
         order_by,
         limit,
     } = query;
-    let scope = definitions(with.as_mut(), outer, rewrite)?;
+    let mut scope = Scope::within(outer);
+    scope.query_depth += 1;
+    let scope = definitions(with.as_mut(), scope, rewrite)?;
     if body.compounds.is_empty() {
         one_select(&mut body.select, order_by, &scope, rewrite)?;
     } else {
@@ -241,12 +243,12 @@ pub(crate) fn select<R: Visitor>(query: &mut Select, outer: &Scope<'_>, rewrite:
     rewrite.select_done(query, outer)
 }
 
+/// Traverses the common table expressions of a WITH, and adds them to an empty scope.
 fn definitions<'a, R: Visitor>(
     with: Option<&mut With>,
-    outer: &'a Scope<'a>,
+    mut scope: Scope<'a>,
     rewrite: &mut R,
 ) -> Result<Scope<'a>> {
-    let mut scope = Scope::within(outer);
     if let Some(with) = with {
         if R::NEEDS_DEFINED {
             scope.define(with);
@@ -259,7 +261,7 @@ fn definitions<'a, R: Visitor>(
             select(&mut table.select, &scope, rewrite)?;
         }
         if R::CHANGES_COLUMNS {
-            scope = Scope::within(outer);
+            scope.ctes = Bindings::default();
             scope.define(with);
         }
     }

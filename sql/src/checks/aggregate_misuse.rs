@@ -15,7 +15,7 @@ use limbo_core::LimboError;
 use turso_parser::ast::{Expr, OneSelect, Select, SortedColumn, Stmt, Update};
 
 use crate::ast::aggregates::contents::{self, Clause};
-use crate::ast::aggregates::ownership::{self, Query, Role};
+use crate::ast::aggregates::ownership::{Query, Role};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
@@ -67,7 +67,7 @@ impl Visitor for AggregateMisuse {
     const NEEDS_DEFINED: bool = true;
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let scope = ownership::scope_of(select, outer);
+        let scope = Scope::for_query(select, outer);
         contents::arms(select).try_for_each(|(one, order_by)| check_query(one, order_by, &scope))
     }
 }

@@ -13,7 +13,7 @@ use std::collections::HashSet;
 use limbo_core::LimboError;
 use turso_parser::ast::{Expr, Set, Stmt};
 
-use crate::ast::row_values::{compares_rows, may_be_row, unwrapped, values, width};
+use crate::ast::row_values::{may_be_row, unwrapped, values, width};
 use crate::ast::scope::Scope;
 use crate::ast::upserts;
 use crate::ast::visit::{self, Descend, Result, Visitor};
@@ -48,7 +48,7 @@ impl Misuse {
 
     fn allow_operands(&mut self, expr: &Expr) {
         match expr {
-            Expr::Binary(left, operator, right) if compares_rows(*operator) => {
+            Expr::Binary(left, operator, right) if operator.is_comparison() => {
                 self.allow(left);
                 self.allow(right);
             }

@@ -14,7 +14,7 @@ use turso_parser::ast::{
 };
 
 use crate::ast::aggregates::contents::{self, Contents, Shape};
-use crate::ast::aggregates::ownership::{self, Query, Role};
+use crate::ast::aggregates::ownership::{Query, Role};
 use crate::ast::scope::{Scope, aliased_in};
 use crate::ast::visit::{Descend, Result, Visitor};
 
@@ -37,9 +37,7 @@ impl Visitor for WindowMisuse {
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let scope = self
-            .has_subqueries
-            .then(|| ownership::scope_of(select, outer));
+        let scope = self.has_subqueries.then(|| Scope::for_query(select, outer));
         for (one, order_by) in contents::arms(select) {
             if let OneSelect::Select { window_clause, .. } = one {
                 let mut definitions = window_clause.iter();

@@ -5,10 +5,9 @@
 //! SELECT a FROM t WHERE a IN (SELECT * FROM u)
 //! ```
 
-use turso_parser::ast::{
-    Expr, FromClause, Literal, OneSelect, ResultColumn, Select, SelectBody, SelectTable,
-};
+use turso_parser::ast::{Expr, FromClause, Literal, ResultColumn, Select, SelectTable};
 
+use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
 
@@ -46,25 +45,11 @@ impl Visitor for ExpandInTable {
 
 /// Builds `SELECT * FROM table`.
 pub(crate) fn all_of(table: SelectTable) -> Select {
-    Select {
-        with: None,
-        body: SelectBody {
-            select: OneSelect::Select {
-                distinctness: None,
-                columns: vec![ResultColumn::Star],
-                from: Some(FromClause {
-                    select: Box::new(table),
-                    joins: Vec::new(),
-                }),
-                where_clause: None,
-                group_by: None,
-                window_clause: Vec::new(),
-            },
-            compounds: Vec::new(),
-        },
-        order_by: Vec::new(),
-        limit: None,
-    }
+    let from = FromClause {
+        select: Box::new(table),
+        joins: Vec::new(),
+    };
+    properties::alone(properties::plain(vec![ResultColumn::Star], Some(from)))
 }
 
 #[cfg(test)]

@@ -104,10 +104,7 @@ impl Visitor for ExpandViews {
     const NEEDS_DEFINED: bool = true;
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &select.with {
-            scope.define(with);
-        }
+        let scope = Scope::for_query(select, outer);
         froms(select).try_for_each(|from| self.expand_all(from, &scope))
     }
 
@@ -274,10 +271,7 @@ impl<F: Fn(&str) -> bool> Visitor for QualifyTables<F> {
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &select.with {
-            scope.define(with);
-        }
+        let scope = Scope::for_query(select, outer);
         for from in froms(select) {
             tables(from, &mut |table| {
                 if let SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) = table
@@ -302,10 +296,7 @@ pub(crate) fn name_columns(select: &mut Select, names: &[String], outer: &Scope<
     if needs_outer_query(select, names, outer) {
         nesting::nest_with(select, outer, |_, column| column);
     }
-    let mut scope = Scope::within(outer);
-    if let Some(with) = &select.with {
-        scope.define(with);
-    }
+    let mut scope = Scope::for_query(select, outer);
     let OneSelect::Select { columns, from, .. } = &mut select.body.select else {
         return;
     };
@@ -350,10 +341,7 @@ fn needs_outer_query(select: &Select, names: &[String], outer: &Scope<'_>) -> bo
     };
     // The columns that `*` returns cannot always be written as `table.column`.
     let has_opaque_star = |from: &FromClause| {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &select.with {
-            scope.define(with);
-        }
+        let mut scope = Scope::for_query(select, outer);
         scope.add_from(from);
         properties::has_right(from) || !scope.has_distinct_names()
     };

@@ -91,10 +91,7 @@ impl Visitor for MinMaxBareColumns {
     const CHANGES_COLUMNS: bool = true;
 
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &select.with {
-            scope.define(with);
-        }
+        let scope = Scope::for_query(select, outer);
         split::sort_compound_by_position(select);
         contents::arms(select).try_for_each(|(part, order_by)| one_select(part, order_by, &scope))
     }
@@ -165,7 +162,7 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
     if let Some(having) = group_by.as_mut().and_then(|group| group.having.as_mut()) {
         visit::expr(having, &scope, &mut beside)?;
     }
-    for term in contents::window_terms(window_clause) {
+    for term in properties::window_terms(window_clause) {
         visit::expr(term, &scope, &mut beside)?;
     }
     Ok(())

@@ -106,10 +106,7 @@ struct OnForwardReference;
 
 impl Visitor for OnForwardReference {
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &select.with {
-            scope.define(with);
-        }
+        let scope = Scope::for_query(select, outer);
         for part in properties::members(select) {
             if let OneSelect::Select {
                 from: Some(from),

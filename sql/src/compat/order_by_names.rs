@@ -56,10 +56,7 @@ impl Visitor for OrderByNames {
         if !may_apply(select) {
             return Ok(());
         }
-        let mut around = Scope::within(outer);
-        if let Some(with) = &select.with {
-            around.define(with);
-        }
+        let around = Scope::for_query(select, outer);
         properties::sorted_members(select).try_for_each(|(part, order_by)| {
             self.one(part, order_by.unwrap_or(&mut Vec::new()), &around)
         })
@@ -104,7 +101,6 @@ impl OrderByNames {
         let mut qualify = Qualify {
             columns,
             query: &scope,
-            depth: 0,
         };
         let having = group_by.as_mut().and_then(|it| it.having.as_mut());
         if let Some(having) = having {
@@ -122,8 +118,6 @@ impl OrderByNames {
 struct Qualify<'c> {
     columns: &'c [ResultColumn],
     query: &'c Scope<'c>,
-    /// The current depth of subqueries.
-    depth: usize,
 }
 
 impl Visitor for Qualify<'_> {
@@ -131,7 +125,7 @@ impl Visitor for Qualify<'_> {
         if let Expr::Id(name) = expr
             && scope::aliased_in(self.columns, name.as_str()).is_some()
             && let Some(found) = scope.find(None, name.as_str())
-            && found.depth == self.depth
+            && found.depth == scope.depth_below(self.query)
             && !found.source.name.is_empty()
         {
             if found.column.is_some() && scope.is_ambiguous(name.as_str()) {
@@ -148,16 +142,6 @@ impl Visitor for Qualify<'_> {
             };
         }
         Ok(Descend::Yes)
-    }
-
-    fn select(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
-        self.depth += 1;
-        Ok(())
-    }
-
-    fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
-        self.depth -= 1;
-        Ok(())
     }
 }
 

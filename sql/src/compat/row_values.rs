@@ -28,7 +28,7 @@ use turso_parser::ast::{
 
 use super::queries::compound_subquery::{is_compound, nest_operand};
 use crate::ast::properties::{ExprProperties, alone, bracketed, members};
-use crate::ast::row_values::{compares_rows, may_be_row, unwrapped, width, written_width};
+use crate::ast::row_values::{may_be_row, unwrapped, width, written_width};
 use crate::ast::scope::Scope;
 use crate::ast::upserts;
 use crate::ast::visit::{self, Descend, Result, Visitor};
@@ -185,7 +185,7 @@ impl RowValues<'_> {
 impl Visitor for RowValues<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         match expr {
-            Expr::Binary(left, operator, right) if compares_rows(*operator) => {
+            Expr::Binary(left, operator, right) if operator.is_comparison() => {
                 self.operand(left, scope)?;
                 self.operand(right, scope)?;
             }

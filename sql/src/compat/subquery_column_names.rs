@@ -53,10 +53,7 @@ impl Visitor for SubqueryColumnNames {
 }
 
 fn name(select: &mut Select, outer: &Scope<'_>) {
-    let mut scope = Scope::within(outer);
-    if let Some(with) = &select.with {
-        scope.define(with);
-    }
+    let mut scope = Scope::for_query(select, outer);
     let OneSelect::Select { columns, from, .. } = &mut select.body.select else {
         return;
     };

@@ -20,14 +20,14 @@ use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, Statement, StepResult, Value};
 use turso_parser::ast::{
     As, Cmd, Expr, FromClause, FunctionTail, InsertBody, Literal, Name, OneSelect, Operator,
-    QualifiedName, ResultColumn, Select, SelectBody, SelectTable, Stmt, Upsert, UpsertDo, Variable,
-    With,
+    QualifiedName, Select, SelectTable, Stmt, Upsert, UpsertDo, Variable, With,
 };
 
 use super::expand_views::QualifyTables;
 use super::queries::compound_subquery::CompoundSubquery;
 use crate::ast::patterns::{is_column, is_literal_or_parameter};
-use crate::ast::row_values::{compares_rows, unwrapped, values};
+use crate::ast::properties::select_value;
+use crate::ast::row_values::{unwrapped, values};
 use crate::ast::scope::{ROWID, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion;
@@ -128,12 +128,12 @@ impl Visitor for ReplaceSubqueries<'_> {
         let query = match expr {
             Expr::Subquery(query) => (**query).clone(),
             Expr::Exists(_) | Expr::InSelect { .. } | Expr::InTable { .. } => {
-                select(std::mem::take(expr))
+                select_value(std::mem::take(expr))
             }
             Expr::Binary(left, operator, right)
-                if compares_rows(*operator) && compares_subquery([left, right]) =>
+                if operator.is_comparison() && compares_subquery([left, right]) =>
             {
-                select(std::mem::take(expr))
+                select_value(std::mem::take(expr))
             }
             _ => return Ok(Descend::Yes),
         };
@@ -155,31 +155,13 @@ fn compares_subquery(operands: [&Expr; 2]) -> bool {
     !all.is_empty() && all.iter().all(|value| matches!(value, Expr::Subquery(_)))
 }
 
-/// Builds `SELECT expr`.
-fn select(expr: Expr) -> Select {
-    Select {
-        with: None,
-        body: SelectBody {
-            select: OneSelect::Select {
-                distinctness: None,
-                columns: vec![ResultColumn::Expr(Box::new(expr), None)],
-                from: None,
-                where_clause: None,
-                group_by: None,
-                window_clause: Vec::new(),
-            },
-            compounds: Vec::new(),
-        },
-        order_by: Vec::new(),
-        limit: None,
-    }
-}
-
 /// Returns a query with the statement's WITH in its scope.
 fn within(with: Option<&With>, query: Select) -> Select {
     match with {
         None => query,
-        Some(_) if query.with.is_some() => within(with, select(Expr::Subquery(Box::new(query)))),
+        Some(_) if query.with.is_some() => {
+            within(with, select_value(Expr::Subquery(Box::new(query))))
+        }
         Some(_) => Select {
             with: with.cloned(),
             ..query
@@ -189,7 +171,7 @@ fn within(with: Option<&With>, query: Select) -> Select {
 
 /// Builds `SELECT (query) FROM table WHERE condition`.
 fn on_row(query: Select, table: &QualifiedName, condition: Expr) -> Select {
-    let mut outer = select(Expr::Subquery(Box::new(query)));
+    let mut outer = select_value(Expr::Subquery(Box::new(query)));
     if let OneSelect::Select {
         from, where_clause, ..
     } = &mut outer.body.select

@@ -63,10 +63,7 @@ fn collations(select: &Select, outer: &Scope<'_>) -> Vec<Option<String>> {
     let OneSelect::Select { columns, from, .. } = &select.body.select else {
         return Vec::new();
     };
-    let mut scope = Scope::within(outer);
-    if let Some(with) = &select.with {
-        scope.define(with);
-    }
+    let mut scope = Scope::for_query(select, outer);
     if let Some(from) = from {
         scope.add_from(from);
     }

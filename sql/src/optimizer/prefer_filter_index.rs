@@ -49,10 +49,7 @@ pub(crate) fn has_part(expr: &Expr) -> bool {
 
 impl Visitor for PreferFilterIndex {
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut around = Scope::within(outer);
-        if let Some(with) = &select.with {
-            around.define(with);
-        }
+        let around = Scope::for_query(select, outer);
         properties::sorted_members(select).try_for_each(|(part, order_by)| {
             one(part, order_by.unwrap_or(&mut Vec::new()), &around)
         })

@@ -120,15 +120,7 @@ impl Range {
 
 /// Whether an operator is a comparison whose result is NULL if an operand is NULL.
 pub(crate) fn compares(operator: Operator) -> bool {
-    matches!(
-        operator,
-        Operator::Equals
-            | Operator::NotEquals
-            | Operator::Less
-            | Operator::LessEquals
-            | Operator::Greater
-            | Operator::GreaterEquals
-    )
+    operator.is_comparison() && !matches!(operator, Operator::Is | Operator::IsNot)
 }
 
 /// Returns the value of an integer literal.

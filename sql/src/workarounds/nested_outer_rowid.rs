@@ -26,7 +26,6 @@ impl Visitor for NestedOuterRowid {
         };
         let mut nested = NestedRowids {
             outer: scope,
-            depth: 0,
             found: Vec::new(),
         };
         visit::select(query, scope, &mut nested)?;
@@ -60,7 +59,6 @@ fn depend_on(query: &mut Select, table: Name, rowid: Name, outer: &Scope<'_>) {
 /// Finds the rowids of outer tables that the queries inside a subquery read.
 struct NestedRowids<'s> {
     outer: &'s Scope<'s>,
-    depth: usize,
     /// Each table, and the name by which its rowid is read.
     found: Vec<(Name, Name)>,
 }
@@ -69,7 +67,7 @@ impl Visitor for NestedRowids<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         if let Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) =
             &*expr
-            && self.depth > 1
+            && scope.depth_below(self.outer) > 1
             && let Some(column) = scope.column(expr)
             && column.column.is_none()
             && self.outer.has(column.source)
@@ -80,15 +78,5 @@ impl Visitor for NestedRowids<'_> {
             }
         }
         Ok(Descend::Yes)
-    }
-
-    fn select(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
-        self.depth += 1;
-        Ok(())
-    }
-
-    fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
-        self.depth -= 1;
-        Ok(())
     }
 }

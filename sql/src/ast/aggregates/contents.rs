@@ -2,10 +2,10 @@
 
 use limbo_core::Func;
 use turso_parser::ast::{
-    Expr, FunctionTail, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn,
-    UnaryOperator, WindowDef,
+    Expr, FunctionTail, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
 };
 
+use crate::ast::properties::window_terms;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{patterns, properties};
@@ -380,15 +380,6 @@ pub(crate) fn unwrapped(term: &mut Expr) -> &mut Expr {
         Expr::Parenthesized(inner) => unwrapped(&mut inner[0]),
         term => term,
     }
-}
-
-/// Returns the terms of PARTITION BY and ORDER BY in a WINDOW clause.
-pub(crate) fn window_terms(definitions: &mut [WindowDef]) -> impl Iterator<Item = &mut Expr> {
-    definitions.iter_mut().flat_map(|definition| {
-        let window = &mut definition.window;
-        let parts = window.partition_by.iter_mut().map(|part| &mut **part);
-        parts.chain(window.order_by.iter_mut().map(|term| &mut *term.expr))
-    })
 }
 
 /// Returns the arms of a query, each with the terms of ORDER BY that refer to its tables.

@@ -99,8 +99,7 @@ impl<'q> Query<'q> {
     ) -> Result {
         let mut walk = Walk {
             query: self,
-            clause: at.clause,
-            depth: usize::from(at.is_in_subquery),
+            start: at,
             act,
         };
         visit::expr(expr, at.scope, &mut walk)
@@ -214,39 +213,19 @@ impl Visitor for Names<'_> {
 
 struct Walk<'w, F> {
     query: &'w Query<'w>,
-    clause: Clause,
-    /// The current depth of subqueries.
-    depth: usize,
+    /// The position of the whole expression.
+    start: Position<'w>,
     act: F,
 }
 
 impl<F: FnMut(&mut Expr, Role, Position<'_>) -> Result<Descend>> Visitor for Walk<'_, F> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let at = Position {
-            clause: self.clause,
+            clause: self.start.clause,
             scope,
-            is_in_subquery: self.depth > 0,
+            is_in_subquery: self.start.is_in_subquery || scope.depth_below(self.start.scope) > 0,
         };
         let role = self.query.role(expr, at)?;
         (self.act)(expr, role, at)
     }
-
-    fn select(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
-        self.depth += 1;
-        Ok(())
-    }
-
-    fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
-        self.depth -= 1;
-        Ok(())
-    }
-}
-
-/// Returns the scope in which the arms of a query are resolved.
-pub(crate) fn scope_of<'s>(select: &Select, outer: &'s Scope<'s>) -> Scope<'s> {
-    let mut scope = Scope::within(outer);
-    if let Some(with) = &select.with {
-        scope.define(with);
-    }
-    scope
 }

@@ -109,11 +109,33 @@ impl<C, A> Scope<'_, C, A> {
         })
     }
 
+    /// Returns the declared columns of this query that match a name, for a reference that is `depth` scopes further in.
+    fn declared<'s>(
+        &'s self,
+        table: Option<&str>,
+        column: &str,
+        depth: usize,
+    ) -> impl Iterator<Item = ResolvedColumn<'s>> {
+        self.candidates(table)
+            .filter_map(move |it| it.column(column, depth))
+    }
+
+    /// Like [`declared`](Self::declared). Columns that USING or NATURAL has merged count once, unless qualified.
+    fn distinct<'s>(
+        &'s self,
+        table: Option<&str>,
+        column: &str,
+        depth: usize,
+    ) -> impl Iterator<Item = ResolvedColumn<'s>> {
+        self.declared(table, column, depth)
+            .filter(move |it| table.is_some() || !it.source.is_merged(column))
+    }
+
     /// Resolves a column name to the first column that matches. Result aliases are ignored.
     pub(crate) fn find(&self, table: Option<&str>, column: &str) -> Option<ResolvedColumn<'_>> {
         for (depth, scope) in self.levels().enumerate() {
             let mut sources = scope.candidates(table);
-            let found = sources.clone().find_map(|it| it.column(column, depth));
+            let found = scope.declared(table, column, depth).next();
             let found = found.or_else(|| sources.clone().find_map(|it| it.rowid(column, depth)));
             if found.is_some() || sources.any(|source| source.may_have(column)) {
                 return found;
@@ -126,7 +148,7 @@ impl<C, A> Scope<'_, C, A> {
     pub(crate) fn is_ambiguous(&self, column: &str) -> bool {
         let mut counts = self.levels().map(|scope| {
             let sources = scope.candidates(None).filter(|it| !it.is_merged(column));
-            match sources.clone().filter_map(|it| it.position(column)).count() {
+            match scope.distinct(None, column, 0).count() {
                 0 => sources.filter_map(|it| it.rowid(column, 0)).count(),
                 declared => declared,
             }
@@ -134,15 +156,12 @@ impl<C, A> Scope<'_, C, A> {
         counts.find(|count| *count > 0).is_some_and(|it| it > 1)
     }
 
-    /// Resolves a column name or result alias. Returns `None` unless it has exactly one meaning. The columns of all
-    /// tables must be known.
+    /// Resolves a column name or result alias. Unlike [`find`](Self::find), returns `None` unless it has exactly one
+    /// meaning. The columns of all tables must be known.
     pub(crate) fn resolve(&self, table: Option<&str>, column: &str) -> Option<Reference<'_, A>> {
         for (depth, scope) in self.levels().enumerate() {
             let mut sources = scope.candidates(table);
-            let unmerged = sources
-                .clone()
-                .filter(|it| table.is_some() || !it.is_merged(column));
-            let mut found = unmerged.filter_map(|it| it.column(column, depth));
+            let mut found = scope.distinct(table, column, depth);
             if let Some(first) = found.next() {
                 return found.next().is_none().then_some(Reference::Column(first));
             }

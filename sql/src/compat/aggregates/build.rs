@@ -1,6 +1,6 @@
 //! Builders for the subqueries that the rules on aggregates add.
 
-use turso_parser::ast::{As, Expr, FromClause, Name, OneSelect, ResultColumn, Select, SelectTable};
+use turso_parser::ast::{As, Expr, FromClause, Name, ResultColumn, Select, SelectTable};
 
 /// Returns the name of a column of such a subquery. It must not hide a name of the client's.
 pub(super) fn column(index: usize) -> Name {
@@ -11,18 +11,6 @@ pub(super) fn column(index: usize) -> Name {
 pub(super) fn columns(values: Vec<Expr>) -> Vec<ResultColumn> {
     let named = |(index, value)| ResultColumn::Expr(Box::new(value), Some(As::As(column(index))));
     values.into_iter().enumerate().map(named).collect()
-}
-
-/// Returns a query without further clauses.
-pub(super) fn select(columns: Vec<ResultColumn>, from: Option<FromClause>) -> OneSelect {
-    OneSelect::Select {
-        distinctness: None,
-        columns,
-        from,
-        where_clause: None,
-        group_by: None,
-        window_clause: Vec::new(),
-    }
 }
 
 /// Returns a FROM clause that consists of one subquery.

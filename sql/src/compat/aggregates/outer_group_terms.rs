@@ -13,7 +13,7 @@ use turso_parser::ast::{Expr, JoinedSelectTable, Name, OneSelect, Select, Sorted
 use super::outer_aggregates::group_terms;
 use super::{build, split};
 use crate::ast::aggregates::contents::{self, Clause};
-use crate::ast::aggregates::ownership::{self, Query, Role};
+use crate::ast::aggregates::ownership::{Query, Role};
 use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
@@ -39,7 +39,7 @@ impl Visitor for OuterGroupTerms {
         if !self.is_nested || !properties::members(select).any(|one| contents::is_grouped(one)) {
             return Ok(());
         }
-        let scope = ownership::scope_of(select, outer);
+        let scope = Scope::for_query(select, outer);
         contents::arms(select).try_for_each(|(one, order_by)| self.one(one, order_by, &scope))
     }
 }
@@ -87,7 +87,7 @@ impl OuterGroupTerms {
         if values.is_empty() {
             return Ok(());
         }
-        let row = properties::alone(build::select(build::columns(values), None));
+        let row = properties::alone(properties::plain(build::columns(values), None));
         let row = build::from_subquery(row, name);
         match from {
             Some(from) => from.joins.push(JoinedSelectTable {

@@ -15,7 +15,7 @@ use turso_parser::ast::{
 
 use super::build::{self, column};
 use crate::ast::aggregates::contents::{self, Clause, Contents, Shape};
-use crate::ast::aggregates::ownership::{self, Position, Query, Role};
+use crate::ast::aggregates::ownership::{Position, Query, Role};
 use crate::ast::scope::{Scope, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{chains, properties};
@@ -59,7 +59,7 @@ impl Visitor for Split {
     const NEEDS_DEFINED: bool = true;
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let scope = ownership::scope_of(select, outer);
+        let scope = Scope::for_query(select, outer);
         let mut is_needed = false;
         for (one, order_by) in contents::arms(select) {
             is_needed |= (self.choose)(one, order_by, &scope)?.is_some();
@@ -210,7 +210,6 @@ fn split(
         lifted: Vec::new(),
         result: &[],
         clause: Clause::Result,
-        depth: 0,
         is_in_window: false,
     };
     for shown in properties::shown(columns) {
@@ -221,7 +220,7 @@ fn split(
         Stage::Windows => std::mem::take(window_clause),
         Stage::Groups | Stage::WindowOperands => Vec::new(),
     };
-    for term in contents::window_terms(window_clause) {
+    for term in properties::window_terms(window_clause) {
         lift.is_in_window = stage == Stage::WindowOperands;
         visit::expr(term, &query.scope, &mut lift)?;
     }
@@ -311,8 +310,6 @@ struct Lift<'l> {
     /// The result columns of the outer query, once they are rewritten.
     result: &'l [ResultColumn],
     clause: Clause,
-    /// The current depth of subqueries.
-    depth: usize,
     is_in_window: bool,
 }
 
@@ -321,7 +318,7 @@ impl Visitor for Lift<'_> {
         let at = Position {
             clause: self.clause,
             scope,
-            is_in_subquery: self.depth > 0,
+            is_in_subquery: scope.depth_below(&self.query.scope) > 0,
         };
         let is_window = !at.is_in_subquery && contents::is_window(expr);
         match self.query.role(expr, at)? {
@@ -352,13 +349,7 @@ impl Visitor for Lift<'_> {
         Ok(Descend::No)
     }
 
-    fn select(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
-        self.depth += 1;
-        Ok(())
-    }
-
     fn select_done(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        self.depth -= 1;
         for one in properties::members(select) {
             if let OneSelect::Select { columns, .. } = one {
                 self.pin_names(columns, true);

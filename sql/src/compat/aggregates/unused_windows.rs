@@ -13,6 +13,7 @@ use std::collections::HashSet;
 use turso_parser::ast::{Expr, Literal, Name, OneSelect, Over, Select};
 
 use crate::ast::aggregates::contents;
+use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
@@ -36,7 +37,7 @@ impl Visitor for UnusedWindows {
                     used.0.extend(definition.window.base.as_ref().map(key));
                     continue;
                 }
-                for term in contents::window_terms(std::slice::from_mut(definition)) {
+                for term in properties::window_terms(std::slice::from_mut(definition)) {
                     *term = Expr::Literal(Literal::Null);
                 }
             }

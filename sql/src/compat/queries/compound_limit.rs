@@ -18,7 +18,7 @@ use turso_parser::ast::{
 
 use super::compound_subquery::{is_compound, nest_operand};
 use super::nesting::nest_with;
-use crate::ast::aggregates::{contents, ownership};
+use crate::ast::aggregates::contents;
 use crate::ast::patterns::is_column;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
@@ -83,7 +83,7 @@ impl Visitor for CompoundLimit {
 /// Rejects an IN that must compare by the collation of the last arm, if that differs from the first arm's, which the
 /// nested query has. A column on the left overrides both, unless the last arm has COLLATE.
 fn check_collations(left: &Expr, query: &Select, outer: &Scope<'_>) -> Result {
-    let scope = ownership::scope_of(query, outer);
+    let scope = Scope::for_query(query, outer);
     let first = collations(&query.body.select, &scope)?;
     let last = query.body.compounds.last();
     let last = last

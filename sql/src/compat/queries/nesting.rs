@@ -66,10 +66,7 @@ pub(crate) fn number_duplicates(names: &mut [String]) {
 
 /// Gives an alias to each result column that is not a column of the query's tables, so that its name does not depend on the engine.
 fn name_expressions(query: &mut Select, outer: &Scope<'_>) {
-    let mut scope = Scope::within(outer);
-    if let Some(with) = &query.with {
-        scope.define(with);
-    }
+    let mut scope = Scope::for_query(query, outer);
     let OneSelect::Select { columns, from, .. } = &mut query.body.select else {
         return;
     };

@@ -127,10 +127,7 @@ impl Visitor for SortTerms {
         if !may_apply(query) {
             return Ok(());
         }
-        let mut around = Scope::within(outer);
-        if let Some(with) = &query.with {
-            around.define(with);
-        }
+        let around = Scope::for_query(query, outer);
         let mut order_by = std::mem::take(&mut query.order_by);
         let is_compound = !query.body.compounds.is_empty();
         let mut open: Vec<&mut Expr> = order_by

@@ -2,11 +2,10 @@
 
 use std::collections::HashMap;
 
-use turso_parser::ast::{Expr, Name, Operator};
+use turso_parser::ast::{Expr, Name};
 
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
-use crate::optimizer::value_ranges::compares;
 
 /// The uses of columns, by table name and column name.
 pub(super) type Uses = HashMap<String, HashMap<String, Use>>;
@@ -58,9 +57,7 @@ impl Visitor for Counted {
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         match &*expr {
             Expr::Qualified(table, column) => self.used(table, column).count += 1,
-            Expr::Binary(left, operator, right)
-                if compares(*operator) || matches!(operator, Operator::Is | Operator::IsNot) =>
-            {
+            Expr::Binary(left, operator, right) if operator.is_comparison() => {
                 self.compare([left, right]);
             }
             Expr::InList { lhs, rhs, .. } => self.compare(std::iter::once(lhs).chain(rhs)),

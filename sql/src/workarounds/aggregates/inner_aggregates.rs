@@ -13,7 +13,7 @@
 use turso_parser::ast::{Expr, OneSelect, Operator, ResultColumn, Select, SortedColumn};
 
 use crate::ast::aggregates::contents::{self, Shape};
-use crate::ast::aggregates::ownership::{self, Query, Role};
+use crate::ast::aggregates::ownership::{Query, Role};
 use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
@@ -37,7 +37,7 @@ impl Visitor for InnerAggregates {
         if !self.is_nested {
             return Ok(());
         }
-        let scope = ownership::scope_of(select, outer);
+        let scope = Scope::for_query(select, outer);
         contents::arms(select).try_for_each(|(one, order_by)| one_select(one, order_by, &scope))
     }
 }

@@ -15,7 +15,7 @@ use turso_parser::ast::{
 };
 
 use super::{Keys, column, core, disguise_all, is_same, operands};
-use crate::ast::aggregates::contents::{Contents, is_aggregate, position, window_terms};
+use crate::ast::aggregates::contents::{Contents, is_aggregate, position};
 use crate::ast::properties;
 use crate::ast::scope::{Scope, aliased_in};
 use crate::ast::visit::{self, Result, Visitor};
@@ -74,7 +74,7 @@ impl AfterAggregation<'_> {
         }
         let is_exempt =
             |expr: &Expr| is_aggregate(expr) || saved.iter().any(|term| is_same(term, expr));
-        let windows = window_terms(window_clause);
+        let windows = properties::window_terms(window_clause);
         let sorted = order_by.iter_mut().map(|term| &mut *term.expr);
         let shown = properties::shown(columns);
         for expr in shown.chain(condition).chain(windows).chain(sorted) {

@@ -116,10 +116,7 @@ impl Visitor for SubqueryAffinity {
         if self.depth == 0 || !may_apply(query) {
             return Ok(());
         }
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &query.with {
-            scope.define(with);
-        }
+        let mut scope = Scope::for_query(query, outer);
         let OneSelect::Select { columns, from, .. } = &mut query.body.select else {
             return Ok(());
         };

@@ -30,10 +30,7 @@ impl Visitor for UnionAllLimit {
         if !may_apply(query) {
             return Ok(());
         }
-        let mut scope = Scope::within(outer);
-        if let Some(with) = &query.with {
-            scope.define(with);
-        }
+        let scope = Scope::for_query(query, outer);
         let mut operators = query.body.compounds.iter().map(|arm| arm.operator);
         let last_other = operators.rposition(|it| it != CompoundOperator::UnionAll);
         for arm in properties::members(query).skip(last_other.map_or(0, |at| at + 2)) {

@@ -9,7 +9,7 @@
 //! A comparison with a number or a numeric column is not changed.
 
 use limbo_core::vdbe::affinity::Affinity;
-use turso_parser::ast::{Expr, Literal, Operator};
+use turso_parser::ast::{Expr, Literal};
 
 use crate::ast::scope::{Scope, affinity};
 use crate::ast::visit::{Descend, Result, Visitor};
@@ -19,7 +19,7 @@ pub(crate) struct RowidAffinity;
 impl Visitor for RowidAffinity {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         match expr {
-            Expr::Binary(left, operator, right) if compares(*operator) => {
+            Expr::Binary(left, operator, right) if operator.is_comparison() => {
                 convert(left, [&**right], scope);
                 convert(right, [&**left], scope);
             }
@@ -53,20 +53,6 @@ impl Visitor for RowidAffinity {
         }
         Ok(Descend::Yes)
     }
-}
-
-fn compares(operator: Operator) -> bool {
-    matches!(
-        operator,
-        Operator::Equals
-            | Operator::NotEquals
-            | Operator::Is
-            | Operator::IsNot
-            | Operator::Less
-            | Operator::LessEquals
-            | Operator::Greater
-            | Operator::GreaterEquals
-    )
 }
 
 /// Gives `operand` its affinity if it is such a rowid, and one of the values that it is compared with may be text.
