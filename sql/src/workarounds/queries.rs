@@ -4,6 +4,7 @@ pub(crate) mod compound_in;
 pub(crate) mod compound_real_column;
 pub(crate) mod correlated_cte;
 pub(crate) mod in_rows;
+pub(crate) mod recursive_cte_cursor;
 pub(crate) mod rowid_scope;
 pub(crate) mod shadowing_cte;
 pub(crate) mod subquery_affinity;

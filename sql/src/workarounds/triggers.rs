@@ -15,6 +15,7 @@ pub(crate) mod returning_order;
 pub(crate) mod rowid_affinity;
 pub(crate) mod table_names;
 mod view_returning;
+pub(crate) mod when_hash_join;
 pub(crate) mod when_names;
 
 use std::collections::HashMap;

@@ -12,6 +12,7 @@ use crate::workarounds::conflicts::{do_update_aborts, ignored_upsert, resolution
 use crate::workarounds::generated_columns::{
     delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, upsert_affinity,
 };
+use crate::workarounds::queries::recursive_cte_cursor;
 use crate::workarounds::{ephemeral_counts, in_subquery_nulls, triggers};
 
 /// Stage 10: edits of the compiled program, for faults of the engine's code generator that no AST avoids.
@@ -133,6 +134,21 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         kind: Workaround,
         applies: |it| programs::any(&it.program, &in_subquery_nulls::may_apply),
         apply: |it| programs::edit_all(&mut it.program, &mut in_subquery_nulls::edit),
+    },
+    Rule {
+        name: "recursive_cte_cursor",
+        kind: Workaround,
+        applies: |it| programs::any(&it.program, &recursive_cte_cursor::may_apply),
+        apply: |it| programs::edit_all(&mut it.program, &mut recursive_cte_cursor::edit),
+    },
+    Rule {
+        name: "when_hash_join",
+        kind: Workaround,
+        applies: |it| {
+            it.program.change_cnt_on
+                && programs::any(&it.program, &triggers::when_hash_join::may_apply)
+        },
+        apply: |it| programs::edit_all(&mut it.program, &mut triggers::when_hash_join::edit),
     },
     Rule {
         name: "ephemeral_counts",

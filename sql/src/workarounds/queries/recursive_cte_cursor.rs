@@ -1,0 +1,71 @@
+//! Each reference to a recursive common table expression continues from its own current row.
+//!
+//! ```sql
+//! WITH RECURSIVE w(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM w WHERE i < 3)
+//! SELECT (SELECT count(*) FILTER (WHERE 1 IN (SELECT i FROM w WHERE i = a.i))) FROM w AS a
+//! ```
+//!
+//! The engine may compile each reference as a coroutine, but all of them read the current row through one pseudo
+//! cursor. While one coroutine is suspended, another redirects or closes that cursor. The edited program opens it again
+//! whenever a coroutine resumes.
+
+use std::collections::HashMap;
+
+use limbo_core::PreparedProgram;
+use limbo_core::vdbe::insn::Insn;
+
+use crate::ast::visit::Result;
+use crate::engine::programs;
+
+/// Whether coroutines share a pseudo cursor.
+pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
+    let opens = programs::instructions(program).filter(|it| matches!(it, Insn::OpenPseudo { .. }));
+    opens.count() > 1 && !suspensions(program).is_empty()
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+    for (address, open) in suspensions(program) {
+        let detour = programs::goto(program.insns.len())?;
+        let suspend = programs::replace(program, address, detour)?;
+        programs::append(program, [suspend, open, programs::goto(address + 1)?]);
+    }
+    Ok(())
+}
+
+/// Returns the address of each Yield of a coroutine that shares its pseudo cursor, with the instruction that opens it.
+fn suspensions(program: &PreparedProgram) -> Vec<(usize, Insn)> {
+    let mut opens_of_cursor = HashMap::<usize, usize>::new();
+    let mut by_register = HashMap::new();
+    let mut found = Vec::new();
+    for (address, instruction) in programs::instructions(program).enumerate() {
+        match *instruction {
+            Insn::OpenPseudo {
+                cursor_id,
+                content_reg,
+                ..
+            } => {
+                *opens_of_cursor.entry(cursor_id).or_default() += 1;
+                by_register.insert(content_reg, (cursor_id, instruction));
+            }
+            // The row that becomes current is returned next, unless OFFSET skips it.
+            Insn::MakeRecord { dest_reg, .. } => {
+                let Some(open) = by_register.get(&(dest_reg as usize)) else {
+                    continue;
+                };
+                let at = |address| programs::at(program, address);
+                let has_offset = matches!(at(address + 1), Some(Insn::IfPos { .. }));
+                let next = address + 1 + usize::from(has_offset);
+                if matches!(at(next), Some(Insn::Yield { .. })) {
+                    found.push((next, *open));
+                }
+            }
+            _ => {}
+        }
+    }
+    let shared = found
+        .into_iter()
+        .filter(|(_, (cursor, _))| opens_of_cursor[cursor] > 1);
+    shared
+        .map(|(address, (_, open))| (address, open.clone()))
+        .collect()
+}
