@@ -18,6 +18,11 @@ use crate::ast::work_limit;
 use crate::context::SessionContext;
 use crate::context::corrections::ExpandedTriggers;
 use crate::context::temporary::{ROOT, Schemas};
+use crate::functions::INTERRUPT_POINT;
+use crate::parser;
+
+/// This many queries compile in milliseconds. Each query of a large expansion has one interrupt point.
+const MAX_UNINTERRUPTED_QUERIES: usize = 250;
 
 /// Returns the temporary triggers that name a view, rewritten for the current schema.
 pub(super) fn expanded(client: &SessionContext, schemas: &Schemas) -> Result<ExpandedTriggers> {
@@ -59,19 +64,45 @@ fn names_view(trigger: &Trigger, schemas: &Schemas) -> bool {
     })
 }
 
-/// Returns `None` if the expansion is too large, or too deeply nested for the engine's parser, which receives it as text.
+/// The engine receives the result as text, so its parser limits the depth of expressions. Beyond that limit, the engine expands the views
+/// itself if that takes milliseconds, and otherwise the trigger fails when it fires.
+///
+/// Returns `None` to leave the views to the engine. An expansion that is too large is rejected with the firing statement.
 fn expand(client: &SessionContext, trigger: &Trigger, schemas: &Schemas) -> Result<Option<Stmt>> {
-    let Some(mut stmt) = crate::parser::definition(&trigger.sql) else {
+    let Some(mut stmt) = parser::definition(&trigger.sql) else {
         return Ok(None);
     };
     let trace = client.trace.get();
     let rewrite = || stages::for_temporary_trigger(&mut stmt, schemas, Validity::ThisSchema, trace);
     match work_limit::interruptible(rewrite) {
-        Ok(()) => Ok(SqliteDialect
-            .parse(&stmt.to_string())
-            .is_ok()
-            .then_some(stmt)),
-        Err(LimboError::Interrupt) => Err(LimboError::Interrupt),
-        Err(_) => Ok(None),
+        Ok(()) => {}
+        Err(LimboError::Interrupt) => return Err(LimboError::Interrupt),
+        Err(_) => return Ok(None),
     }
+    let text = stmt.to_string();
+    Ok(if SqliteDialect.parse(&text).is_ok() {
+        Some(stmt)
+    } else if text.matches(INTERRUPT_POINT).count() > MAX_UNINTERRUPTED_QUERIES {
+        failing(stmt)
+    } else {
+        None
+    })
+}
+
+/// Replaces the condition and the body of a trigger with an error.
+fn failing(mut trigger: Stmt) -> Option<Stmt> {
+    const FAILING: &str = "CREATE TRIGGER g INSERT ON t BEGIN \
+        SELECT RAISE(ABORT, 'the views of a temporary trigger are too large to compile'); END";
+    let Stmt::CreateTrigger { commands: fail, .. } = parser::definition(FAILING)? else {
+        return None;
+    };
+    if let Stmt::CreateTrigger {
+        when_clause,
+        commands,
+        ..
+    } = &mut trigger
+    {
+        (*when_clause, *commands) = (None, fail);
+    }
+    Some(trigger)
 }

@@ -407,6 +407,39 @@ fn the_compilation_of_a_trigger_stops_on_an_interrupt() {
     thread.spawn(work).unwrap().join().unwrap();
 }
 
+/// The engine would expand such views itself, and could not be interrupted meanwhile.
+#[test]
+fn a_temporary_trigger_fails_if_its_views_are_both_deep_and_large() {
+    let outcome = |doublings: usize| {
+        let doubled = layers(doublings, "SELECT a FROM @ UNION ALL SELECT a FROM @");
+        let nested = (doublings..doublings + 2).map(|nth| {
+            let (open, close) = ("abs(".repeat(60), ")".repeat(60));
+            let query = format!("SELECT {open}(SELECT a FROM v{nth}){close} AS a");
+            (format!("v{}", nth + 1), query)
+        });
+        let views = doubled.chain(nested);
+        let mut setup: Vec<_> = views
+            .map(|(name, query)| format!("CREATE VIEW {name} AS {query}"))
+            .collect();
+        setup.push("CREATE TABLE fired(a)".to_owned());
+        setup.push("CREATE TABLE log(a)".to_owned());
+        setup.push(format!(
+            "CREATE TEMP TRIGGER g AFTER INSERT ON fired BEGIN INSERT INTO log SELECT a FROM v{}; END",
+            doublings + 2
+        ));
+        let statements = [
+            "INSERT INTO fired VALUES (1)",
+            "INSERT INTO log VALUES (7)",
+            "SELECT (SELECT count(*) FROM fired) || ' ' || sum(a) FROM log",
+        ];
+        answers(setup, statements)
+    };
+    assert_eq!(outcome(1), ["", "", "1 8"]);
+    let [fired, other, rows] = outcome(8);
+    assert!(fired.contains("temporary trigger are too large"), "{fired}");
+    assert_eq!([other, rows], ["", "0 7"]);
+}
+
 /// Many foreign key actions or trigger commands are compiled under a watchdog thread, and never within an allowance.
 #[test]
 fn the_compilation_of_many_actions_stops_on_an_interrupt() {
