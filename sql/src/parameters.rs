@@ -8,9 +8,14 @@ use ferrolite_sql_text::Parameters;
 /// The highest parameter number in `sql`, given that the engine has found `compiled`.
 pub(crate) fn count(sql: &str, compiled: usize) -> usize {
     let bytes = sql.as_bytes();
-    let markers = bytes.iter().filter(|byte| b"?:@$".contains(byte)).count();
-    let is_numbered = |pair: &[u8]| matches!(pair, [b'?', b'0'..=b'9']);
-    if markers <= compiled && !bytes.windows(2).any(is_numbered) {
+    let (mut markers, mut is_numbered) = (0, false);
+    for (at, byte) in bytes.iter().enumerate() {
+        if matches!(byte, b'?' | b':' | b'@' | b'$') {
+            markers += 1;
+            is_numbered |= *byte == b'?' && bytes.get(at + 1).is_some_and(u8::is_ascii_digit);
+        }
+    }
+    if markers <= compiled && !is_numbered {
         return compiled;
     }
     Parameters::of(sql).count().max(compiled)

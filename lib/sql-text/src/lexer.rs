@@ -190,7 +190,16 @@ impl Lexer {
 /// Returns whether a byte can be part of a word, like SQLite's `IdChar`.
 #[inline]
 fn is_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || byte >= 0x80
+    static IS_WORD: [bool; 256] = {
+        let mut table = [false; 256];
+        let (mut rest, mut byte) = (table.as_mut_slice(), 0_u8);
+        while let [entry, others @ ..] = rest {
+            *entry = byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'$' || byte >= 0x80;
+            (rest, byte) = (others, byte.wrapping_add(1));
+        }
+        table
+    };
+    IS_WORD.get(usize::from(byte)) == Some(&true)
 }
 
 /// Returns the tokens of a complete input.

@@ -58,6 +58,7 @@ pub(crate) struct Marks {
 }
 
 impl Marks {
+    #[inline]
     fn note(&mut self, word: &str) {
         let is = |marked: &str| word.eq_ignore_ascii_case(marked);
         match word.len() {
@@ -101,8 +102,14 @@ const MAX_COMPOUND: usize = 500;
 
 /// Classifies the first statement of `sql` and checks its nesting depth.
 pub(crate) fn inspect(sql: &str) -> Result<Inspected, Error> {
+    let (marks, place) = nesting::shallow(sql).map_or_else(|| check_nesting(sql), Ok)?;
+    let kind = inspect_words(sql.get(place.clone()).unwrap_or_default())?;
+    Ok(Inspected { kind, marks, place })
+}
+
+/// Checks the nesting depth of the first statement of `sql`, and returns its marks and its byte range.
+fn check_nesting(sql: &str) -> Result<(Marks, Range<usize>), Error> {
     let nesting = Nesting::of(sql);
-    let sql = sql.get(nesting.place.clone()).unwrap_or_default();
     let refuse = |message: String| Err(Error::statement(code::ERROR, message));
     if nesting.levels.max(nesting.parentheses) > MAX_DEPTH {
         return refuse(format!(
@@ -126,11 +133,19 @@ pub(crate) fn inspect(sql: &str) -> Result<Inspected, Error> {
                 .to_owned(),
         ));
     }
-    Ok(Inspected {
-        kind: inspect_words(sql)?,
-        marks: nesting.marks,
-        place: nesting.place,
-    })
+    Ok((nesting.marks, nesting.place))
+}
+
+/// Returns a word in lower case, or nothing if it is longer than `buffer`.
+#[inline]
+fn lowercase<'b>(word: &str, buffer: &'b mut [u8]) -> &'b [u8] {
+    let Some(buffer) = buffer.get_mut(..word.len()) else {
+        return &[];
+    };
+    for (small, byte) in buffer.iter_mut().zip(word.bytes()) {
+        *small = byte.to_ascii_lowercase();
+    }
+    buffer
 }
 
 /// Returns whether the first statement of `sql` frees disk space, according to its first keyword.
@@ -154,12 +169,12 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
     }
     let allow = |kind| Ok(if explained { Kind::Query } else { kind });
     let refuse = |what: &str, why: &str| Err(Error::not_authorized(what, why));
-    match first.to_ascii_lowercase().as_str() {
-        "attach" | "detach" => refuse(
+    match lowercase(first, &mut [0; 9]) {
+        b"attach" | b"detach" => refuse(
             "ATTACH",
             "another file would not be replicated; open the other database by its name instead",
         ),
-        "vacuum" => {
+        b"vacuum" => {
             let into = words.any(|word| word.eq_ignore_ascii_case("into"));
             if into {
                 refuse(
@@ -170,8 +185,8 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
                 allow(Kind::Vacuum)
             }
         }
-        "select" | "values" | "with" => allow(Kind::Query),
-        "begin" => match words.next() {
+        b"select" | b"values" | b"with" => allow(Kind::Query),
+        b"begin" => match words.next() {
             Some(word)
                 if ["immediate", "exclusive"]
                     .iter()
@@ -185,8 +200,8 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
             ),
             _ => allow(Kind::Begin),
         },
-        "commit" | "end" => allow(Kind::Commit),
-        "rollback" => {
+        b"commit" | b"end" => allow(Kind::Commit),
+        b"rollback" => {
             let is_partial = words.any(|word| word.eq_ignore_ascii_case("to"));
             allow(if is_partial {
                 Kind::Control
@@ -194,10 +209,10 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
                 Kind::Rollback
             })
         }
-        "savepoint" | "release" => allow(Kind::Control),
-        "insert" | "replace" => allow(Kind::Insert),
-        "update" | "delete" => allow(Kind::Change),
-        "pragma" => Ok(Kind::Pragma),
+        b"savepoint" | b"release" => allow(Kind::Control),
+        b"insert" | b"replace" => allow(Kind::Insert),
+        b"update" | b"delete" => allow(Kind::Change),
+        b"pragma" => Ok(Kind::Pragma),
         _ => allow(Kind::Other),
     }
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use ferrolite_sql_text::lexer::{LexemeKind, Scanner, skip_empty_statements};
 
-use super::{Marks, Words};
+use super::{MAX_COMPOUND, MAX_DEPTH, MAX_QUERIES, Marks, VECTORS_ARE_WRONG, Words, lowercase};
 
 /// The engine's functions that read numbers in native byte order.
 const VECTOR_FUNCTIONS: &[&str] = &[
@@ -127,13 +127,7 @@ enum Keyword {
 
 impl Keyword {
     fn of(word: &str) -> Self {
-        let mut small = [0; 9];
-        let Some(small) = small.get_mut(..word.len()) else {
-            return Self::None;
-        };
-        small.copy_from_slice(word.as_bytes());
-        small.make_ascii_lowercase();
-        match &*small {
+        match lowercase(word, &mut [0; 9]) {
             b"and" => Self::And,
             b"or" => Self::Or,
             b"case" => Self::Case,
@@ -149,6 +143,37 @@ impl Keyword {
             _ => Self::None,
         }
     }
+}
+
+/// Returns the marks and the byte range of the first statement of `sql`, if it is too short to exceed a limit and needs
+/// none of the other findings of [`Nesting`].
+///
+/// A token adds at most one level or one compound term, and only an opening parenthesis adds a query.
+pub(super) fn shallow(sql: &str) -> Option<(Marks, Range<usize>)> {
+    const { assert!(MAX_COMPOUND <= MAX_DEPTH) };
+    let mut tokens = Scanner::new(sql);
+    let first = tokens.next()?;
+    // A trigger continues past its semicolons.
+    let may_be_trigger = ["create", "explain", "query", "plan"];
+    if VECTORS_ARE_WRONG || first.kind != LexemeKind::Word || first.is_any(&may_be_trigger) {
+        return None;
+    }
+    let mut marks = Marks::default();
+    marks.note(first.text);
+    let (mut count, mut parentheses, mut last) = (1, 0, first.text);
+    for token in tokens.by_ref() {
+        match token.kind {
+            LexemeKind::Semicolon => break,
+            LexemeKind::Punctuation => parentheses += usize::from(token.text == "("),
+            _ => marks.note(token.inner()),
+        }
+        (count, last) = (count + 1, token.text);
+        if count > MAX_COMPOUND {
+            return None;
+        }
+    }
+    let may_end_early = Keyword::of(last) == Keyword::Compound || last.eq_ignore_ascii_case("all");
+    (parentheses <= MAX_QUERIES && !may_end_early).then_some((marks, first.start..tokens.offset()))
 }
 
 impl Nesting {

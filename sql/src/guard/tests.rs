@@ -227,3 +227,32 @@ fn parameters_with_parentheses() {
         );
     }
 }
+
+/// The shortcut for short statements has the result of the full analysis, and accepts nothing that it rejects.
+#[test]
+fn the_shortcut_agrees_with_the_full_analysis() {
+    let words = "select ( ) , ; union all except intersect create explain trigger end case not and + from \
+                 'temp' \"changes\" returning ?1 :conflict [ -- \n x";
+    let words: Vec<&str> = words.split(' ').collect();
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut texts: Vec<String> = (0..20_000)
+        .map(|_| {
+            let picked = (0..random.usize(1..8)).map(|_| random.choice(&words).unwrap());
+            picked.copied().collect::<Vec<_>>().join(" ")
+        })
+        .collect();
+    for limit in [MAX_QUERIES, MAX_COMPOUND, MAX_DEPTH] {
+        for part in ["(", "union ", "not "] {
+            let counts = limit - 3..limit + 3;
+            texts.extend(counts.map(|count| format!("from {} x", part.repeat(count))));
+        }
+    }
+    let mut shortcuts = 0;
+    for sql in texts {
+        if let Some(found) = nesting::shallow(&sql) {
+            assert_eq!(check_nesting(&sql).ok(), Some(found), "{sql}");
+            shortcuts += 1;
+        }
+    }
+    assert!(shortcuts > 1000, "{shortcuts}");
+}
