@@ -49,24 +49,29 @@ pub(crate) fn parse(sql: &str) -> Option<Result<(Option<Cmd>, usize)>> {
     Some(SqliteDialect.parse(&format!("VALUES {}", rows.join(","))))
 }
 
-/// Steps a client's statement. If it had to be compiled again, also returns the new [`StatementInfo`].
+/// Steps a client's statement. If it has to be compiled again, also replaces its `info`.
 pub(crate) fn step(
     client: &Arc<SessionContext>,
     statement: &mut Statement,
-) -> (Result<StepResult>, Option<StatementInfo>) {
-    let mut findings = None;
+    info: &mut StatementInfo,
+) -> Result<StepResult> {
     for _ in 0..MAX_ATTEMPTS {
         let text = statement.get_sql().as_ptr().addr();
         if statement.get_query_mode() != QueryMode::Normal {
-            return client.with_context(text, || statement.step());
+            let (stepped, found) = client.with_context(text, || statement.step());
+            if let Some(found) = found {
+                *info = found;
+            }
+            return stepped;
         }
         let program = Arc::clone(statement.get_program().prepared());
         let count = statement.parameters_count();
         let restore = Restore(STEPPING.replace(Some((text, count))));
-        let (stepped, _) = client.with_context(text, || statement.step());
+        // The pipeline does not run for this text, so there is no result to collect.
+        let stepped = client.enter(text, || statement.step());
         drop(restore);
         if Arc::ptr_eq(&program, statement.get_program().prepared()) {
-            return (stepped, findings);
+            return stepped;
         }
         let recompiled = restore_program(statement, program, count).and_then(|parameters| {
             let recompiled = match stepped {
@@ -79,12 +84,11 @@ pub(crate) fn step(
             }
             recompiled
         });
-        match recompiled {
-            Ok(found) => findings = found,
-            Err(error) => return (Err(error), findings),
+        if let Some(found) = recompiled? {
+            *info = found;
         }
     }
-    (Err(LimboError::SchemaUpdated), findings)
+    Err(LimboError::SchemaUpdated)
 }
 
 /// Returns the rows of the query for the parameters, and puts the outdated program back. If it cannot be compiled now, the next run tries

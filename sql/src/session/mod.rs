@@ -484,9 +484,7 @@ impl Session {
             return statement.inner.step();
         }
         // The engine recompiles a statement at its start if the schema has changed.
-        let (stepped, findings) = dialect::step_guarded(&self.client, &mut statement.inner);
-        statement.findings = findings.unwrap_or_else(|| std::mem::take(&mut statement.findings));
-        stepped
+        dialect::step_guarded(&self.client, &mut statement.inner, &mut statement.findings)
     }
 
     /// The real cause of an engine error. The engine reports a stop in several ways, and a write that the view refused for its size
