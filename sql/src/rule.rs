@@ -67,8 +67,52 @@ impl<S: Stage> Rule<S> {
     }
 }
 
+/// Evaluates an expression four times.
+macro_rules! four_times {
+    ($body:expr) => {{
+        $body;
+        $body;
+        $body;
+        $body;
+    }};
+}
+
+/// Like [`run`], for a constant list that every statement passes through.
+///
+/// The loop is unrolled, so that the compiler knows each gate and inlines it. A rule that does not apply then costs a
+/// comparison instead of an indirect call. Without optimization, inlining would only enlarge the caller's stack frame.
+#[cfg_attr(not(debug_assertions), inline(always))]
+pub(crate) fn run_unrolled<S: Stage>(
+    mut rules: &[Rule<S>],
+    input: &mut S::Input<'_>,
+    trace: Option<&Trace>,
+) -> Result {
+    if trace.is_none() {
+        four_times!(four_times!(four_times!({
+            run_first(&mut rules, input)?;
+            run_first(&mut rules, input)?;
+        })));
+    }
+    match rules {
+        [] => Ok(()),
+        rest => run(rest, input, trace),
+    }
+}
+
+/// Removes the first of `rules`, if there is one, and runs it.
+#[cfg_attr(not(debug_assertions), inline(always))]
+fn run_first<S: Stage>(rules: &mut &[Rule<S>], input: &mut S::Input<'_>) -> Result {
+    let [rule, rest @ ..] = *rules else {
+        return Ok(());
+    };
+    *rules = rest;
+    match (rule.applies)(input) {
+        true => (rule.apply)(input),
+        false => Ok(()),
+    }
+}
+
 /// Runs `rules` in order, and stops at the first error.
-#[inline]
 pub(crate) fn run<S: Stage>(
     rules: &[Rule<S>],
     input: &mut S::Input<'_>,

@@ -1,6 +1,6 @@
 //! Patterns that several rules recognize.
 
-use turso_parser::ast::{Expr, Literal, OneSelect, SelectTable, Stmt};
+use turso_parser::ast::{Expr, Literal, OneSelect, ResolveType, SelectTable, Stmt};
 
 use crate::functions::{BESIDE, Extreme, dates};
 
@@ -101,4 +101,23 @@ pub(crate) fn queries_integrity_check(stmt: &Stmt) -> bool {
         return names.any(|name| name.eq_ignore_ascii_case(table.name.as_str()));
     }
     false
+}
+
+/// Whether a statement is a SELECT, INSERT, UPDATE or DELETE.
+#[inline]
+pub(crate) fn is_dml(stmt: &Stmt) -> bool {
+    matches!(
+        stmt,
+        Stmt::Select(_) | Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
+    )
+}
+
+/// Returns the OR clause of an INSERT or UPDATE.
+#[inline]
+pub(crate) fn or_conflict(stmt: &Stmt) -> Option<ResolveType> {
+    match stmt {
+        Stmt::Insert { or_conflict, .. } => *or_conflict,
+        Stmt::Update(update) => update.or_conflict,
+        _ => None,
+    }
 }

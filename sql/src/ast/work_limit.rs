@@ -51,6 +51,7 @@ pub(crate) fn limited<T>(steps: u64, act: impl FnOnce() -> T) -> T {
 }
 
 /// Counts one step.
+#[inline]
 pub(crate) fn step() -> Result {
     let mut effort = LIMIT.get();
     let Some(remaining) = effort.remaining.checked_sub(1) else {

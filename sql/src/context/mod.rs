@@ -53,6 +53,7 @@ pub(crate) struct SessionContext {
     pub(crate) deferred: LastSchema,
     pub(crate) mismatches: SchemaCache,
     pub(crate) hazards: SchemaCache,
+    pub(crate) features: SchemaCache,
     /// Tables on which the session may have temporary triggers, in lowercase. These triggers are not in the schema, so a write to such
     /// a table may have any effect.
     pub(crate) triggered: Mutex<BTreeSet<String>>,
@@ -95,6 +96,7 @@ impl SessionContext {
             deferred: LastSchema::default(),
             mismatches: SchemaCache::default(),
             hazards: SchemaCache::default(),
+            features: SchemaCache::default(),
             triggered: Mutex::default(),
             pending_keys: PendingKeys::default(),
             replace_orphans: PendingKeys::default(),
@@ -124,6 +126,7 @@ impl SessionContext {
     }
 
     /// Whether the client has switched on a setting that affects statements and is off by default.
+    #[inline]
     pub(crate) fn is_on(&self, setting: &str) -> bool {
         self.settings_matter.load(Ordering::Relaxed) && self.settings().is_on(setting)
     }

@@ -106,6 +106,11 @@ impl Temporary {
 }
 
 impl Schemas {
+    /// The main schema, with the identity by which its version is recognized.
+    pub(crate) fn main_version(&self) -> &Arc<Schema> {
+        &self.main
+    }
+
     pub(crate) fn main(&self) -> &Schema {
         &self.main
     }

@@ -3,6 +3,7 @@
 
 use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 
+use super::schema_features::SchemaFeatures;
 use crate::ast::scope::{self, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, patterns};
@@ -86,6 +87,9 @@ pub(super) struct Features {
     /// A subquery in an expression.
     pub(super) has_queries: bool,
     is_select: bool,
+    /// The schema is known to have no views, or no indexes on expressions.
+    lacks_views: bool,
+    lacks_expression_indexes: bool,
 }
 
 impl Features {
@@ -95,7 +99,18 @@ impl Features {
     }
 
     pub(super) fn of(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Self> {
+        Self::given(SchemaFeatures::UNKNOWN, stmt, scope)
+    }
+
+    /// Like [`of`](Self::of), without looking for what the schema does not have.
+    pub(super) fn given(
+        schema_has: SchemaFeatures,
+        stmt: &mut Stmt,
+        scope: &Scope<'_>,
+    ) -> Result<Self> {
         let mut found = Self {
+            lacks_views: !schema_has.views,
+            lacks_expression_indexes: !schema_has.expression_indexes,
             has_with: matches!(
                 stmt,
                 Stmt::Insert { with: Some(_), .. }
@@ -103,10 +118,8 @@ impl Features {
                     | Stmt::Update(Update { with: Some(_), .. })
             ),
             is_select: matches!(stmt, Stmt::Select(_)),
-            expression_index: crate::workarounds::expression_indexes::is_target_indexed(
-                stmt,
-                scope.schema,
-            ),
+            expression_index: schema_has.expression_indexes
+                && crate::workarounds::expression_indexes::is_target_indexed(stmt, scope.schema),
             ..Self::default()
         };
         if let Stmt::Update(Update {
@@ -121,6 +134,29 @@ impl Features {
         visit::statement(stmt, scope, &mut found)?;
         Ok(found)
     }
+
+    /// Adds an expression other than a column name, a literal or a parameter.
+    fn add_operation(&mut self, expr: &Expr) {
+        self.fallible_call |= short_circuit::can_fail(expr);
+        self.blob_concat |= blob_concat::may_apply(expr);
+        self.min_max |= patterns::extreme(expr).is_some();
+        self.case_affinity |= patterns::case_converts_base(expr);
+        self.row_values |= crate::ast::row_values::may_be_row(expr);
+        self.unnamed_column |= expression_column_names::may_apply(expr);
+        self.subquery_affinity |= subquery_affinity::may_compare(expr);
+        self.compound_in |= compound_in::may_apply(expr);
+        self.in_rows |= crate::workarounds::queries::in_rows::may_apply(expr);
+        self.in_table |= matches!(expr, Expr::InTable { .. });
+        self.subqueries |= self.in_table
+            || matches!(expr, Expr::InSelect { .. })
+            || keep_correlated_subquery::may_apply(expr);
+        self.sorted |= prefer_filter_index::has_part(expr);
+        self.has_queries |= matches!(
+            expr,
+            Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)
+        );
+        self.aggregates.add_expr(expr);
+    }
 }
 
 impl Visitor for Features {
@@ -134,27 +170,12 @@ impl Visitor for Features {
             self.rowid |= scope::is_rowid(name.as_str());
             self.indirect |= self.rowid;
         }
-        self.fallible_call |= short_circuit::can_fail(expr);
-        self.blob_concat |= blob_concat::may_apply(expr);
-        self.min_max |= patterns::extreme(expr).is_some();
-        self.case_affinity |= patterns::case_converts_base(expr);
-        self.row_values |= crate::ast::row_values::may_be_row(expr);
-        self.unnamed_column |= expression_column_names::may_apply(expr);
-        self.subquery_affinity |= subquery_affinity::may_compare(expr);
-        self.compound_in |= compound_in::may_apply(expr);
-        self.in_rows |= crate::workarounds::queries::in_rows::may_apply(expr);
-        self.boolean |= boolean_columns::word(expr).is_some();
-        self.in_table |= matches!(expr, Expr::InTable { .. });
-        self.subqueries |= self.in_table
-            || matches!(expr, Expr::InSelect { .. })
-            || keep_correlated_subquery::may_apply(expr);
-        self.sorted |= prefer_filter_index::has_part(expr);
-        self.has_queries |= matches!(
-            expr,
-            Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)
-        );
+        match expr {
+            Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::Variable(_) => {}
+            Expr::Literal(_) => self.boolean |= boolean_columns::word(expr).is_some(),
+            _ => self.add_operation(expr),
+        }
         self.cte_and_subquery = self.has_with && self.has_queries;
-        self.aggregates.add_expr(expr);
         self.alias_reference |= self.has_aliases && (self.has_queries || self.min_max);
         Ok(Descend::Yes)
     }
@@ -184,9 +205,9 @@ impl Visitor for Features {
         for from in from_clause::froms(select) {
             self.forward_reference |= on_forward_reference::may_apply(from, outer)?;
             from_clause::tables(from, &mut |table| {
-                self.views |= expand_views::is_view(table, outer.schema);
-                self.expression_index |=
-                    crate::workarounds::expression_indexes::is_indexed(table, outer.schema);
+                self.views |= !self.lacks_views && expand_views::is_view(table, outer.schema);
+                self.expression_index |= !self.lacks_expression_indexes
+                    && crate::workarounds::expression_indexes::is_indexed(table, outer.schema);
                 self.subqueries |= matches!(table, SelectTable::Select { .. });
             });
         }

@@ -18,8 +18,10 @@
 mod features;
 mod inspect;
 mod pipeline;
+mod program_features;
 mod recompile;
 mod replay;
+mod schema_features;
 mod stages;
 mod statement_info;
 mod stored_ast;

@@ -6,6 +6,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::Schema;
 use limbo_core::{
     Dialect as _, LimboError, PrepareContext, PreparedProgram, QueryMode, SqliteDialect, Statement,
@@ -16,6 +17,8 @@ use super::features::Features;
 use super::pipeline::{
     ANALYSIS, EXPANSION, FINAL, INPUT, PARSE, PREPARATION, PROGRAM, REWRITE, SESSION, TEXT,
 };
+use super::program_features::ProgramFeatures;
+use super::schema_features::SchemaFeatures;
 use super::statement_info::{self, StatementInfo};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
@@ -48,6 +51,8 @@ pub(super) struct Input<'a> {
 pub(super) struct Text<'a> {
     /// The text as the client sent it. Further statements may follow.
     pub(super) sql: &'a str,
+    /// Its first token, or `""`.
+    first: &'a str,
     /// The replacement for a CREATE TABLE.
     pub(super) table: Option<StoredText>,
     /// The replacement for an ALTER TABLE.
@@ -83,6 +88,7 @@ pub(super) struct Analysis<'a> {
     pub(super) schemas: &'a Schemas,
     /// The schema of the table that the statement changes.
     pub(super) target: &'a Schema,
+    pub(super) schema_has: SchemaFeatures,
     pub(super) info: &'a mut StatementInfo,
 }
 
@@ -94,6 +100,7 @@ pub(super) struct Rewrite<'a> {
     pub(super) scope: &'a Scope<'a>,
     /// The schema of the table that the statement changes.
     pub(super) target: &'a Schema,
+    pub(super) schema_has: SchemaFeatures,
     /// Set by the rule `expansion_limit`.
     pub(super) measured: Measured,
     /// Set after [`EXPANSION`], and again once views are expanded.
@@ -105,6 +112,8 @@ pub(super) struct Rewrite<'a> {
 /// The program of a client's statement, with those of the triggers and foreign key actions that it calls.
 pub(super) struct Compiled<'a> {
     pub(super) program: Arc<PreparedProgram>,
+    /// Unknown once the program is being edited.
+    pub(super) features: ProgramFeatures,
     pub(super) info: &'a StatementInfo,
 }
 
@@ -119,6 +128,7 @@ pub(super) enum Owner<'a> {
     Session {
         session: &'a SessionContext,
         schemas: &'a Schemas,
+        schema_has: SchemaFeatures,
         optimizes: bool,
     },
 }
@@ -132,12 +142,20 @@ pub(super) enum Validity {
     ThisSchema,
 }
 
+impl Text<'_> {
+    #[inline]
+    pub(super) fn begins_with(&self, keyword: &str) -> bool {
+        self.first.eq_ignore_ascii_case(keyword)
+    }
+}
+
 impl Rewrite<'_> {
     /// Runs a visitor over the statement.
     pub(super) fn visit(&mut self, mut visitor: impl Visitor) -> Result {
         visit::statement(self.stmt, self.scope, &mut visitor)
     }
 
+    #[inline]
     pub(super) fn optimizes(&self) -> bool {
         match self.owner {
             Owner::Schema => true,
@@ -156,6 +174,7 @@ impl Rewrite<'_> {
     }
 
     /// Returns whether the statement's stored text is generated from its AST, which must then remain as written.
+    #[inline]
     pub(super) fn is_definition(&self) -> bool {
         matches!(
             self.stmt,
@@ -167,7 +186,15 @@ impl Rewrite<'_> {
 impl Compiled<'_> {
     /// Returns whether the statement changes rows, and `test` holds for one of its programs.
     pub(super) fn writes(&self, test: fn(&PreparedProgram) -> bool) -> bool {
-        self.program.change_cnt_on && programs::any(&self.program, &test)
+        self.program.change_cnt_on && self.any(test)
+    }
+
+    /// Returns whether `test` holds for one of the programs.
+    pub(super) fn any(&self, test: fn(&PreparedProgram) -> bool) -> bool {
+        match self.features.calls {
+            true => programs::any(&self.program, &test),
+            false => test(&self.program),
+        }
     }
 
     /// Applies `edit` to each of the programs.
@@ -239,7 +266,7 @@ impl Stage for Compiled<'static> {
 /// Returns the text that the engine must receive instead of a client's text, if the two differ.
 pub(crate) fn edit_input(session: &SessionContext, sql: &str) -> Result<Option<EditedText>> {
     let mut input = Input { sql, edited: None };
-    rule::run(INPUT, &mut input, session.trace.get())?;
+    rule::run_unrolled(INPUT, &mut input, session.trace.get())?;
     Ok(input.edited)
 }
 
@@ -248,10 +275,11 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
     let trace = session.trace.get();
     let mut text = Text {
         sql,
+        first: Scanner::new(sql).next().map_or("", |token| token.text),
         table: None,
         alter: None,
     };
-    rule::run(TEXT, &mut text, trace)?;
+    rule::run_unrolled(TEXT, &mut text, trace)?;
     let (mut cmd, end, parsed) = match (&text.table, &text.alter) {
         (Some(table), _) => (parse(&table.text, trace)?.0, table.next, &*table.text),
         (None, Some(alter)) => {
@@ -274,15 +302,17 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
         session,
         on_temporary: false,
     };
-    rule::run(PREPARATION, &mut preparation, trace)?;
+    rule::run_unrolled(PREPARATION, &mut preparation, trace)?;
     let on_temporary = preparation.on_temporary;
 
     let schemas = session
         .temporary
         .over(session.connection.current_schema())?;
+    let schema_has = SchemaFeatures::for_statement(session, &schemas, stmt);
     let mut info = StatementInfo::default();
     let mut analysis = Analysis {
         target: schemas.of_target(stmt),
+        schema_has,
         stmt,
         session,
         sent: &sql[..end],
@@ -292,11 +322,12 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
         schemas: &schemas,
         info: &mut info,
     };
-    rule::run(ANALYSIS, &mut analysis, trace)?;
+    rule::run_unrolled(ANALYSIS, &mut analysis, trace)?;
 
     let owner = Owner::Session {
         session,
         schemas: &schemas,
+        schema_has,
         optimizes: session.optimizes() && !temporary::hides_tables(schemas.visible()),
     };
     let scope = Scope::of(schemas.visible());
@@ -309,7 +340,7 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
 pub(super) fn parse(sql: &str, trace: Option<&Trace>) -> Result<Parsed> {
     let result = SqliteDialect.parse(sql);
     let mut parse = Parse { sql, result };
-    rule::run(PARSE, &mut parse, trace)?;
+    rule::run_unrolled(PARSE, &mut parse, trace)?;
     parse.result
 }
 
@@ -320,14 +351,22 @@ pub(super) fn for_program(
     trace: Option<&Trace>,
 ) -> Result<Statement> {
     let program = Arc::clone(statement.get_program().prepared());
-    let compiled = Compiled { program, info };
+    let compiled = Compiled {
+        features: ProgramFeatures::of(&program),
+        program,
+        info,
+    };
     let applies = PROGRAM.iter().any(|rule| (rule.applies)(&compiled));
     drop(compiled);
     if !applies || statement.get_query_mode() != QueryMode::Normal {
         return Ok(statement);
     }
     programs::with_program(statement, |program| {
-        let mut compiled = Compiled { program, info };
+        let mut compiled = Compiled {
+            program,
+            features: ProgramFeatures::UNKNOWN,
+            info,
+        };
         rule::run(PROGRAM, &mut compiled, trace)?;
         Ok(compiled.program)
     })
@@ -402,23 +441,28 @@ fn rewrite(
             schemas.of_target(stmt)
         }
     };
+    let schema_has = match owner {
+        Owner::Session { schema_has, .. } => schema_has,
+        Owner::Schema | Owner::TemporaryTrigger(..) => SchemaFeatures::UNKNOWN,
+    };
     let mut input = Rewrite {
         stmt,
         owner,
         scope,
         target,
+        schema_has,
         measured: Measured::default(),
         features: Features::default(),
         info,
         trace,
     };
-    rule::run(EXPANSION, &mut input, trace)?;
+    rule::run_unrolled(EXPANSION, &mut input, trace)?;
     work_limit::limited(STEPS + STEPS_PER_TERM * input.measured.terms, || {
-        input.features = Features::of(input.stmt, scope)?;
-        rule::run(REWRITE, &mut input, trace)
+        input.features = Features::given(schema_has, input.stmt, scope)?;
+        rule::run_unrolled(REWRITE, &mut input, trace)
     })?;
     if matches!(owner, Owner::Session { .. }) {
-        rule::run(SESSION, &mut input, trace)?;
+        rule::run_unrolled(SESSION, &mut input, trace)?;
     }
-    rule::run(FINAL, &mut input, trace)
+    rule::run_unrolled(FINAL, &mut input, trace)
 }

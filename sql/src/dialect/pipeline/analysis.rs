@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use turso_parser::ast::Stmt;
+use turso_parser::ast::{ResolveType, Stmt};
 
+use crate::ast::patterns;
 use crate::checks::definitions;
 use crate::compat::instead_of_ddl;
 use crate::context::temporary;
@@ -21,7 +22,7 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "replace_reinsert",
         kind: Workaround,
-        applies: |_| true,
+        applies: |it| it.schema_has.triggers,
         apply: |it| {
             it.info.edits.written_back = replace_reinsert::endangered(it.target, it.stmt);
             Ok(())
@@ -30,7 +31,7 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "trigger_new_row",
         kind: Workaround,
-        applies: |it| triggers::may_fire(it.stmt, it.schemas),
+        applies: |it| it.schema_has.triggers && triggers::may_fire(it.stmt, it.schemas),
         apply: |it| {
             it.info.edits.converts_new_row = true;
             Ok(())
@@ -39,7 +40,7 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "returning_before_triggers",
         kind: Workaround,
-        applies: |it| triggers::may_fire(it.stmt, it.schemas),
+        applies: |it| it.schema_has.triggers && triggers::may_fire(it.stmt, it.schemas),
         apply: |it| {
             let is_observable = triggers::returning_order::is_observable(it.stmt)?;
             it.info.edits.returns_before_triggers = is_observable;
@@ -49,13 +50,16 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "temporary_corrections",
         kind: ForeignKeys,
-        applies: |_| true,
+        applies: |it| it.schemas.temporary().is_some(),
         apply: |it| temporary_schema::prepare(it.session, it.stmt, it.schemas),
     },
     Rule {
         name: "deferred_actions",
         kind: ForeignKeys,
-        applies: |_| true,
+        applies: |it| {
+            it.schema_has.deferred_actions
+                || patterns::or_conflict(it.stmt) == Some(ResolveType::Replace)
+        },
         apply: |it| {
             it.info.has_deferred_actions = replace_reinsert::acts_on_deferred(it.target, it.stmt);
             Ok(())
@@ -64,7 +68,7 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "self_referencing",
         kind: Optimization,
-        applies: |it| !it.on_temporary,
+        applies: |it| it.schema_has.self_references && !it.on_temporary,
         apply: |it| {
             it.info.tree = self_referencing::of(it.stmt, it.target);
             Ok(())
@@ -75,7 +79,7 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "instead_of_ddl",
         kind: Compatibility,
-        applies: |_| true,
+        applies: |it| !patterns::is_dml(it.stmt),
         apply: |it| {
             it.info.triggers = instead_of_ddl::take(it.stmt, it.sent, it.schemas, it.on_temporary)?;
             Ok(())
@@ -84,13 +88,13 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "definitions",
         kind: Check,
-        applies: |_| true,
+        applies: |it| !patterns::is_dml(it.stmt),
         apply: |it| definitions::check(it.stmt, it.sent),
     },
     Rule {
         name: "schema_text",
         kind: Compatibility,
-        applies: |it| it.is_run,
+        applies: |it| it.is_run && !patterns::is_dml(it.stmt),
         apply: |it| {
             let definition = Definition::of(it.stmt, it.parsed, it.target);
             it.info.definition = definition.map(Arc::new);

@@ -2,9 +2,11 @@
 
 use turso_parser::ast::Stmt;
 
+use crate::ast::patterns;
 use crate::checks::{statements, trigger_definition};
 use crate::compat::instead_of_triggers;
 use crate::context::settings;
+use crate::dialect::schema_features::SchemaFeatures;
 use crate::dialect::stages::Preparation;
 use crate::dialect::stored_ast;
 use crate::foreign_keys::{defer_pragma, hazards, mismatch, parent_affinity, partial_indexes};
@@ -91,14 +93,14 @@ pub(in crate::dialect) const PREPARATION: &[Rule<Preparation<'static>>] = &[
     Rule {
         name: "missing_table",
         kind: Check,
-        applies: |_| true,
+        applies: |it| !patterns::is_dml(it.stmt),
         apply: |it| statements::table(it.stmt, &it.session.connection),
     },
     // For temporary tables, `temporary_corrections` adds the same triggers.
     Rule {
         name: "replace_triggers",
         kind: ForeignKeys,
-        applies: |it| !it.on_temporary,
+        applies: |it| !it.on_temporary && SchemaFeatures::may_replace(it.session, it.stmt),
         apply: |it| parent_affinity::before_replace(it.session, it.stmt),
     },
     // After `stored_asts` and `replace_triggers`, which remove the internal triggers that they do not expect.

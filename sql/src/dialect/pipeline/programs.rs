@@ -42,49 +42,49 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "returning_generated_column",
         kind: Workaround,
-        applies: |it| it.writes(delete_returning::applies),
+        applies: |it| it.features.generated_columns && it.writes(delete_returning::applies),
         apply: |it| it.edit(delete_returning::edit),
     },
     Rule {
         name: "generated_old_parent_key",
         kind: Workaround,
-        applies: |it| it.writes(old_parent_key::applies),
+        applies: |it| it.features.generated_columns && it.writes(old_parent_key::applies),
         apply: |it| it.edit(old_parent_key::edit),
     },
     Rule {
         name: "generated_new_rowid",
         kind: Workaround,
-        applies: |it| it.writes(new_rowid::applies),
+        applies: |it| it.features.generated_columns && it.writes(new_rowid::applies),
         apply: |it| it.edit(new_rowid::edit),
     },
     Rule {
         name: "deleted_child",
         kind: ForeignKeys,
-        applies: |it| it.writes(deleted_child::applies),
+        applies: |it| it.features.deferred_counter && it.writes(deleted_child::applies),
         apply: |it| it.edit(deleted_child::edit),
     },
     Rule {
         name: "action_order",
         kind: ForeignKeys,
-        applies: |it| it.writes(action_order::applies),
+        applies: |it| it.features.calls && it.writes(action_order::applies),
         apply: |it| it.edit(action_order::edit),
     },
     Rule {
         name: "without_rowid_write_order",
         kind: Compatibility,
-        applies: |it| it.writes(without_rowid::write_order::applies),
+        applies: |it| it.features.without_rowid && it.writes(without_rowid::write_order::applies),
         apply: |it| it.edit(without_rowid::write_order::edit),
     },
     Rule {
         name: "generated_upsert_affinity",
         kind: Workaround,
-        applies: |it| it.writes(upsert_affinity::applies),
+        applies: |it| it.features.generated_columns && it.writes(upsert_affinity::applies),
         apply: |it| it.edit(upsert_affinity::edit),
     },
     Rule {
         name: "generated_unassigned_rowid",
         kind: Workaround,
-        applies: |it| it.writes(unassigned_rowid::applies),
+        applies: |it| it.features.generated_columns && it.writes(unassigned_rowid::applies),
         apply: |it| it.edit(unassigned_rowid::edit),
     },
     Rule {
@@ -108,20 +108,23 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "interrupted_actions",
         kind: ForeignKeys,
-        applies: |it| triggers::interrupted_actions::may_apply(&it.program),
+        applies: |it| {
+            (it.features.calls || it.program.is_subprogram)
+                && triggers::interrupted_actions::may_apply(&it.program)
+        },
         apply: |it| programs::edit_all(&mut it.program, &mut triggers::interrupted_actions::edit),
     },
     // Before the next rule, which removes the mark of OR IGNORE.
     Rule {
         name: "ignored_upsert",
         kind: Workaround,
-        applies: |it| triggers::conflict_clause::may_apply(&it.program),
+        applies: |it| it.features.calls && triggers::conflict_clause::may_apply(&it.program),
         apply: |it| ignored_upsert::check(&it.program),
     },
     Rule {
         name: "trigger_conflict_clause",
         kind: Workaround,
-        applies: |it| triggers::conflict_clause::may_apply(&it.program),
+        applies: |it| it.features.calls && triggers::conflict_clause::may_apply(&it.program),
         apply: |it| {
             programs::edit_all(&mut it.program, &mut |program| {
                 triggers::conflict_clause::edit(program);
@@ -132,7 +135,7 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "in_subquery_nulls",
         kind: Workaround,
-        applies: |it| programs::any(&it.program, &in_subquery_nulls::may_apply),
+        applies: |it| it.features.ephemeral && it.any(in_subquery_nulls::may_apply),
         apply: |it| programs::edit_all(&mut it.program, &mut in_subquery_nulls::edit),
     },
     Rule {
@@ -153,7 +156,7 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "ephemeral_counts",
         kind: Workaround,
-        applies: |it| programs::any(&it.program, &ephemeral_counts::may_apply),
+        applies: |it| it.features.ephemeral && it.any(ephemeral_counts::may_apply),
         apply: |it| {
             programs::edit_all(&mut it.program, &mut |program| {
                 ephemeral_counts::edit(program);

@@ -2,6 +2,7 @@
 
 use turso_parser::ast::Stmt;
 
+use crate::ast::patterns;
 use crate::budget::compilation;
 use crate::checks::{
     aggregate_misuse, boolean_columns, expansion, row_value_misuse, upsert_target_names,
@@ -50,7 +51,7 @@ pub(in crate::dialect) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "view_dml",
         kind: Compatibility,
-        applies: |_| true,
+        applies: |it| it.schema_has.views,
         apply: |it| {
             let temporary = match it.owner {
                 Owner::Schema => None,
@@ -75,7 +76,10 @@ pub(in crate::dialect) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "trigger_expansion_limit",
         kind: Check,
-        applies: |it| matches!(it.owner, Owner::Session { .. }),
+        applies: |it| {
+            matches!(it.owner, Owner::Session { .. })
+                && (it.schema_has.triggers || it.schema_has.actions)
+        },
         apply: |it| {
             let Owner::Session {
                 session, schemas, ..
@@ -299,7 +303,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "without_rowid_assignment",
         kind: Check,
-        applies: |_| true,
+        applies: |it| it.schema_has.without_rowid,
         apply: |it| without_rowid::check_target(it.stmt, it.target),
     },
     // Before `rowid_auto_index`: it qualifies a rowid that would otherwise be ambiguous.
@@ -382,7 +386,12 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "upsert_resolution",
         kind: Workaround,
-        applies: |it| upsert_resolution::may_apply(it.stmt),
+        applies: |it| {
+            upsert_resolution::may_apply(it.stmt)
+                && (it.schema_has.replace_constraints
+                    || patterns::or_conflict(it.stmt).is_some()
+                    || upsert_subquery::may_apply(it.stmt))
+        },
         apply: |it| {
             let Owner::Session {
                 session, schemas, ..
@@ -412,7 +421,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "replace_index_entry",
         kind: Workaround,
-        applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
+        applies: |it| it.schema_has.replace_constraints && matches!(it.stmt, Stmt::Insert { .. }),
         apply: |it| replace_index_entry::rewrite(it.stmt, it.target),
     },
     // Before the rules that add or move aggregates.
@@ -620,7 +629,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "without_rowid_order",
         kind: Compatibility,
-        applies: |_| true,
+        applies: |it| it.schema_has.without_rowid,
         apply: |it| {
             without_rowid::order(it.stmt, it.scope.schema);
             Ok(())
@@ -641,7 +650,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "without_rowid_update",
         kind: Compatibility,
-        applies: |it| matches!(it.stmt, Stmt::Update(_)),
+        applies: |it| it.schema_has.without_rowid && matches!(it.stmt, Stmt::Update(_)),
         apply: |it| {
             without_rowid::write_order::collect_rows(it.stmt, it.target);
             Ok(())
@@ -650,7 +659,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "without_rowid_last_rowid",
         kind: Compatibility,
-        applies: |it| matches!(it.stmt, Stmt::Insert { .. }),
+        applies: |it| it.schema_has.without_rowid && matches!(it.stmt, Stmt::Insert { .. }),
         apply: |it| {
             it.info.keeps_rowid = without_rowid::is_target(it.stmt, it.target);
             Ok(())
@@ -659,7 +668,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "sqlite_sequence_names",
         kind: Workaround,
-        applies: |_| true,
+        applies: |it| it.schema_has.autoincrement || autoincrement::changes_counters(it.stmt),
         apply: |it| {
             it.info.counter = autoincrement::counter(it.stmt, it.target);
             it.info.changes_counters = autoincrement::changes_counters(it.stmt);
@@ -720,11 +729,7 @@ pub(in crate::dialect) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
             Owner::Session { .. } => interrupt_points::MIN_TERMS,
             Owner::Schema | Owner::TemporaryTrigger(..) => interrupt_points::MIN_TRIGGER_TERMS,
         };
-        it.measured.terms >= min_terms
-            && matches!(
-                it.stmt,
-                Stmt::Select(_) | Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-            )
+        it.measured.terms >= min_terms && patterns::is_dml(it.stmt)
     },
     apply: |it| it.visit(interrupt_points::InterruptPoints),
 }];

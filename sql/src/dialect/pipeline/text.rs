@@ -26,7 +26,7 @@ pub(in crate::dialect) const TEXT: &[Rule<Text<'static>>] = &[
     Rule {
         name: "create_table_text",
         kind: Compatibility,
-        applies: |_| true,
+        applies: |it| it.begins_with("create"),
         apply: |it| {
             it.table = create_table_text::kept(it.sql)?;
             Ok(())
@@ -36,7 +36,7 @@ pub(in crate::dialect) const TEXT: &[Rule<Text<'static>>] = &[
     Rule {
         name: "references_not_null",
         kind: Workaround,
-        applies: |_| true,
+        applies: |it| it.begins_with("alter"),
         apply: |it| {
             it.alter = references_not_null::in_alter(it.sql);
             Ok(())
@@ -46,7 +46,7 @@ pub(in crate::dialect) const TEXT: &[Rule<Text<'static>>] = &[
     Rule {
         name: "constraint_syntax",
         kind: Compatibility,
-        applies: |_| true,
+        applies: |it| it.begins_with("alter"),
         apply: |it| {
             let edited = create_table_text::constraint_syntax::in_added_column(it.sql);
             it.alter = edited.or(it.alter.take());
@@ -63,7 +63,7 @@ pub(in crate::dialect) const TEXT: &[Rule<Text<'static>>] = &[
     Rule {
         name: "alter_table_syntax",
         kind: Compatibility,
-        applies: |_| true,
+        applies: |it| it.begins_with("alter"),
         apply: |it| {
             it.alter = syntax::stand_in(it.sql).or(it.alter.take());
             Ok(())

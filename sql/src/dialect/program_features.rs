@@ -1,0 +1,58 @@
+//! Program features: one pass over a compiled program that determines which rules need to search it.
+
+use limbo_core::PreparedProgram;
+use limbo_core::vdbe::builder::CursorType;
+use limbo_core::vdbe::insn::Insn;
+
+use crate::ast::tables::has_rowid;
+use crate::engine::programs;
+
+/// What a program, or one that it calls, may contain. Only `false` is conclusive.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct ProgramFeatures {
+    /// A call of a trigger or foreign key action.
+    pub(super) calls: bool,
+    /// A cursor on a table with generated columns.
+    pub(super) generated_columns: bool,
+    /// A cursor on a WITHOUT ROWID table.
+    pub(super) without_rowid: bool,
+    /// An ephemeral table or index.
+    pub(super) ephemeral: bool,
+    /// A test of the counter of deferred foreign key violations.
+    pub(super) deferred_counter: bool,
+}
+
+impl ProgramFeatures {
+    pub(super) const UNKNOWN: Self = Self {
+        calls: true,
+        generated_columns: true,
+        without_rowid: true,
+        ephemeral: true,
+        deferred_counter: true,
+    };
+
+    pub(super) fn of(program: &PreparedProgram) -> Self {
+        let mut found = Self::default();
+        for instruction in programs::instructions(program) {
+            match instruction {
+                Insn::Program { .. } => return Self::UNKNOWN,
+                Insn::OpenEphemeral { .. } | Insn::OpenAutoindex { .. } | Insn::OpenDup { .. } => {
+                    found.ephemeral = true;
+                }
+                Insn::FkIfZero { deferred: true, .. } => found.deferred_counter = true,
+                _ => {}
+            }
+        }
+        for (_, cursor) in &program.cursor_ref {
+            match cursor {
+                CursorType::BTreeTable(table) => {
+                    found.generated_columns |= table.has_virtual_columns;
+                    found.without_rowid |= !has_rowid(table);
+                }
+                CursorType::BTreeIndex(index) => found.ephemeral |= index.ephemeral,
+                _ => {}
+            }
+        }
+        found
+    }
+}
