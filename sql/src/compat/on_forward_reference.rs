@@ -22,6 +22,9 @@ use crate::ast::visit::{self, Descend, Result, Visitor};
 
 /// Whether some ON may refer to a later table. This test does not resolve names.
 pub(crate) fn may_apply(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool> {
+    if from.joins.len() < 2 {
+        return Ok(false);
+    }
     let (mut earlier, mut later) = (from.joins.as_mut_slice(), Vec::new());
     while let Some((last, rest)) = earlier.split_last_mut() {
         if let Some(JoinConstraint::On(condition)) = &mut last.constraint

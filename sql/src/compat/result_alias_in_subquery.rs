@@ -17,14 +17,14 @@ use turso_parser::ast::{Expr, JoinConstraint, Name, OneSelect, ResultColumn, Sel
 
 use crate::ast::aggregates::contents::is_aggregate;
 use crate::ast::properties;
-use crate::ast::scope::{Scope, aliased_in};
+use crate::ast::scope::{Scope, aliased_in, has_aliases};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(crate) struct ResultAliasInSubquery;
 
 /// Whether an ON of a query has a name that is also an alias of its result.
 pub(crate) fn may_be_in_on(select: &mut Select, scope: &Scope<'_>) -> Result<bool> {
-    for member in properties::members(select) {
+    for member in properties::members(select).filter(|it| has_aliases(it)) {
         let OneSelect::Select {
             columns,
             from: Some(from),
