@@ -25,9 +25,9 @@ pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
 
 pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
     for (address, open) in suspensions(program) {
-        let detour = programs::goto(program.insns.len())?;
+        let detour = programs::goto(program.insns.len());
         let suspend = programs::replace(program, address, detour)?;
-        programs::append(program, [suspend, open, programs::goto(address + 1)?]);
+        programs::append(program, [suspend, open, programs::goto(address + 1)]);
     }
     Ok(())
 }
