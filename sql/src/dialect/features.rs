@@ -6,7 +6,7 @@ use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
 use super::schema_features::SchemaFeatures;
 use crate::ast::scope::{self, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::ast::{from_clause, patterns};
+use crate::ast::{from_clause, patterns, properties};
 use crate::checks::boolean_columns;
 use crate::compat::queries::{aggregate_values, compound_limit, sort_terms};
 use crate::compat::{
@@ -26,6 +26,8 @@ pub(super) struct Features {
     pub(super) views: bool,
     /// An ON that may name a table further to the right.
     pub(super) forward_reference: bool,
+    /// A RIGHT or FULL JOIN.
+    pub(super) right_join: bool,
     /// A function that fails for some values.
     pub(super) fallible_call: bool,
     /// Columns whose declared types the engine may not know, because one query is nested in another.
@@ -127,6 +129,7 @@ impl Features {
         }) = stmt
         {
             found.forward_reference = on_forward_reference::may_apply(from, scope)?;
+            found.right_join = properties::has_right(from);
             from_clause::tables(from, &mut |table| {
                 found.views |= expand_views::is_view(table, scope.schema)
             });
@@ -204,6 +207,7 @@ impl Visitor for Features {
         self.sorted |= prefer_filter_index::may_apply(select);
         for from in from_clause::froms(select) {
             self.forward_reference |= on_forward_reference::may_apply(from, outer)?;
+            self.right_join |= properties::has_right(from);
             from_clause::tables(from, &mut |table| {
                 self.views |= !self.lacks_views && expand_views::is_view(table, outer.schema);
                 self.expression_index |= !self.lacks_expression_indexes

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::Schema;
 use limbo_core::{
-    Dialect as _, LimboError, PrepareContext, PreparedProgram, QueryMode, SqliteDialect, Statement,
+    Connection, Dialect as _, LimboError, PrepareContext, PreparedProgram, QueryMode,
+    SqliteDialect, Statement,
 };
 use turso_parser::ast::{Cmd, Stmt};
 
@@ -115,6 +116,7 @@ pub(super) struct Compiled<'a> {
     /// Unknown once the program is being edited.
     pub(super) features: ProgramFeatures,
     pub(super) info: &'a StatementInfo,
+    pub(super) connection: &'a Arc<Connection>,
 }
 
 /// What a statement belongs to.
@@ -351,10 +353,12 @@ pub(super) fn for_program(
     trace: Option<&Trace>,
 ) -> Result<Statement> {
     let program = Arc::clone(statement.get_program().prepared());
+    let connection = &Arc::clone(&statement.get_program().connection);
     let compiled = Compiled {
         features: ProgramFeatures::of(&program),
         program,
         info,
+        connection,
     };
     let applies = PROGRAM.iter().any(|rule| (rule.applies)(&compiled));
     drop(compiled);
@@ -366,6 +370,7 @@ pub(super) fn for_program(
             program,
             features: ProgramFeatures::UNKNOWN,
             info,
+            connection,
         };
         rule::run(PROGRAM, &mut compiled, trace)?;
         Ok(compiled.program)

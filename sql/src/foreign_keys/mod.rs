@@ -1,6 +1,7 @@
 //! Foreign key enforcement that the engine lacks or miscounts.
 
 pub(crate) mod action_order;
+pub(crate) mod action_transactions;
 pub(crate) mod conflicting_rows;
 pub(crate) mod defer_pragma;
 pub(crate) mod deferred_violations;

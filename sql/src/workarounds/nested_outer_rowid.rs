@@ -36,8 +36,9 @@ impl Visitor for NestedOuterRowid {
     }
 }
 
-/// Adds the condition to the first arm of a query in which no table hides `table`.
-fn depend_on(query: &mut Select, table: Name, rowid: Name, outer: &Scope<'_>) {
+/// Adds `table.column IS table.column` to the first arm of a query in which no table hides `table`. Returns whether
+/// there is such an arm.
+pub(super) fn depend_on(query: &mut Select, table: Name, column: Name, outer: &Scope<'_>) -> bool {
     for member in members(query) {
         let OneSelect::Select {
             from, where_clause, ..
@@ -48,12 +49,13 @@ fn depend_on(query: &mut Select, table: Name, rowid: Name, outer: &Scope<'_>) {
         let mut own = Scope::within(outer);
         from.iter().for_each(|from| own.add_from(from));
         if own.candidates(Some(table.as_str())).next().is_none() {
-            let rowid = Box::new(Expr::Qualified(table, rowid));
-            let always = Expr::Binary(rowid.clone(), Operator::Is, rowid);
+            let column = Box::new(Expr::Qualified(table, column));
+            let always = Expr::Binary(column.clone(), Operator::Is, column);
             *where_clause = both(where_clause.take(), Some(Box::new(always)));
-            return;
+            return true;
         }
     }
+    false
 }
 
 /// Finds the rowids of outer tables that the queries inside a subquery read.

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use crate::dialect::stages::Compiled;
 use crate::engine::programs;
-use crate::foreign_keys::{action_order, deleted_child, restrict_code, returning};
+use crate::foreign_keys::{
+    action_order, action_transactions, deleted_child, restrict_code, returning,
+};
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Workaround};
 use crate::schema::without_rowid;
@@ -12,7 +14,7 @@ use crate::workarounds::conflicts::{do_update_aborts, ignored_upsert, resolution
 use crate::workarounds::generated_columns::{
     delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, upsert_affinity,
 };
-use crate::workarounds::queries::recursive_cte_cursor;
+use crate::workarounds::queries::{recursive_cte_cursor, shared_hash_table};
 use crate::workarounds::{ephemeral_counts, in_subquery_nulls, triggers};
 
 /// Stage 10: edits of the compiled program, for faults of the engine's code generator that no AST avoids.
@@ -106,6 +108,12 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         apply: |it| it.edit(returning::edit),
     },
     Rule {
+        name: "action_transactions",
+        kind: Workaround,
+        applies: |it| action_transactions::applies(&it.program),
+        apply: |it| action_transactions::edit(Arc::make_mut(&mut it.program), it.connection),
+    },
+    Rule {
         name: "interrupted_actions",
         kind: ForeignKeys,
         applies: |it| {
@@ -131,6 +139,12 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
                 Ok(())
             })
         },
+    },
+    Rule {
+        name: "shared_hash_table",
+        kind: Workaround,
+        applies: |it| programs::any(&it.program, &shared_hash_table::may_apply),
+        apply: |it| it.edit(shared_hash_table::edit),
     },
     Rule {
         name: "in_subquery_nulls",

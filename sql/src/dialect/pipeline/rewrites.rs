@@ -36,8 +36,8 @@ use crate::workarounds::conflicts::upsert_resolution::Allowed;
 use crate::workarounds::conflicts::{update_order, upsert_resolution, upsert_target};
 use crate::workarounds::expression_indexes::{aggregate, json, seek};
 use crate::workarounds::queries::{
-    compound_in, compound_real_column, correlated_cte, in_rows, rowid_scope, shadowing_cte,
-    subquery_affinity, union_all_limit,
+    compound_in, compound_real_column, correlated_cte, in_rows, right_join_subquery, rowid_scope,
+    shadowing_cte, subquery_affinity, union_all_limit,
 };
 use crate::workarounds::{
     blob_concat, case_affinity, cte_scope, expression_column_names, nested_outer_rowid,
@@ -587,6 +587,13 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.expression_index,
         apply: |it| aggregate::rewrite(it.stmt, it.scope),
+    },
+    // After the rules that separate groups from their subqueries.
+    Rule {
+        name: "right_join_subquery",
+        kind: Workaround,
+        applies: |it| it.features.right_join && it.features.has_queries,
+        apply: |it| right_join_subquery::rewrite(it.stmt, it.scope),
     },
     // After the rules that nest queries.
     Rule {

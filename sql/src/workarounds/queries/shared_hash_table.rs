@@ -1,0 +1,86 @@
+//! A hash join builds its table before it probes it, also in the second copy of a subquery.
+//!
+//! ```sql
+//! SELECT * FROM l RIGHT JOIN r ON l.a = r.a WHERE r.a IN (SELECT x.a FROM x JOIN y ON x.a = y.a WHERE x.b = r.b)
+//! ```
+//!
+//! The engine compiles the WHERE of a RIGHT or FULL JOIN a second time, for the unmatched rows. A hash join in that copy
+//! probes the table that the first copy builds. If no row has matched, the first copy has not run, and the join finds
+//! nothing. The compiled program is edited to call the build as a subroutine, which does its work only once.
+
+use std::collections::HashMap;
+
+use limbo_core::PreparedProgram;
+use limbo_core::vdbe::insn::Insn;
+
+use crate::ast::visit::Result;
+use crate::engine::instructions::numbered;
+use crate::engine::programs::{self, target};
+
+/// A hash join that relies on the build of an earlier one.
+struct Reuse {
+    /// The address at which it starts to probe.
+    probe: usize,
+    /// The first address of the build.
+    start: usize,
+    /// The address of the earlier join's probe. A cursor that both joins need may be opened between the build and it.
+    end: usize,
+}
+
+pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
+    let mut probes =
+        programs::instructions(program).filter(|it| matches!(it, Insn::HashProbeInit { .. }));
+    probes.nth(1).is_some() && !reuses(program).is_empty()
+}
+
+fn reuses(program: &PreparedProgram) -> Vec<Reuse> {
+    // The start of each block that runs once, by its end.
+    let mut starts = HashMap::new();
+    // The start of each table's latest build, and its first probe once that has been seen.
+    let mut builds = HashMap::new();
+    let mut found = Vec::new();
+    for (address, instruction) in numbered(program) {
+        match *instruction {
+            Insn::Once {
+                target_pc_when_reentered: end,
+            } => starts.extend(programs::address(end).map(|end| (end, address))),
+            Insn::HashBuildFinalize { hash_table_id } => {
+                let start = starts.get(&(address + 1));
+                builds.extend(start.map(|&start| (hash_table_id, (start, None))));
+            }
+            Insn::HashProbeInit { hash_table_id } => match builds.get_mut(&hash_table_id) {
+                Some(&mut (start, Some(end))) => found.push(Reuse {
+                    probe: address,
+                    start,
+                    end,
+                }),
+                Some((_, first)) => *first = Some(address),
+                None => {}
+            },
+            _ => {}
+        }
+    }
+    found
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+    for Reuse { probe, start, end } in reuses(program) {
+        // It is NULL except during the call, so that the first copy continues after its build.
+        let return_reg = programs::allocate(program, 1);
+        let back = Insn::Return {
+            return_reg,
+            can_fallthrough: true,
+        };
+        programs::insert_before(program, end, [back])?;
+        let call = Insn::Gosub {
+            target_pc: target(start),
+            return_reg,
+        };
+        let clear = Insn::Null {
+            dest: return_reg,
+            dest_end: None,
+        };
+        programs::insert_before(program, probe, [call, clear])?;
+    }
+    Ok(())
+}
