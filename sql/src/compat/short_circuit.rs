@@ -218,7 +218,12 @@ fn guard(condition: &mut Expr, scope: &Scope<'_>) -> Result {
             if let Some(turned) = chain(terms, other) {
                 *condition = turned;
             }
-            guard(condition, scope)
+            guard(condition, scope)?;
+            // The statement may become text again, where an AND around it would bind more tightly.
+            if matches!(condition, Expr::Binary(_, Operator::Or, _)) {
+                *condition = bracketed(std::mem::take(condition));
+            }
+            Ok(())
         }
         Expr::Binary(_, Operator::And | Operator::Or, _) => in_order(condition, scope),
         _ => Ok(()),

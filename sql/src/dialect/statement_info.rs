@@ -36,6 +36,8 @@ pub(crate) struct StatementInfo {
     pub(crate) counter: Option<Counter>,
     /// The statement writes to `sqlite_sequence` directly.
     pub(crate) changes_counters: bool,
+    /// The temporary triggers that a DROP TABLE must keep, because they are on a permanent table of the same name.
+    pub(crate) kept_triggers: Vec<String>,
     /// The conflict resolution that is added to the program of an INSERT.
     pub(crate) conflicts: Option<crate::workarounds::conflicts::upsert_resolution::Plan>,
     /// What must be changed in the calls of triggers once the statement is compiled.

@@ -40,7 +40,12 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
     let connection = &client.connection;
     // A reload takes a snapshot, and a transaction that takes one too early cannot write. Its BEGIN has prepared for it.
     let may_read = || connection.get_auto_commit() || connection.get_pager().holds_read_lock();
-    let is_reached = || own.triggers(ROOT).any(|it| !defines(own, &it.table_name));
+    let may_be_permanent = |table: &str| !defines(own, table) || defines(schemas.main(), table);
+    let is_reached = || {
+        own.triggers(ROOT)
+            .any(|it| may_be_permanent(&it.table_name))
+    };
+    let is_invalidated = || matches!(client.temporary.loaded().last, Some((_, None)));
     let lacks_carriers = || {
         let last = &client.temporary.loaded().last;
         client.is_on(settings::RECURSIVE_TRIGGERS)
@@ -77,6 +82,8 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
             ..Corrections::default()
         },
         Stmt::DropView { .. } | Stmt::DropTrigger { .. } => Corrections::default(),
+        // The engine must know all triggers to detect a duplicate name.
+        Stmt::CreateTrigger { .. } if is_invalidated() => Corrections::default(),
         _ if crate::ast::patterns::queries_integrity_check(stmt) => Corrections::default(),
         _ => return Ok(()),
     };

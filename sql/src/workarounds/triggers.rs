@@ -7,6 +7,7 @@
 pub(crate) mod carriers;
 pub(crate) mod conflict_clause;
 mod editor;
+pub(crate) mod hidden_table_triggers;
 pub(crate) mod interrupted_actions;
 mod new_row;
 pub(crate) mod recursion;

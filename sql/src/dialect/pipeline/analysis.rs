@@ -53,6 +53,20 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         applies: |it| it.schemas.temporary().is_some(),
         apply: |it| temporary_schema::prepare(it.session, it.stmt, it.schemas),
     },
+    // After `temporary_corrections`, which records the schema as loaded.
+    Rule {
+        name: "hidden_table_triggers",
+        kind: Workaround,
+        applies: |it| it.on_temporary && matches!(it.stmt, Stmt::DropTable { .. }),
+        apply: |it| {
+            let kept = triggers::hidden_table_triggers::find(it.stmt, &it.session.temporary);
+            if !kept.is_empty() {
+                temporary_schema::invalidate_triggers(it.session)?;
+            }
+            it.info.kept_triggers = kept;
+            Ok(())
+        },
+    },
     Rule {
         name: "deferred_actions",
         kind: ForeignKeys,

@@ -110,7 +110,7 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "action_transactions",
         kind: Workaround,
-        applies: |it| action_transactions::applies(&it.program),
+        applies: |it| it.features.calls && action_transactions::applies(&it.program),
         apply: |it| action_transactions::edit(Arc::make_mut(&mut it.program), it.connection),
     },
     Rule {
@@ -141,9 +141,18 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         },
     },
     Rule {
+        name: "hidden_table_triggers",
+        kind: Workaround,
+        applies: |it| !it.info.kept_triggers.is_empty(),
+        apply: |it| {
+            let program = Arc::make_mut(&mut it.program);
+            triggers::hidden_table_triggers::edit(program, &it.info.kept_triggers)
+        },
+    },
+    Rule {
         name: "shared_hash_table",
         kind: Workaround,
-        applies: |it| programs::any(&it.program, &shared_hash_table::may_apply),
+        applies: |it| it.features.ephemeral && it.any(shared_hash_table::may_apply),
         apply: |it| it.edit(shared_hash_table::edit),
     },
     Rule {

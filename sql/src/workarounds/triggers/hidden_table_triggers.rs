@@ -1,0 +1,102 @@
+//! DROP TABLE of a temporary table keeps the temporary triggers on the permanent table that it hides.
+//!
+//! ```sql
+//! CREATE TEMP TRIGGER r AFTER INSERT ON main.t BEGIN … END;
+//! CREATE TEMP TABLE t(a);
+//! DROP TABLE temp.t;                          -- r remains
+//! ```
+//!
+//! The engine deletes every row of the temporary schema table that has the table's name. The compiled program is edited
+//! to skip those of such triggers. The engine still removes them from its in-memory schema, which is then reloaded.
+
+use limbo_core::vdbe::insn::Insn;
+use limbo_core::{LimboError, MAIN_DB_ID, PreparedProgram};
+use turso_parser::ast::Stmt;
+
+use crate::ast::visit::Result;
+use crate::context::temporary::{ROOT, Temporary};
+use crate::engine::instructions::numbered;
+use crate::engine::programs::{self, target};
+
+/// Returns the names of the triggers that a DROP TABLE of a temporary table must keep.
+pub(crate) fn find(stmt: &Stmt, temporary: &Temporary) -> Vec<String> {
+    let (Stmt::DropTable { tbl_name, .. }, Some(own)) = (stmt, temporary.schema()) else {
+        return Vec::new();
+    };
+    let table = tbl_name.name.as_str();
+    let cache = temporary.cache();
+    // The rows are in the order of their creation.
+    let position = |kind: &str, name: &str| {
+        cache.rows.iter().position(|row| {
+            let mut values = row.iter().map(|it| it.to_text().unwrap_or_default());
+            values.next() == Some(kind)
+                && (values.next()).is_some_and(|it| it.eq_ignore_ascii_case(name))
+        })
+    };
+    own.get_triggers_for_table(ROOT, table)
+        .filter(|trigger| match trigger.target_database_id {
+            Some(database) => database == MAIN_DB_ID,
+            None => position("trigger", &trigger.name) < position("table", table),
+        })
+        .map(|trigger| trigger.name.clone())
+        .collect()
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram, triggers: &[String]) -> Result {
+    let unknown = || LimboError::InternalError("DROP TABLE has an unknown program".to_owned());
+    // The loop compares a row's table name, reads its rowid, and deletes it.
+    let (delete, cursor_id, comparison) = numbered(program)
+        .find_map(|(address, instruction)| match *instruction {
+            Insn::Delete { cursor_id, .. } => {
+                let comparison = programs::at(program, address.checked_sub(2)?)?;
+                Some((address, cursor_id, comparison.clone()))
+            }
+            _ => None,
+        })
+        .ok_or_else(unknown)?;
+    let Insn::Ne {
+        target_pc: next_row,
+        flags,
+        collation,
+        ..
+    } = comparison
+    else {
+        return Err(unknown());
+    };
+    let (lhs, rhs) = (
+        programs::allocate(program, 1),
+        programs::allocate(program, 1),
+    );
+    let read = |column| Insn::Column {
+        cursor_id,
+        column,
+        dest: lhs,
+        default: None,
+    };
+    let text = |value: &str| Insn::String8 {
+        value: value.to_owned(),
+        dest: rhs,
+    };
+    let mut by_name = vec![read(1)];
+    for name in triggers {
+        let keep = Insn::Eq {
+            lhs,
+            rhs,
+            target_pc: next_row,
+            flags,
+            collation,
+        };
+        by_name.extend([text(name), keep]);
+    }
+    let mut checks = vec![read(0), text("trigger")];
+    checks.push(Insn::Ne {
+        lhs,
+        rhs,
+        // The address to which the deletion is moved.
+        target_pc: target(program.insns.len() + checks.len() + 1 + by_name.len()),
+        flags,
+        collation,
+    });
+    checks.extend(by_name);
+    programs::insert_before(program, delete, checks)
+}
