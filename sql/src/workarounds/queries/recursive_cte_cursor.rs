@@ -64,7 +64,7 @@ fn suspensions(program: &PreparedProgram) -> Vec<(usize, Insn)> {
     }
     let shared = found
         .into_iter()
-        .filter(|(_, (cursor, _))| opens_of_cursor[cursor] > 1);
+        .filter(|(_, (cursor, _))| opens_of_cursor.get(cursor).is_some_and(|opens| *opens > 1));
     shared
         .map(|(address, (_, open))| (address, open.clone()))
         .collect()
