@@ -16,9 +16,9 @@ use turso_parser::ast::{
 };
 
 use crate::ast::chains::{chain, terms};
-use crate::ast::properties;
 use crate::ast::scope::{Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::{properties, row_values};
 
 /// Whether some ON may refer to a later table. This test does not resolve names.
 pub(crate) fn may_apply(from: &mut FromClause, scope: &Scope<'_>) -> Result<bool> {
@@ -199,7 +199,15 @@ struct FindLaterColumn<'s> {
 }
 
 impl Visitor for FindLaterColumn<'_> {
+    const ALIASES_IN_ON: bool = true;
+
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        // A result alias of a subquery hides the columns around that subquery.
+        if let Expr::Id(name) | Expr::Name(name) = row_values::unwrapped(expr)
+            && scope.means_alias(name.as_str())
+        {
+            return Ok(Descend::No);
+        }
         let column = scope.column(expr);
         self.found |= column.is_some_and(|column| {
             let mut later = self.later.iter();

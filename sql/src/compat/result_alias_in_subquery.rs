@@ -8,14 +8,16 @@
 //! In ON, WHERE, GROUP BY, HAVING and ORDER BY, a name that matches no column refers to a result alias; in SQLite this
 //! includes subqueries there. The engine resolves an alias only in the query itself, and not in ON. Even in the query
 //! itself the alias must refer to the expression as it was before the rewrite of
-//! [bare columns](super::min_max_bare_columns), so it is also inlined in WHERE.
+//! [bare columns](super::min_max_bare_columns), so it is also inlined in WHERE. In a subquery, the engine
+//! also prefers a column of an enclosing query to the alias.
 //!
 //! An alias is not inlined where its expression would change meaning: an aggregate would belong to the subquery, and so
 //! would a column whose table has the same name as a table there.
 
-use turso_parser::ast::{Expr, JoinConstraint, Name, OneSelect, ResultColumn, Select};
+use limbo_core::LimboError;
+use turso_parser::ast::{Expr, JoinConstraint, Literal, Name, OneSelect, ResultColumn, Select};
 
-use crate::ast::aggregates::contents::is_aggregate;
+use crate::ast::aggregates::contents::{is_aggregate, is_grouped};
 use crate::ast::properties;
 use crate::ast::scope::{Scope, aliased_in, has_aliases};
 use crate::ast::visit::{self, Descend, Result, Visitor};
@@ -68,6 +70,14 @@ impl Visitor for UsesAlias<'_> {
 impl Visitor for ResultAliasInSubquery {
     const ALIASES_IN_ON: bool = true;
 
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        if outer.has_tables() && properties::members(select).any(|one| is_grouped(one)) {
+            let scope = Scope::for_query(select, outer);
+            properties::members(select).for_each(|one| number_group_terms(one, &scope));
+        }
+        Ok(())
+    }
+
     fn filter(&mut self, condition: &mut Expr, scope: &Scope<'_>) -> Result {
         visit::expr(condition, scope, &mut InlineOwnAliases(scope))
     }
@@ -76,7 +86,7 @@ impl Visitor for ResultAliasInSubquery {
         let (Expr::Id(name) | Expr::Name(name)) = &*expr else {
             return Ok(Descend::Yes);
         };
-        if !scope.lacks(name.as_str()) {
+        if !scope.means_alias(name.as_str()) {
             return Ok(Descend::No);
         }
         if let Some((around, named)) = scope.aliased(name.as_str())
@@ -88,20 +98,62 @@ impl Visitor for ResultAliasInSubquery {
     }
 }
 
+/// Replaces each term of GROUP BY that is an alias, and hides an outer column, with the number of its result column.
+fn number_group_terms(one: &mut OneSelect, outer: &Scope<'_>) {
+    let OneSelect::Select {
+        columns,
+        from,
+        group_by: Some(group_by),
+        ..
+    } = one
+    else {
+        return;
+    };
+    let mut scope = Scope::within(outer);
+    from.iter().for_each(|from| scope.add_from(from));
+    scope.add_aliases(columns);
+    for term in &mut group_by.exprs {
+        let (Expr::Id(name) | Expr::Name(name)) = &**term else {
+            continue;
+        };
+        let name = name.as_str();
+        let mut before_stars = columns
+            .iter()
+            .take_while(|it| matches!(it, ResultColumn::Expr(..)));
+        if !outer.lacks(name)
+            && scope.means_alias(name)
+            && let Some(index) =
+                before_stars.position(|it| aliased_in(std::slice::from_ref(it), name).is_some())
+        {
+            **term = Expr::Literal(Literal::Numeric((index + 1).to_string()));
+        }
+    }
+}
+
 /// Replaces an alias of the query `around` with its expression in the query `to`, unless the expression would change
-/// meaning there. Returns whether it did.
+/// meaning there. Returns whether it did. Fails if the engine would read an outer column instead.
 fn put(expr: &mut Expr, named: &Expr, around: &Scope<'_>, to: &Scope<'_>) -> Result<bool> {
     let mut named = named.clone();
     let mut moved = MovedExpr {
         around,
         to,
-        keeps_meaning: true,
+        has_aggregate: false,
+        keeps_columns: true,
     };
     visit::expr(&mut named, around, &mut moved)?;
-    if moved.keeps_meaning {
-        *expr = in_place(named);
+    // The rules for grouped queries resolve such an alias.
+    if moved.has_aggregate {
+        return Ok(false);
     }
-    Ok(moved.keeps_meaning)
+    if moved.keeps_columns {
+        *expr = in_place(named);
+    } else if to.column(expr).is_some() {
+        return Err(LimboError::ParseError(format!(
+            "the result alias {expr} is not supported here, because an enclosing query has a column of that name; \
+             rename the alias"
+        )));
+    }
+    Ok(moved.keeps_columns)
 }
 
 /// Parenthesizes the replacement of a name if necessary.
@@ -120,7 +172,7 @@ impl Visitor for InlineOwnAliases<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         if let Expr::Id(name) | Expr::Name(name) = &*expr
             && std::ptr::eq(scope, self.0)
-            && scope.lacks(name.as_str())
+            && scope.means_alias(name.as_str())
             && let Some((around, named)) = scope.aliased(name.as_str())
             && std::ptr::eq(around, scope)
             && put(expr, named, around, scope)?
@@ -144,21 +196,29 @@ fn has_window(expr: &Expr) -> bool {
 struct MovedExpr<'s> {
     around: &'s Scope<'s>,
     to: &'s Scope<'s>,
-    keeps_meaning: bool,
+    /// It has an aggregate or a window function.
+    has_aggregate: bool,
+    keeps_columns: bool,
 }
 
 impl Visitor for MovedExpr<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        self.keeps_meaning &= !is_aggregate(expr) && !has_window(expr);
+        self.has_aggregate |= is_aggregate(expr) || has_window(expr);
         let Some(found) = scope.column(expr) else {
             return Ok(Descend::Yes);
         };
         // Its own subqueries may have tables of their own.
         if self.around.has(found.source) {
             let (table, column) = (found.source.name.as_str(), found.name());
-            let there = self.to.find(Some(table), column);
-            self.keeps_meaning &=
-                there.is_some_and(|there| std::ptr::eq(there.source, found.source));
+            let is_same = |table| {
+                let there = self.to.find(table, column);
+                there.is_some_and(|there| std::ptr::eq(there.source, found.source))
+            };
+            // A subquery without an alias cannot qualify its columns.
+            if table.is_empty() && is_same(None) && !self.to.means_alias(column) {
+                return Ok(Descend::No);
+            }
+            self.keeps_columns &= is_same(Some(table));
             *expr = Expr::Qualified(
                 Name::exact(table.to_owned()),
                 Name::exact(column.to_owned()),

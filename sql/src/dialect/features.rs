@@ -198,7 +198,7 @@ impl Visitor for Features {
         self.sort_terms |= sort_terms::may_apply(select);
         self.aggregate_values |= aggregate_values::may_apply(select, outer)?;
         self.aggregates.add_select(select);
-        self.has_aliases |= scope::has_aliases(&select.body.select);
+        self.has_aliases |= properties::members(select).any(|one| scope::has_aliases(one));
         self.alias_reference |= result_alias_in_subquery::may_be_in_on(select, outer)?;
         self.has_with |= select.with.is_some();
         self.star |= subquery_column_names::may_apply(select);

@@ -98,6 +98,19 @@ impl<C, A> Scope<'_, C, A> {
             .find_map(|scope| Some((scope.aliases.get(name)?, scope)))
     }
 
+    /// Whether an unqualified name certainly refers to a result alias. The columns of the alias's own query take
+    /// precedence, but not those of the enclosing queries.
+    pub(crate) fn means_alias(&self, name: &str) -> bool {
+        let may_be_column = |source: &Source| {
+            source.position(name).is_some()
+                || source.rowid(name, 0).is_some()
+                || source.may_have(name)
+        };
+        self.levels()
+            .take_while(|scope| !scope.candidates(None).any(may_be_column))
+            .any(|scope| scope.aliases.get(name).is_some())
+    }
+
     /// Returns the tables of this query that a column with this qualifier, or without one, may belong to.
     pub(crate) fn candidates<'s>(
         &'s self,
