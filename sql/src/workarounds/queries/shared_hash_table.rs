@@ -7,8 +7,11 @@
 //! The engine compiles the WHERE of a RIGHT or FULL JOIN a second time, for the unmatched rows. A hash join in that copy
 //! probes the table that the first copy builds. If no row has matched, the first copy has not run, and the join finds
 //! nothing. The compiled program is edited to call the build as a subroutine, which does its work only once.
+//!
+//! If the build reads an intermediate result, each copy has its own build of the same table, and they discard or extend
+//! each other's rows. Such a table is built anew for every run of the join.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::Insn;
@@ -30,7 +33,42 @@ struct Reuse {
 pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
     let mut probes =
         programs::instructions(program).filter(|it| matches!(it, Insn::HashProbeInit { .. }));
-    probes.nth(1).is_some() && !reuses(program).is_empty()
+    probes.nth(1).is_some() && !(reuses(program).is_empty() && rival_builds(program).is_empty())
+}
+
+/// Returns the first address and the table of each build whose table another copy of the subquery builds too.
+fn rival_builds(program: &PreparedProgram) -> Vec<(usize, usize)> {
+    let mut starts = HashMap::new();
+    let (mut builds, mut replaced) = (Vec::new(), HashSet::new());
+    let mut has_unmatched_rows = false;
+    for (address, instruction) in numbered(program) {
+        match (instruction, programs::at(program, address + 1)) {
+            (
+                &Insn::Once {
+                    target_pc_when_reentered: end,
+                },
+                _,
+            ) => {
+                starts.extend(programs::address(end).map(|end| (end, address)));
+            }
+            (&Insn::HashBuildFinalize { hash_table_id }, _) => {
+                builds.extend(
+                    starts
+                        .get(&(address + 1))
+                        .map(|&start| (start, hash_table_id)),
+                );
+            }
+            (&Insn::HashClose { hash_table_id }, Some(Insn::Once { .. })) => {
+                replaced.insert((address + 1, hash_table_id));
+            }
+            (Insn::Filter { .. }, Some(Insn::Found { .. })) => has_unmatched_rows = true,
+            _ => {}
+        }
+    }
+    let later = builds.iter().filter(|build| replaced.contains(*build));
+    let tables: HashSet<usize> = later.map(|&(_, table)| table).collect();
+    builds.retain(|(_, table)| has_unmatched_rows && tables.contains(table));
+    builds
 }
 
 fn reuses(program: &PreparedProgram) -> Vec<Reuse> {
@@ -64,7 +102,11 @@ fn reuses(program: &PreparedProgram) -> Vec<Reuse> {
 }
 
 pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
-    for Reuse { probe, start, end } in reuses(program) {
+    let reuses = reuses(program);
+    for (start, hash_table_id) in rival_builds(program) {
+        programs::replace(program, start, Insn::HashClose { hash_table_id })?;
+    }
+    for Reuse { probe, start, end } in reuses {
         // It is NULL except during the call, so that the first copy continues after its build.
         let return_reg = programs::allocate(program, 1);
         let back = Insn::Return {
