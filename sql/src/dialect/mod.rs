@@ -33,10 +33,11 @@ mod trigger_bodies;
 
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Schema};
-use limbo_core::{Connection, Func, LimboError, SqliteDialect, Statement, Value};
+use limbo_core::{Connection, Func, LimboError, SqliteDialect, Value};
 use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
 
 use crate::compat::upsert_subquery;
+use crate::engine::programs::Handle;
 use crate::foreign_keys::replace_reinsert;
 use crate::foreign_keys::self_referencing::Tree;
 use crate::parser::{balance_and_or, schema_text};
@@ -126,20 +127,23 @@ pub(crate) fn without_tree_keys<T>(
 }
 
 /// Adjusts the program of a client's statement that has just been compiled.
-pub(crate) fn finish(
+pub(crate) fn finish<S: Handle>(
     client: &SessionContext,
-    statement: Statement,
+    statement: S,
     info: &StatementInfo,
-) -> Result<Statement> {
-    crate::workarounds::generated_columns::not_null::check_enforced(&statement)?;
+) -> Result<S> {
+    crate::workarounds::generated_columns::not_null::check_enforced(statement.get())?;
     let statement = crate::pragma::ignored_checks::skip(statement)?;
-    let adjust = |statement, info: &StatementInfo| {
-        guard_functions(stages::for_program(statement, info, client.trace.get())?)
-    };
+    let statement = adjust(client, statement, info)?;
     // Last of the edits that reach subprograms. It may compile further ones, which need the same edits.
-    let further = |statement| adjust(statement, &StatementInfo::default());
-    let statement = triggers::apply(client, adjust(statement, info)?, &info.edits, &further)?;
+    let further = |statement| adjust(client, statement, &StatementInfo::default());
+    let statement = triggers::apply(client, statement, &info.edits, &further)?;
     temporary_reload::undoable(statement)
+}
+
+/// Runs the rules on programs, and adds the function guards.
+fn adjust<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
+    guard_functions(stages::for_program(statement, info, client.trace.get())?)
 }
 
 impl Dialect {

@@ -9,8 +9,7 @@ use std::sync::Arc;
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::Schema;
 use limbo_core::{
-    Connection, Dialect as _, LimboError, PrepareContext, PreparedProgram, QueryMode,
-    SqliteDialect, Statement,
+    Connection, Dialect as _, LimboError, PrepareContext, PreparedProgram, QueryMode, SqliteDialect,
 };
 use turso_parser::ast::{Cmd, Stmt};
 
@@ -27,7 +26,7 @@ use crate::ast::{triggers, work_limit};
 use crate::checks::expansion::{self, Measured};
 use crate::context::SessionContext;
 use crate::context::temporary::{self, Schemas};
-use crate::engine::programs;
+use crate::engine::programs::{self, Handle};
 use crate::parser::balance_and_or::EditedText;
 use crate::rule::{self, Snapshot, Stage, Trace};
 use crate::schema::create_table_text::StoredText;
@@ -347,13 +346,13 @@ pub(super) fn parse(sql: &str, trace: Option<&Trace>) -> Result<Parsed> {
 }
 
 /// Edits the program of a client's statement. EXPLAIN shows the program as the engine has compiled it.
-pub(super) fn for_program(
-    statement: Statement,
+pub(super) fn for_program<S: Handle>(
+    statement: S,
     info: &StatementInfo,
     trace: Option<&Trace>,
-) -> Result<Statement> {
-    let program = Arc::clone(statement.get_program().prepared());
-    let connection = &Arc::clone(&statement.get_program().connection);
+) -> Result<S> {
+    let program = Arc::clone(statement.get().get_program().prepared());
+    let connection = &Arc::clone(&statement.get().get_program().connection);
     let compiled = Compiled {
         features: ProgramFeatures::of(&program),
         program,
@@ -362,7 +361,7 @@ pub(super) fn for_program(
     };
     let applies = PROGRAM.iter().any(|rule| (rule.applies)(&compiled));
     drop(compiled);
-    if !applies || statement.get_query_mode() != QueryMode::Normal {
+    if !applies || statement.get().get_query_mode() != QueryMode::Normal {
         return Ok(statement);
     }
     programs::with_program(statement, |program| {

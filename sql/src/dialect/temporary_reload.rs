@@ -10,14 +10,12 @@ use ferrolite_sql_text::literal;
 use limbo_core::schema::BTreeTable;
 use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::Insn;
-use limbo_core::{
-    Connection, LimboError, MAIN_DB_ID, PreparedProgram, QueryMode, Statement, TEMP_DB_ID,
-};
+use limbo_core::{Connection, LimboError, MAIN_DB_ID, PreparedProgram, QueryMode, TEMP_DB_ID};
 
 use crate::ast::visit::Result;
 use crate::budget;
 use crate::context::temporary::ROOT;
-use crate::engine::programs;
+use crate::engine::programs::{self, Handle};
 use crate::transaction::Nested;
 
 thread_local! {
@@ -148,10 +146,10 @@ fn append(program: &mut PreparedProgram, instructions: impl Iterator<Item = Insn
 }
 
 /// Returns a statement that has just been prepared, with an edited program.
-pub(crate) fn edited(
-    statement: Statement,
+pub(crate) fn edited<S: Handle>(
+    statement: S,
     edit: impl FnOnce(&mut PreparedProgram) -> Result,
-) -> Result<Statement> {
+) -> Result<S> {
     programs::with_program(statement, |mut program| {
         edit(Arc::make_mut(&mut program))?;
         Ok(program)
@@ -160,13 +158,13 @@ pub(crate) fn edited(
 
 /// Lets a write to a temporary table fail without ending its transaction. The engine undoes a statement by itself only if it is
 /// declared to write to the main database; the declaration takes no lock.
-pub(crate) fn undoable(statement: Statement) -> Result<Statement> {
-    let program = statement.get_program().prepared();
+pub(crate) fn undoable<S: Handle>(statement: S) -> Result<S> {
+    let program = statement.get().get_program().prepared();
     let written = &program.write_databases;
     if !written.get(TEMP_DB_ID)
         || written.get(MAIN_DB_ID)
         || !program.change_cnt_on
-        || statement.get_query_mode() != QueryMode::Normal
+        || statement.get().get_query_mode() != QueryMode::Normal
     {
         return Ok(statement);
     }

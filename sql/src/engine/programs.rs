@@ -11,6 +11,23 @@ use limbo_core::{LimboError, PreparedProgram, Statement};
 
 type Result<T = ()> = std::result::Result<T, LimboError>;
 
+/// An owned statement. A statement has about 2 KB, so a client's is boxed before it passes through the edits.
+pub(crate) trait Handle: From<Statement> {
+    fn get(&self) -> &Statement;
+}
+
+impl Handle for Statement {
+    fn get(&self) -> &Statement {
+        self
+    }
+}
+
+impl Handle for Box<Statement> {
+    fn get(&self) -> &Statement {
+        self
+    }
+}
+
 /// Whether `test` holds for a program or for one that it calls.
 pub(crate) fn any(program: &PreparedProgram, test: &impl Fn(&PreparedProgram) -> bool) -> bool {
     test(program)
@@ -34,21 +51,24 @@ pub(crate) fn at(program: &PreparedProgram, address: usize) -> Option<&Insn> {
 }
 
 /// Returns a statement that has not run yet, with the program that `edit` returns.
-pub(crate) fn with_program(
-    statement: Statement,
+pub(crate) fn with_program<S: Handle>(
+    statement: S,
     edit: impl FnOnce(Arc<PreparedProgram>) -> Result<Arc<PreparedProgram>>,
-) -> Result<Statement> {
-    let mode = statement.get_query_mode();
-    let program = statement.get_program();
+) -> Result<S> {
+    let mode = statement.get().get_query_mode();
+    let program = statement.get().get_program();
     let (connection, prepared) = (
         Arc::clone(&program.connection),
         Arc::clone(program.prepared()),
     );
-    let (pager, tail) = (Arc::clone(statement.get_pager()), statement.tail_offset());
+    let (pager, tail) = (
+        Arc::clone(statement.get().get_pager()),
+        statement.get().tail_offset(),
+    );
     // The statement has the only other reference, so the program need not be copied.
     drop(statement);
     let program = edit(prepared)?.bind(connection);
-    Ok(Statement::new(program, pager, mode, tail))
+    Ok(Statement::new(program, pager, mode, tail).into())
 }
 
 /// Applies `edit` to a program and to each program that it calls.

@@ -24,19 +24,19 @@ use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{
     Connection, ExternalFunc, Func, IOResult, LimboError, PreparedProgram, QueryMode, Register,
-    Statement, Value,
+    Value,
 };
 
 use super::arguments::{Arguments, Result, bytes, check_size, checked, sum, text_size};
 use super::table::{self, Admit, Guard, Run};
 use super::{declared_text, json, strings};
 use crate::budget::admit_value;
-use crate::engine::programs::{self, goto};
+use crate::engine::programs::{self, Handle, goto};
 
 /// Returns a statement that has just been prepared, with checks around its functions and operators.
-pub(crate) fn guard(statement: Statement) -> Result<Statement> {
-    let program = statement.get_program();
-    if statement.get_query_mode() != QueryMode::Normal
+pub(crate) fn guard<S: Handle>(statement: S) -> Result<S> {
+    let program = statement.get().get_program();
+    if statement.get().get_query_mode() != QueryMode::Normal
         || !programs::any(program.prepared(), &needs_changes)
     {
         return Ok(statement);

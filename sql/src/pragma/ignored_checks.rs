@@ -4,16 +4,16 @@
 
 use std::sync::Arc;
 
-use limbo_core::Statement;
 use limbo_core::vdbe::insn::Insn;
 
 use crate::ast::visit::Result;
-use crate::engine::programs;
+use crate::engine::programs::{self, Handle};
 
 /// Edits a statement that has just been compiled, if it is one of these PRAGMAs.
-pub(crate) fn skip(statement: Statement) -> Result<Statement> {
-    let connection = &statement.get_program().connection;
-    if !connection.check_constraints_ignored() || super::pragma(statement.get_sql()).is_none() {
+pub(crate) fn skip<S: Handle>(statement: S) -> Result<S> {
+    let connection = &statement.get().get_program().connection;
+    if !connection.check_constraints_ignored() || super::pragma(statement.get().get_sql()).is_none()
+    {
         return Ok(statement);
     }
     programs::with_program(statement, |mut program| {

@@ -149,7 +149,12 @@ impl Session {
     }
 
     fn compile(&self, sql: &str, kind: Kind, marks: Marks) -> Result<Option<Statement>, Error> {
-        let parse = || budget::compilation::interruptible(|| self.connection.consume_stmt(sql));
+        let compile = || match self.connection.consume_stmt(sql) {
+            Ok(Some((inner, tail))) => Ok(Some((Box::new(inner), tail))),
+            Ok(None) => Ok(None),
+            Err(error) => Err(error),
+        };
+        let parse = || budget::compilation::interruptible(compile);
         let (prepared, findings) = self.client.with_context(sql.as_ptr().addr(), parse);
         // The dialect recognizes the statement by the address of its text. A copy would silently skip every rule.
         debug_assert!(

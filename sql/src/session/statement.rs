@@ -18,7 +18,7 @@ use crate::value::ValueRef;
 
 /// A prepared statement of a [`Session`](super::Session).
 pub struct Statement {
-    pub(super) inner: limbo_core::Statement,
+    pub(super) inner: Box<limbo_core::Statement>,
     pub(super) kind: Kind,
     pub(super) marks: Marks,
     pub(super) tail: usize,

@@ -32,6 +32,7 @@ use super::conflicts::do_update_aborts;
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
 use crate::context::temporary::{ROOT, Schemas};
+use crate::engine::programs::Handle;
 use carriers::Carriers;
 use editor::{Editor, calls};
 use recursion::Recursion;
@@ -90,14 +91,14 @@ impl Edits {
 /// compiled for it.
 ///
 /// Afterwards a subprogram may have several callers, most of which refer to it weakly, so it must not be replaced.
-pub(crate) fn apply(
+pub(crate) fn apply<S: Handle>(
     client: &SessionContext,
-    statement: Statement,
+    statement: S,
     edits: &Edits,
     adjust: &dyn Fn(Statement) -> Result<Statement>,
-) -> Result<Statement> {
-    let root = statement.get_program().prepared();
-    if statement.get_query_mode() != QueryMode::Normal || !edits.concern(root) {
+) -> Result<S> {
+    let root = statement.get().get_program().prepared();
+    if statement.get().get_query_mode() != QueryMode::Normal || !edits.concern(root) {
         return Ok(statement);
     }
     let mut linker = Linker {
@@ -136,10 +137,11 @@ pub(crate) fn apply(
     }
     Ok(Statement::new(
         Arc::new(program).bind(Arc::clone(&client.connection)),
-        Arc::clone(statement.get_pager()),
+        Arc::clone(statement.get().get_pager()),
         QueryMode::Normal,
-        statement.tail_offset(),
-    ))
+        statement.get().tail_offset(),
+    )
+    .into())
 }
 
 /// A program, and how it is called.
