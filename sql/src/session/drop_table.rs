@@ -4,19 +4,33 @@
 //! the children itself, but finds [only some of them](crate::dialect) and does not defer the check of deferred keys.
 //! Where that matters, the rows are really deleted first, without firing the table's triggers. The same is done if a
 //! foreign key refers to columns of the table that are not a key, because the engine would then refuse to drop the
-//! table. Otherwise the rows of a parent table are only counted, for `changes()`.
+//! table. Otherwise the rows that SQLite would delete are only counted, for `changes()`.
+
+use std::sync::Arc;
 
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
-use limbo_core::NamespaceId;
+use limbo_core::vdbe::insn::Insn;
+use limbo_core::{Connection, LimboError, NamespaceId};
 
 use super::{Session, Statement, Step};
 use crate::context::settings;
 use crate::dialect;
+use crate::engine::programs;
 use crate::error::Error;
 use crate::guard::Kind;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// The rows that SQLite deletes before it drops a table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ImplicitDelete {
+    /// There is no DELETE, so `changes()` keeps its value.
+    Absent,
+    /// The table is only a child, and no deferred violation is pending.
+    Skipped,
+    AllRows,
+}
 
 impl Session {
     /// Returns the table whose rows must be deleted before the statement drops it, and whether that table is temporary.
@@ -42,39 +56,74 @@ impl Session {
         is_concerned.then_some((table, is_temporary))
     }
 
-    /// Returns the query for `changes()`, if the statement drops a table for which SQLite compiles a DELETE.
-    pub(super) fn to_be_counted(&self, statement: &Statement) -> Option<String> {
+    /// Returns the table that the statement drops while foreign keys are enforced, and whether it is temporary.
+    pub(super) fn to_be_counted(&self, statement: &Statement) -> Option<(String, bool)> {
         if statement.kind != Kind::Other || !self.connection.foreign_keys_enabled() {
             return None;
         }
-        let (table, is_temporary) = dropped(statement.inner.get_sql(), &self.client)?;
-        let (database, schema) = match is_temporary {
-            true => ("temp", self.client.temporary.schema()?),
-            false => ("main", self.connection.current_schema()),
-        };
-        let known = schema.get_btree_table(MAIN, &table)?;
-        let is_parent = schema
-            .tables(MAIN)
-            .filter_map(|it| it.btree())
-            .any(|child| {
-                let mut keys = child.foreign_keys.iter();
-                keys.any(|key| key.parent_table.eq_ignore_ascii_case(&table))
-            });
-        if is_parent {
-            let table = literal::identifier(&table);
-            return Some(format!("SELECT count(*) FROM {database}.{table}"));
-        }
-        // SQLite skips the DELETE of a child table unless a deferred violation is pending.
-        let is_deferred = known.foreign_keys.iter().any(|key| key.deferred);
-        is_deferred.then(|| "SELECT 0".to_owned())
+        dropped(statement.inner.get_sql(), &self.client)
     }
 
-    /// Runs the statement that drops a table, and counts the result of the query `count` as deleted rows.
+    fn implicit_delete(&self, table: &str, is_temporary: bool) -> Result<ImplicitDelete, Error> {
+        let schema = match is_temporary {
+            true => self.client.temporary.schema(),
+            false => Some(self.connection.current_schema()),
+        };
+        let known = schema
+            .as_ref()
+            .and_then(|it| it.get_btree_table(MAIN, table));
+        let Some((schema, known)) = schema.zip(known) else {
+            return Ok(ImplicitDelete::Absent);
+        };
+        let mut tables = schema.tables(MAIN).filter_map(|it| it.btree());
+        let is_parent = tables.any(|child| {
+            let mut keys = child.foreign_keys.iter();
+            keys.any(|key| key.parent_table.eq_ignore_ascii_case(table))
+        });
+        let defers_all = self.client.is_on(settings::DEFER_FOREIGN_KEYS);
+        let mut keys = known.foreign_keys.iter();
+        Ok(if is_parent {
+            ImplicitDelete::AllRows
+        } else if !keys.any(|key| key.deferred || defers_all) {
+            ImplicitDelete::Absent
+        } else if self.has_pending_violations()? {
+            ImplicitDelete::AllRows
+        } else {
+            ImplicitDelete::Skipped
+        })
+    }
+
+    /// Whether the open transaction has violated a deferred foreign key.
+    fn has_pending_violations(&self) -> Result<bool, Error> {
+        if self.connection.get_auto_commit() {
+            return Ok(false);
+        }
+        // Both records may overstate the violations, but they spare most transactions a scan of all children.
+        let is_possible = || -> Result<bool, LimboError> {
+            Ok(counts_violations(&self.connection)?
+                || self.client.pending_keys.has_orphans(&self.connection)? != Some(false))
+        };
+        Ok(is_possible().map_err(|error| self.explain_write(error))? && self.has_new_orphans()?)
+    }
+
+    /// Runs the statement that drops a table, and counts the rows that SQLite would delete.
     pub(super) fn count_and_drop(
         &self,
-        count: &str,
+        table: &str,
+        is_temporary: bool,
         statement: &mut Statement,
     ) -> Result<Step, Error> {
+        let database = if is_temporary { "temp" } else { "main" };
+        let count = match self.implicit_delete(table, is_temporary)? {
+            ImplicitDelete::Absent => return self.uncounted(|| self.run(statement)),
+            ImplicitDelete::Skipped => "SELECT 0".to_owned(),
+            ImplicitDelete::AllRows => {
+                format!(
+                    "SELECT count(*) FROM {database}.{}",
+                    literal::identifier(table)
+                )
+            }
+        };
         let count = self.connection.prepare(count);
         let rows = count.and_then(|mut count| count.run_collect_rows());
         let rows = rows.map_err(|error| self.explain_write(error))?;
@@ -99,6 +148,8 @@ impl Session {
             ran.map_err(|error| self.explain_write(error))
         };
         let is_autocommit = self.connection.get_auto_commit();
+        let deletes = self.implicit_delete(table, is_temporary)?;
+        let (changes, total) = (self.changes(), self.total_changes());
         run("SAVEPOINT ferrolite_drop")?;
         let mut drop = || {
             let database = if is_temporary {
@@ -134,7 +185,11 @@ impl Session {
             }
             return Err(error);
         }
-        dropped
+        dropped.inspect(|_| match deletes {
+            ImplicitDelete::Absent => self.set_counters(changes, total),
+            ImplicitDelete::Skipped => self.set_counters(0, total),
+            ImplicitDelete::AllRows => {}
+        })
     }
 
     /// Removes the triggers of a permanent table, and the foreign keys that would interfere, from the session's schema.
@@ -150,6 +205,24 @@ impl Session {
             others.try_for_each(|name| schema.remove_trigger(MAIN, name))
         })??)
     }
+}
+
+/// Whether the engine's count of deferred violations is not zero. Only an instruction can read it.
+fn counts_violations(connection: &Arc<Connection>) -> Result<bool, LimboError> {
+    let query = programs::with_program(connection.prepare("SELECT 1")?, |mut shared| {
+        let program = Arc::make_mut(&mut shared);
+        let row =
+            programs::instructions(program).position(|it| matches!(it, Insn::ResultRow { .. }));
+        let row =
+            row.ok_or_else(|| LimboError::InternalError("a query has no result".to_owned()))?;
+        let skip = Insn::FkIfZero {
+            deferred: true,
+            target_pc: programs::target(row + 1)?,
+        };
+        programs::insert_before(program, row, [skip])?;
+        Ok(shared)
+    });
+    Ok(!query?.run_collect_rows()?.is_empty())
 }
 
 /// If the statement is a DROP TABLE, returns the table and whether it is temporary.

@@ -309,8 +309,8 @@ impl Session {
             self.advance(statement)
         } else if let Some((table, is_temporary)) = self.to_be_emptied(statement) {
             self.empty_and_drop(&table, is_temporary, statement)
-        } else if let Some(count) = self.to_be_counted(statement) {
-            self.count_and_drop(&count, statement)
+        } else if let Some((table, is_temporary)) = self.to_be_counted(statement) {
+            self.count_and_drop(&table, is_temporary, statement)
         } else if statement.may_change_schema() {
             self.uncounted(|| self.run(statement))
         } else {

@@ -65,7 +65,7 @@ impl Session {
     }
 
     /// Returns whether the open transaction has increased the number of orphans of deferred keys.
-    fn has_new_orphans(&self) -> Result<bool, Error> {
+    pub(super) fn has_new_orphans(&self) -> Result<bool, Error> {
         let are_all = self.client.is_on(settings::DEFER_FOREIGN_KEYS);
         let count = |session: &Self| {
             let counted =

@@ -1,0 +1,13 @@
+-- @ changes() after DROP TABLE of a child with deferred keys
+PRAGMA foreign_keys = ON; CREATE TABLE p(id INTEGER PRIMARY KEY); INSERT INTO p VALUES (1);
+CREATE TABLE c(p REFERENCES p DEFERRABLE INITIALLY DEFERRED); CREATE INDEX by_p ON c(p); CREATE TABLE other(p REFERENCES p DEFERRABLE INITIALLY DEFERRED); INSERT INTO c VALUES (1), (1);
+BEGIN; INSERT INTO other VALUES (5); DROP TABLE c; SELECT changes(); ROLLBACK;
+BEGIN; INSERT INTO other VALUES (5); INSERT INTO p VALUES (5); DROP TABLE c; SELECT changes(); ROLLBACK;
+BEGIN; DELETE FROM p; DROP TABLE c; SELECT changes(); ROLLBACK;
+BEGIN; INSERT INTO c VALUES (5); DROP TABLE c; SELECT changes(), total_changes(); COMMIT;
+INSERT INTO other VALUES (1); DROP TABLE other; SELECT changes();
+-- @ changes() after DROP TABLE under defer_foreign_keys
+PRAGMA foreign_keys = ON; CREATE TABLE p(id INTEGER PRIMARY KEY); CREATE TABLE c(p REFERENCES p); CREATE TABLE plain(a);
+INSERT INTO p VALUES (1); INSERT INTO c VALUES (1), (1); INSERT INTO plain VALUES (1), (2), (3);
+BEGIN; PRAGMA defer_foreign_keys = ON; INSERT INTO p VALUES (2); DROP TABLE plain; SELECT changes(); DROP TABLE c; SELECT changes(), total_changes(); ROLLBACK;
+BEGIN; PRAGMA defer_foreign_keys = ON; INSERT INTO c VALUES (5); DROP TABLE c; SELECT changes(), total_changes(); COMMIT;
