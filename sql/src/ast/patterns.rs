@@ -1,6 +1,6 @@
 //! Patterns that several rules recognize.
 
-use turso_parser::ast::{Expr, Literal, OneSelect, ResolveType, SelectTable, Stmt};
+use turso_parser::ast::{Expr, Literal, ResolveType, Stmt};
 
 use crate::functions::{BESIDE, Extreme, dates};
 
@@ -86,21 +86,6 @@ pub(crate) fn reads_clock(function: &str, arguments: &[Box<Expr>]) -> bool {
         _ => &[],
     });
     dates::reads_clock(function, strings)
-}
-
-/// Whether a statement queries `pragma_integrity_check` or `pragma_quick_check`. The stand-in tables of views have no
-/// pages, so it must not see them.
-pub(crate) fn queries_integrity_check(stmt: &Stmt) -> bool {
-    if let Stmt::Select(query) = stmt
-        && let OneSelect::Select {
-            from: Some(from), ..
-        } = &query.body.select
-        && let SelectTable::Table(table, ..) | SelectTable::TableCall(table, ..) = &*from.select
-    {
-        let mut names = ["pragma_integrity_check", "pragma_quick_check"].into_iter();
-        return names.any(|name| name.eq_ignore_ascii_case(table.name.as_str()));
-    }
-    false
 }
 
 /// Whether a statement is a SELECT, INSERT, UPDATE or DELETE.

@@ -123,7 +123,7 @@ fn targets(schema: &Schema) -> Vec<&str> {
 pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt) -> Result {
     match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => set_stand_ins(client, true),
-        Stmt::Select(_) if !crate::ast::patterns::queries_integrity_check(stmt) => Ok(()),
+        Stmt::Select(_) => Ok(()),
         _ => set_stand_ins(client, false),
     }
 }
@@ -170,6 +170,11 @@ pub(crate) fn set_stand_ins(client: &SessionContext, are_needed: bool) -> Result
 /// Returns the names of a view's stand-in tables.
 pub(crate) fn stand_ins(view: &str) -> impl Iterator<Item = String> {
     Event::ALL.into_iter().map(|event| event.stand_in(view))
+}
+
+/// Whether a table is the stand-in of a view. It has no pages of its own.
+pub(crate) fn is_stand_in(table: &BTreeTable) -> bool {
+    table.root_page == 1 && table.name.contains(INSTEAD)
 }
 
 /// Adds a view's stand-in tables.

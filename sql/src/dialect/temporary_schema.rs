@@ -84,7 +84,6 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
         Stmt::DropView { .. } | Stmt::DropTrigger { .. } => Corrections::default(),
         // The engine must know all triggers to detect a duplicate name.
         Stmt::CreateTrigger { .. } if is_invalidated() => Corrections::default(),
-        _ if crate::ast::patterns::queries_integrity_check(stmt) => Corrections::default(),
         _ => return Ok(()),
     };
     load(client, schemas, corrections, None)

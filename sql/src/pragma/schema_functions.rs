@@ -371,8 +371,9 @@ impl Listed {
                 about,
             )?;
         }
-        if integrity_check::is_check(function.name) && requested.schema.is_none() {
-            let rows = integrity_check::of_all(connection, function.name, about)?;
+        if integrity_check::is_check(function.name) {
+            let schema = requested.schema.as_deref();
+            let rows = integrity_check::run(connection, function.name, about, schema)?;
             return Ok(Self(rows.into_iter()));
         }
         let mut rows = run_pragma(
@@ -446,15 +447,11 @@ pub(super) fn run_pragma(
         {
             String::new()
         }
-        limit if integrity_check::is_check(name) && limit.parse::<u32>().is_ok_and(|it| it > 0) => {
-            format!("({limit})")
-        }
         about => format!("({})", literal::text(about)),
     };
     let sql = format!("PRAGMA {schema}{name}{about}");
     let _nested = Nested::part(connection);
-    let statement = super::ignored_checks::skip(connection.prepare_internal(sql)?)?;
-    guard_functions(statement)?.run_collect_rows()
+    guard_functions(connection.prepare_internal(sql)?)?.run_collect_rows()
 }
 
 /// Sorts the rows of `index_list` in SQLite's order: the newest index first, and the indexes of constraints last.

@@ -105,8 +105,8 @@ impl Session {
         } else {
             Kind::Pragma
         };
-        let all_checks = pragma::integrity_check::select(&pragma)
-            .filter(|_| self.client.temporary.schema().is_some());
+        let has_temporary = self.client.temporary.schema().is_some();
+        let all_checks = pragma::integrity_check::select(&pragma, has_temporary);
         let prepared = self.compile(all_checks.as_deref().unwrap_or(&plan.text), kind, marks)?;
         Ok(prepared.map(|statement| Statement {
             tail: pragma.tail,
