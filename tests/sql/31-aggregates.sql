@@ -217,7 +217,6 @@ SELECT * FROM t;
 CREATE TABLE t(n INT); INSERT INTO t VALUES (1), (2);
 SELECT (WITH c(m) AS (SELECT 100) SELECT sum(n + (SELECT m FROM c))) FROM t;
 -- @ a bare column next to max() in a subquery of an upsert
--- differs: rejected, because such a subquery cannot call the functions that select the row
 CREATE TABLE t(k INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 0);
 CREATE TABLE u(at INT, name TEXT); INSERT INTO u VALUES (1, 'old'), (2, 'new');
 INSERT INTO t VALUES (1, 0) ON CONFLICT DO UPDATE SET v = (SELECT name FROM (SELECT name, max(at) FROM u)) RETURNING v;

@@ -125,6 +125,23 @@ pub(crate) fn as_statement(
     }
 }
 
+/// Returns the only expression of a query that may [stand for](when) a WHEN condition.
+pub(crate) fn condition(stmt: &mut Stmt) -> Option<&mut Expr> {
+    if let Stmt::Select(Select {
+        with: None, body, ..
+    }) = stmt
+        && let OneSelect::Select {
+            columns,
+            from: None,
+            ..
+        } = &mut body.select
+        && let [ResultColumn::Expr(case, None)] = columns.as_mut_slice()
+    {
+        return Some(case);
+    }
+    None
+}
+
 /// Applies `act` to the WHEN condition of a trigger as if it were part of a statement. Returns `None` if `act` fails.
 pub(crate) fn when(condition: Expr, act: impl FnOnce(&mut Stmt) -> Result) -> Option<Expr> {
     let one = Expr::Literal(Literal::Numeric("1".to_owned()));

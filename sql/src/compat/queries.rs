@@ -6,4 +6,5 @@ pub(crate) mod compound_limit;
 pub(crate) mod compound_subquery;
 pub(crate) mod nesting;
 pub(crate) mod sort_terms;
+pub(crate) mod uncorrelated_upsert_subquery;
 pub(crate) mod unused_ctes;

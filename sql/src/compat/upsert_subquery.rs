@@ -2,14 +2,14 @@
 //!
 //! ```sql
 //! INSERT INTO t(k) VALUES (?) ON CONFLICT(k) DO UPDATE SET v = (SELECT max(w) FROM u WHERE u.k = excluded.k)
-//! INSERT INTO t(k) VALUES (?) ON CONFLICT(k) DO UPDATE SET v = ferrolite_query('SELECT max (w) FROM u WHERE u.k = ?1', excluded.k)
+//! INSERT INTO t(k) VALUES (?) ON CONFLICT(k) DO UPDATE SET v = ferrolite_query('SELECT max (w) FROM u WHERE u.k = ?1', excluded.k, rowid)
 //! ```
 //!
 //! The engine accepts no subquery there, but accepts function calls. `ferrolite_query` runs the query on the same
 //! connection, and so sees the statement's earlier changes, as a subquery does in SQLite. Outer columns become its
 //! parameters, except those of the conflicting row: a parameter has no affinity and no collation, so the query reads that
 //! row itself by its rowid. For the same reason a comparison with a subquery is part of the query.
-//! Later rules do not see the query, because it is now a string.
+//! The query is now a string, so the later rules are applied to it when it is compiled.
 //!
 //! The subqueries of RETURNING are replaced too, because the engine does not evaluate them for a row that it updates.
 
@@ -17,23 +17,21 @@ use std::num::NonZero;
 use std::sync::Arc;
 
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, Dialect, LimboError, SqliteDialect, Statement, StepResult, Value};
+use limbo_core::{Connection, LimboError, Statement, StepResult, Value};
 use turso_parser::ast::{
-    As, Cmd, Expr, FromClause, FunctionTail, InsertBody, Literal, Name, OneSelect, Operator,
-    QualifiedName, Select, SelectTable, Stmt, Upsert, UpsertDo, Variable, With,
+    As, Expr, FromClause, FunctionTail, InsertBody, Literal, Name, OneSelect, Operator,
+    QualifiedName, ResultColumn, Select, SelectTable, Stmt, Upsert, UpsertDo, Variable, With,
 };
 
 use super::expand_views::QualifyTables;
-use super::queries::compound_subquery::CompoundSubquery;
+use crate::ast::from_clause;
 use crate::ast::patterns::{is_column, is_literal_or_parameter};
 use crate::ast::properties::select_value;
 use crate::ast::row_values::{unwrapped, values};
 use crate::ast::scope::{ROWID, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::checks::expansion;
 use crate::context::{self, SessionContext};
-use crate::functions::subquery::{FUNCTION, IS_RUNNING};
-use crate::transaction::part;
+use crate::functions::subquery::{FUNCTION, IS_RUNNING, UNCORRELATED};
 
 /// Whether a statement is an upsert.
 pub(crate) fn may_apply(stmt: &Stmt) -> bool {
@@ -61,13 +59,15 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
     if crate::ast::upserts::updates(upsert.as_deref()) {
         // RETURNING knows the table by its name, not by its alias.
         let mut row = Scope::within(scope);
-        row.add_target(&QualifiedName {
+        let table = QualifiedName {
             alias: None,
             ..tbl_name.clone()
-        });
+        };
+        row.add_target(&table);
         let mut replace = ReplaceSubqueries {
             with: with.as_ref(),
-            table: None,
+            table,
+            is_returning: true,
         };
         for expr in crate::ast::properties::shown(returning) {
             visit::expr(expr, &row, &mut replace)?;
@@ -85,7 +85,8 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
     }
     let mut replace = ReplaceSubqueries {
         with: with.as_ref(),
-        table: Some(table),
+        table,
+        is_returning: false,
     };
     let mut next = upsert.as_deref_mut();
     while let Some(Upsert {
@@ -119,8 +120,9 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
 struct ReplaceSubqueries<'w> {
     /// The WITH of the statement.
     with: Option<&'w With>,
-    /// The table from which a query reads the conflicting row. `None` in RETURNING, whose row triggers may have changed.
-    table: Option<QualifiedName>,
+    /// The table from which a query reads the conflicting or returned row.
+    table: QualifiedName,
+    is_returning: bool,
 }
 
 impl Visitor for ReplaceSubqueries<'_> {
@@ -137,12 +139,13 @@ impl Visitor for ReplaceSubqueries<'_> {
             }
             _ => return Ok(Descend::Yes),
         };
-        *expr = call(within(self.with, query), self.table.as_ref(), scope)?;
+        *expr = call(within(self.with, query), self, scope)?;
         Ok(Descend::No)
     }
 }
 
-/// Whether the operands of a comparison include a subquery, and otherwise only columns and constants.
+/// Whether the operands of a comparison include a subquery that may have an affinity or several columns, and otherwise
+/// only columns and constants.
 fn compares_subquery(operands: [&Expr; 2]) -> bool {
     let mut all = Vec::new();
     for operand in operands {
@@ -152,7 +155,26 @@ fn compares_subquery(operands: [&Expr; 2]) -> bool {
         }
     }
     all.retain(|value| !is_column(value) && !is_literal_or_parameter(value));
-    !all.is_empty() && all.iter().all(|value| matches!(value, Expr::Subquery(_)))
+    let compares_scalars = operands.iter().all(|operand| values(operand).is_none());
+    all.iter().all(|value| matches!(value, Expr::Subquery(_)))
+        && all
+            .iter()
+            .any(|value| !compares_scalars || !returns_call(value))
+}
+
+/// Whether an expression is a subquery whose only column is a function call, which has no affinity.
+fn returns_call(expr: &Expr) -> bool {
+    if let Expr::Subquery(query) = expr
+        && query.body.compounds.is_empty()
+        && let OneSelect::Select { columns, .. } = &query.body.select
+        && let [ResultColumn::Expr(column, _)] = columns.as_slice()
+    {
+        return matches!(
+            **column,
+            Expr::FunctionCall { .. } | Expr::FunctionCallStar { .. }
+        );
+    }
+    false
 }
 
 /// Returns a query with the statement's WITH in its scope.
@@ -187,18 +209,21 @@ fn on_row(query: Select, table: &QualifiedName, condition: Expr) -> Select {
     outer
 }
 
-fn call(mut query: Select, table: Option<&QualifiedName>, scope: &Scope<'_>) -> Result<Expr> {
+fn call(mut query: Select, clause: &ReplaceSubqueries<'_>, scope: &Scope<'_>) -> Result<Expr> {
+    let table = &clause.table;
     let target = scope.sources.first();
     let mut names = ROWID.into_iter();
     let rowid = names.find(|name| target.is_some_and(|it| it.position(name).is_none()));
     let mut given = Parameterize {
         around: scope,
-        target: target.filter(|_| table.is_some() && rowid.is_some()),
+        target: target.filter(|_| rowid.is_some()),
         reads_target: false,
+        changed: clause.is_returning.then_some(&table.name),
+        is_correlated: false,
         arguments: Vec::new(),
     };
     visit::select(&mut query, scope, &mut given)?;
-    if let Some((table, rowid)) = table.zip(rowid).filter(|_| given.reads_target) {
+    if let Some(rowid) = rowid.filter(|_| given.reads_target) {
         let rowid = Expr::Qualified(
             Name::exact(table.identifier()),
             Name::exact(rowid.to_owned()),
@@ -209,12 +234,21 @@ fn call(mut query: Select, table: Option<&QualifiedName>, scope: &Scope<'_>) -> 
             Box::new(given.parameter(&rowid)),
         );
         query = on_row(query, table, is_row);
+    } else if let Some(rowid) = rowid {
+        // The query ignores this argument. The engine would run a call with only constants before the first row.
+        given
+            .arguments
+            .push(Expr::Id(Name::exact(rowid.to_owned())));
     }
-    visit::select(&mut query, scope, &mut CompoundSubquery)?;
+    let function = if given.is_correlated {
+        FUNCTION
+    } else {
+        UNCORRELATED
+    };
     let text = Expr::Literal(Literal::String(literal::text(&query.to_string())));
     let arguments = std::iter::once(text).chain(given.arguments);
     Ok(Expr::FunctionCall {
-        name: Name::exact(FUNCTION.to_owned()),
+        name: Name::exact(function.to_owned()),
         distinctness: None,
         args: arguments.map(Box::new).collect(),
         order_by: Vec::new(),
@@ -232,6 +266,10 @@ struct Parameterize<'s> {
     /// The table whose columns remain, and whether the query has any.
     target: Option<&'s Source>,
     reads_target: bool,
+    /// In RETURNING, the table that the statement changes. SQLite treats a query that reads it as correlated.
+    changed: Option<&'s Name>,
+    /// Whether the query must be evaluated for each row.
+    is_correlated: bool,
     arguments: Vec<Expr>,
 }
 
@@ -254,6 +292,8 @@ impl Visitor for Parameterize<'_> {
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let source = is_column(expr).then(|| scope.column(expr)).flatten();
         let source = source.map(|column| column.source);
+        let mut rows = self.around.sources.iter();
+        self.is_correlated |= source.is_some_and(|own| rows.any(|row| std::ptr::eq(own, row)));
         if source
             .zip(self.target)
             .is_some_and(|(own, target)| std::ptr::eq(own, target))
@@ -264,6 +304,18 @@ impl Visitor for Parameterize<'_> {
             *expr = self.parameter(expr);
         }
         Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        let Some(changed) = self.changed else {
+            return Ok(());
+        };
+        for from in from_clause::froms(select) {
+            from_clause::tables(from, &mut |table| {
+                self.is_correlated |= matches!(table, SelectTable::Table(it, ..) if it.name.as_str().eq_ignore_ascii_case(changed.as_str()));
+            });
+        }
+        Ok(())
     }
 }
 
@@ -276,20 +328,20 @@ impl Drop for RunningGuard {
     }
 }
 
-/// Adjusts the program of a query that has just been compiled.
-type Finish = fn(&SessionContext, Statement) -> Result<Statement>;
+/// Compiles a text with the remaining rules. Returns `None` if it is not a query.
+type Compile = fn(&SessionContext, &str) -> Result<Option<Statement>>;
 
 /// Executes `ferrolite_query`. Returns `None` if `name` is another function.
 pub(crate) fn execute(
     connection: &Connection,
     name: &str,
     arguments: &[Value],
-    finish: Finish,
+    compile: Compile,
 ) -> Option<Result<Value>> {
-    (name == FUNCTION).then(|| first_value(connection, arguments, finish))
+    matches!(name, FUNCTION | UNCORRELATED).then(|| first_value(connection, arguments, compile))
 }
 
-fn first_value(connection: &Connection, arguments: &[Value], finish: Finish) -> Result<Value> {
+fn first_value(connection: &Connection, arguments: &[Value], compile: Compile) -> Result<Value> {
     let unknown = || LimboError::ParseError(format!("no such function: {FUNCTION}"));
     let Some((Value::Text(query), given)) = arguments.split_first() else {
         return Err(unknown());
@@ -297,20 +349,18 @@ fn first_value(connection: &Connection, arguments: &[Value], finish: Finish) -> 
     let client = context::current().filter(|client| std::ptr::eq(&*client.connection, connection));
     let client = client.ok_or_else(unknown)?;
     // Clients can call the function too. A single query is harmless, but nested calls might never end.
-    let (parsed, _) = SqliteDialect.parse(query.as_str())?;
-    let Some(Cmd::Stmt(stmt @ Stmt::Select(_))) = parsed else {
-        return Err(unknown());
-    };
-    let schemas = client.temporary.over(connection.current_schema())?;
-    let measured = expansion::check(&stmt, schemas.visible())?;
-    measured.check_rewritten(&stmt, schemas.visible())?;
     if IS_RUNNING.replace(true) {
         return Err(unknown());
     }
     let _asking = RunningGuard;
     let _nested = crate::transaction::Nested::part(connection);
-    let mut statement = finish(&client, part(&client.connection, query.as_str())?)?;
-    for (nth, value) in given.iter().enumerate() {
+    let statement = compile(&client, query.as_str())?.ok_or_else(unknown)?;
+    // A top-N sort in the query must not share its state with the statement or with an earlier call.
+    client.enter(0, || run(statement, given))
+}
+
+fn run(mut statement: Statement, given: &[Value]) -> Result<Value> {
+    for (nth, value) in given.iter().take(statement.parameters_count()).enumerate() {
         if let Some(index) = NonZero::new(nth + 1) {
             statement.bind_at(index, value.clone())?;
         }

@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, LimboError};
+use limbo_core::{Connection, LimboError, PreparedProgram};
 use parking_lot::{Mutex, MutexGuard};
 use turso_parser::ast::Stmt;
 
@@ -71,6 +71,8 @@ struct Active {
     text: usize,
     /// The state of the top-N sort in the current run.
     first: TopNKeys,
+    /// The subqueries of upserts that the current run has compiled.
+    queries: Vec<Arc<PreparedProgram>>,
 }
 
 /// Restores the previously active session, also when the engine panics.
@@ -159,6 +161,7 @@ impl SessionContext {
             client: Arc::clone(self),
             text,
             first: TopNKeys::default(),
+            queries: Vec::new(),
         };
         let _restore = Restore(ACTIVE.replace(Some(active)));
         act()
@@ -208,4 +211,9 @@ pub(crate) fn current() -> Option<Arc<SessionContext>> {
 /// Runs `act` on the top-N state of the running query. The state is empty once the query has returned a row.
 pub(crate) fn with_top_n_keys<T>(act: impl FnOnce(&mut TopNKeys) -> T) -> Option<T> {
     ACTIVE.with_borrow_mut(|active| Some(act(&mut active.as_mut()?.first)))
+}
+
+/// Runs `act` on the subqueries that the running statement has compiled. The schema does not change while they are kept.
+pub(crate) fn with_queries<T>(act: impl FnOnce(&mut Vec<Arc<PreparedProgram>>) -> T) -> Option<T> {
+    ACTIVE.with_borrow_mut(|active| Some(act(&mut active.as_mut()?.queries)))
 }

@@ -17,6 +17,7 @@
 
 mod features;
 mod inspect;
+mod nested_query;
 mod pipeline;
 mod program_features;
 mod recompile;
@@ -240,9 +241,7 @@ impl limbo_core::Dialect for Dialect {
         name: &str,
         arguments: &[Value],
     ) -> Result<Value> {
-        let finish =
-            |client: &SessionContext, query| finish(client, query, &StatementInfo::default());
-        match upsert_subquery::execute(connection, name, arguments, finish) {
+        match upsert_subquery::execute(connection, name, arguments, nested_query::prepare) {
             Some(value) => functions::checked(value?),
             None => functions::execute(connection, name, arguments),
         }

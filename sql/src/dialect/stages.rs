@@ -432,6 +432,11 @@ pub(super) fn for_temporary_trigger(
     }
 }
 
+/// Returns the number of steps that the rewrites of a statement may take.
+pub(super) fn step_limit(measured: Measured) -> u64 {
+    STEPS + STEPS_PER_TERM * measured.terms
+}
+
 fn rewrite(
     owner: Owner<'_>,
     stmt: &mut Stmt,
@@ -461,7 +466,7 @@ fn rewrite(
         trace,
     };
     rule::run_unrolled(EXPANSION, &mut input, trace)?;
-    work_limit::limited(STEPS + STEPS_PER_TERM * input.measured.terms, || {
+    work_limit::limited(step_limit(input.measured), || {
         input.features = Features::given(schema_has, input.stmt, scope)?;
         rule::run_unrolled(REWRITE, &mut input, trace)
     })?;

@@ -3,7 +3,7 @@
 //! The engine keeps the AST of a temporary trigger across schema changes, so the rules leave the views in it alone. If
 //! the engine expanded them itself, no rule would reach their queries, and their compilation could not be interrupted.
 //! Before each write, a trigger that names a view is therefore [loaded](super::temporary_schema) with its views
-//! expanded.
+//! expanded. So is one whose WHEN may name a [hidden table](when_tables).
 
 use std::sync::Arc;
 
@@ -20,11 +20,12 @@ use crate::context::corrections::ExpandedTriggers;
 use crate::context::temporary::{ROOT, Schemas};
 use crate::functions::INTERRUPT_POINT;
 use crate::parser;
+use crate::workarounds::triggers::when_tables;
 
 /// This many queries compile in milliseconds. Each query of a large expansion has one interrupt point.
 const MAX_UNINTERRUPTED_QUERIES: usize = 250;
 
-/// Returns the temporary triggers that name a view, rewritten for the current schema.
+/// Returns the temporary triggers that name a view or a hidden table, rewritten for the current schema.
 pub(super) fn expanded(client: &SessionContext, schemas: &Schemas) -> Result<ExpandedTriggers> {
     let (Some(own), Some(identity)) = (schemas.temporary(), schemas.overlay_identity()) else {
         return Ok(ExpandedTriggers::default());
@@ -35,7 +36,10 @@ pub(super) fn expanded(client: &SessionContext, schemas: &Schemas) -> Result<Exp
         return Ok(Arc::clone(triggers));
     }
     let mut triggers = Vec::new();
-    for trigger in own.triggers(ROOT).filter(|it| names_view(it, schemas)) {
+    for trigger in own
+        .triggers(ROOT)
+        .filter(|it| depends_on_schema(it, schemas))
+    {
         let stmt = expand(client, trigger, schemas)?;
         triggers.extend(stmt.map(|stmt| (trigger.name.clone(), stmt)));
     }
@@ -55,12 +59,14 @@ pub(super) fn are_stale(client: &SessionContext, schemas: &Schemas) -> Result<bo
 }
 
 /// Any word counts, including a column of the same name.
-fn names_view(trigger: &Trigger, schemas: &Schemas) -> bool {
+fn depends_on_schema(trigger: &Trigger, schemas: &Schemas) -> bool {
     let candidates = [schemas.visible(), schemas.main()];
     Scanner::new(&trigger.sql).any(|word| {
         let name = word.value();
-        let mut schemas = candidates.iter();
-        schemas.any(|schema| schema.get_view(ROOT, &name).is_some())
+        candidates
+            .iter()
+            .any(|schema| schema.get_view(ROOT, &name).is_some())
+            || trigger.when_clause.is_some() && when_tables::is_hidden(schemas, &name)
     })
 }
 

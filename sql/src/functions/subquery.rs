@@ -5,14 +5,17 @@ use std::cell::Cell;
 use limbo_core::Func;
 
 pub(crate) const FUNCTION: &str = "ferrolite_query";
+/// The same function, for a query that is [evaluated only once](crate::compat::queries::uncorrelated_upsert_subquery).
+pub(crate) const UNCORRELATED: &str = "ferrolite_uncorrelated_query";
 
 thread_local! {
     /// Set while such a query runs. It cannot call the function again.
     pub(crate) static IS_RUNNING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Returns the function if `name` is its name.
+/// Returns the function if `name` is one of its names.
 pub(crate) fn function(name: &str) -> Option<Func> {
-    let is_it = name.eq_ignore_ascii_case(FUNCTION) && !IS_RUNNING.get();
-    is_it.then(|| Func::Dialect(FUNCTION.to_owned()))
+    let mut names = [FUNCTION, UNCORRELATED].into_iter();
+    let own = names.find(|own| own.eq_ignore_ascii_case(name) && !IS_RUNNING.get())?;
+    Some(Func::Dialect(own.to_owned()))
 }

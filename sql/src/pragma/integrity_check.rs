@@ -168,7 +168,7 @@ fn restrict(program: &mut PreparedProgram, is_wanted: impl Fn(&BTreeTable) -> bo
         }
     }
     for (start, end) in jumps {
-        programs::replace(program, start, programs::goto(end)?)?;
+        programs::replace(program, start, programs::goto(end))?;
     }
     for (instruction, _) in &mut program.insns {
         if let Insn::IntegrityCk { data } = instruction {

@@ -217,7 +217,7 @@ fn counts_violations(connection: &Arc<Connection>) -> Result<bool, LimboError> {
             row.ok_or_else(|| LimboError::InternalError("a query has no result".to_owned()))?;
         let skip = Insn::FkIfZero {
             deferred: true,
-            target_pc: programs::target(row + 1)?,
+            target_pc: programs::target(row + 1),
         };
         programs::insert_before(program, row, [skip])?;
         Ok(shared)

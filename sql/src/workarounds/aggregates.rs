@@ -5,6 +5,5 @@
 pub(crate) mod grouped_subquery;
 pub(crate) mod inner_aggregates;
 pub(crate) mod ungrouped_bare_columns;
-pub(crate) mod upsert_aggregates;
 pub(crate) mod window_collation;
 pub(crate) mod window_subquery;

@@ -18,6 +18,7 @@ pub(crate) mod table_names;
 mod view_returning;
 pub(crate) mod when_hash_join;
 pub(crate) mod when_names;
+pub(crate) mod when_tables;
 
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::compat::queries::uncorrelated_upsert_subquery;
 use crate::dialect::stages::Compiled;
 use crate::engine::programs;
 use crate::foreign_keys::{
@@ -154,6 +155,12 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.ephemeral && it.any(shared_hash_table::may_apply),
         apply: |it| it.edit(shared_hash_table::edit),
+    },
+    Rule {
+        name: "uncorrelated_upsert_subquery",
+        kind: Compatibility,
+        applies: |it| it.writes(uncorrelated_upsert_subquery::applies),
+        apply: |it| it.edit(uncorrelated_upsert_subquery::edit),
     },
     Rule {
         name: "in_subquery_nulls",

@@ -29,8 +29,7 @@ use crate::rule::Rule;
 use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
 use crate::schema::{autoincrement, without_rowid};
 use crate::workarounds::aggregates::{
-    grouped_subquery, inner_aggregates, ungrouped_bare_columns, upsert_aggregates,
-    window_collation, window_subquery,
+    grouped_subquery, inner_aggregates, ungrouped_bare_columns, window_collation, window_subquery,
 };
 use crate::workarounds::conflicts::upsert_resolution::Allowed;
 use crate::workarounds::conflicts::{update_order, upsert_resolution, upsert_target};
@@ -319,19 +318,8 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.rowid && (it.features.has_queries || it.features.subqueries),
         apply: |it| it.visit(rowid_scope::RowidScope),
     },
-    Rule {
-        name: "upsert_aggregates",
-        kind: Workaround,
-        applies: |it| {
-            let usage = it.features.aggregates;
-            usage.subquery
-                && (usage.has_call() || usage.group_by)
-                && upsert_subquery::may_apply(it.stmt)
-        },
-        apply: |it| upsert_aggregates::rewrite(it.stmt, it.scope),
-    },
-    // Turns subqueries into string literals, which later rules cannot look into. After `without_rowid_reference`: it
-    // passes the rowid of any table.
+    // Turns subqueries into string literals, which pass through the later rules when they run. After
+    // `without_rowid_reference`: it passes the rowid of any table.
     Rule {
         name: "upsert_subquery",
         kind: Compatibility,
@@ -640,6 +628,19 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         apply: |it| {
             without_rowid::order(it.stmt, it.scope.schema);
             Ok(())
+        },
+    },
+    // After the rules that add or rename tables.
+    Rule {
+        name: "trigger_when_tables",
+        kind: Workaround,
+        applies: |it| it.features.has_queries && !it.outlives_schema(),
+        apply: |it| match it.owner {
+            Owner::Schema => triggers::when_tables::rewrite(it.stmt, it.scope, None),
+            Owner::TemporaryTrigger(schemas, _) => {
+                triggers::when_tables::rewrite(it.stmt, it.scope, Some(schemas))
+            }
+            Owner::Session { .. } => Ok(()),
         },
     },
     // A command of a trigger cannot have NOT INDEXED.

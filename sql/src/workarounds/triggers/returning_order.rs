@@ -1,4 +1,4 @@
-//! Order of RETURNING: an INSERT evaluates it before the AFTER triggers of the row.
+//! Order of RETURNING: an INSERT evaluates it before the AFTER triggers of the row, also if it updates that row.
 //!
 //! ```sql
 //! CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log VALUES (NEW.a); END;
@@ -12,7 +12,7 @@ use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::Insn;
 use turso_parser::ast::{Stmt, TriggerEvent, TriggerTime};
 
-use super::editor::{Editor, firings};
+use super::editor::{Editor, Firing, firings};
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::EMPTY_SCHEMA;
 use crate::ast::visit::Result;
@@ -29,9 +29,10 @@ pub(crate) fn is_observable(stmt: &mut Stmt) -> Result<bool> {
     }
 }
 
-/// The addresses of the instructions that follow the insertion of a row.
+/// The addresses of the instructions that follow the insertion of a row, or its update by one DO UPDATE clause.
 struct Layout {
-    insert: usize,
+    /// The first AFTER trigger.
+    first: Firing,
     /// The first instruction after the triggers.
     returning: usize,
     /// The jump that ends RETURNING, and its target.
@@ -39,53 +40,48 @@ struct Layout {
     row_done: BranchOffset,
 }
 
-fn layout(program: &PreparedProgram) -> Option<Layout> {
-    let triggers = firings(program).filter(|firing| {
-        let trigger = firing.trigger(program);
-        trigger.is_some_and(|it| it.time == TriggerTime::After && it.event == TriggerEvent::Insert)
-    });
-    let triggers: Vec<_> = triggers.collect();
-    let (first, returning) = (triggers.first()?.start, triggers.last()?.end);
-    let mut earlier = numbered(program).take(first).rev();
-    let (insert, _) = earlier.find(|(_, it)| matches!(it, Insn::Insert { .. }))?;
+fn layouts(program: &PreparedProgram) -> Vec<Layout> {
     // The rows to return are collected in the first ephemeral table.
     let buffer = numbered(program).find_map(|(_, it)| match it {
         Insn::OpenEphemeral { cursor_id, .. } => Some(*cursor_id),
         _ => None,
-    })?;
-    let mut later = numbered(program).skip(returning);
-    let (buffered, _) =
-        later.find(|(_, it)| matches!(it, Insn::Insert { cursor, .. } if *cursor == buffer))?;
-    let last = buffered + 1;
-    let Insn::Goto { target_pc } = at(program, last)? else {
-        return None;
-    };
-    Some(Layout {
-        insert,
-        returning,
-        last,
-        row_done: *target_pc,
-    })
+    });
+    // AFTER DELETE triggers fire for REPLACE, before the row is written.
+    let triggers = firings(program).filter(|firing| {
+        let trigger = firing.trigger(program);
+        trigger.is_some_and(|it| it.time == TriggerTime::After && it.event != TriggerEvent::Delete)
+    });
+    let mut triggers = triggers.peekable();
+    let buffered = numbered(program)
+        .filter(|(_, it)| matches!(it, Insn::Insert { cursor, .. } if Some(*cursor) == buffer));
+    let layouts = buffered.filter_map(|(buffered, _)| {
+        let mut own = std::iter::from_fn(|| triggers.next_if(|it| it.start < buffered));
+        let first = own.next()?;
+        let returning = own.last().unwrap_or(first).end;
+        let last = buffered + 1;
+        let Insn::Goto { target_pc } = at(program, last)? else {
+            return None;
+        };
+        Some(Layout {
+            first,
+            returning,
+            last,
+            row_done: *target_pc,
+        })
+    });
+    layouts.collect()
 }
 
 pub(super) fn edit(editor: &mut Editor<'_>) {
-    let Some(layout) = layout(editor.original) else {
-        return;
-    };
-    let swapped = editor.end();
-    let row_done = Insn::Goto {
-        target_pc: layout.row_done,
-    };
-    let mut take = |address, jump| {
-        editor
-            .get_mut(address)
-            .map(|it| std::mem::replace(it, jump))
-    };
-    let moved = [
-        take(layout.insert, goto(swapped)),
-        take(layout.returning, row_done),
-        Some(goto(layout.returning + 1)),
-    ];
-    editor.append(moved.into_iter().flatten());
-    editor.set(layout.last, goto(layout.insert + 1));
+    for layout in layouts(editor.original) {
+        let Some(place) = editor.get_mut(layout.returning) else {
+            continue;
+        };
+        let target_pc = layout.row_done;
+        let moved = std::mem::replace(place, Insn::Goto { target_pc });
+        let block = [moved, goto(layout.returning + 1)];
+        // The triggers continue directly after the block.
+        editor.set(layout.last, goto(editor.end() + block.len()));
+        editor.before_firing(layout.first, block);
+    }
 }

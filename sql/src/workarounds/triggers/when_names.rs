@@ -7,26 +7,17 @@
 //!
 //! Outside of a subquery, the engine reads such a name as a string. Inside one, it reports `no such column`.
 
-use turso_parser::ast::{Expr, OneSelect, ResultColumn, Stmt};
+use turso_parser::ast::{Expr, Stmt};
 
 use crate::ast::scope::Scope;
+use crate::ast::triggers::condition;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::compat::instead_of_triggers::select;
 
 /// Rewrites a query that [stands for](crate::ast::triggers::when) a WHEN condition. Words in double quotes must already
 /// be strings.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
-    if let Stmt::Select(query) = stmt
-        && let OneSelect::Select {
-            columns,
-            from: None,
-            ..
-        } = &mut query.body.select
-        && let [ResultColumn::Expr(case, None)] = columns.as_mut_slice()
-    {
-        visit::expr(case, scope, &mut WhenNames)?;
-    }
-    Ok(())
+    condition(stmt).map_or(Ok(()), |it| visit::expr(it, scope, &mut WhenNames))
 }
 
 struct WhenNames;

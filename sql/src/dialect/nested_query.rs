@@ -1,0 +1,86 @@
+//! Compilation of a [subquery of an upsert](crate::compat::upsert_subquery), while the upsert runs.
+//!
+//! The query has passed through the rules up to `upsert_subquery` as a part of its statement, and now passes through the
+//! rest. It is not compiled as one of the engine's own statements, which cannot call the functions of the dialect.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use limbo_core::{PrepareContext, QueryMode, Statement};
+use turso_parser::ast::{Cmd, Stmt};
+
+use super::features::Features;
+use super::pipeline::{FINAL, REWRITE, SESSION};
+use super::schema_features::SchemaFeatures;
+use super::stages::{self, Owner};
+use super::{SessionContext, StatementInfo};
+use crate::ast::scope::Scope;
+use crate::ast::visit::Result;
+use crate::ast::work_limit;
+use crate::checks::expansion;
+use crate::context::{self, temporary};
+use crate::rule;
+
+/// The number of programs that are kept for the following rows of a statement.
+const MAX_PROGRAMS: usize = 32;
+
+/// Returns `None` if the text is not a query. The caller must [nest](crate::transaction::Nested) the statement.
+pub(super) fn prepare(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
+    let connection = &session.connection;
+    let settings = PrepareContext::from_connection(connection);
+    let known = context::with_queries(|programs| {
+        programs.retain(|it| it.prepare_context == settings);
+        programs.iter().find(|it| it.sql == sql).cloned()
+    });
+    if let Some(program) = known.flatten() {
+        let (program, pager) = (program.bind(Arc::clone(connection)), connection.get_pager());
+        return Ok(Some(Statement::new(program, pager, QueryMode::Normal, 0)));
+    }
+    Ok(compile(session, sql)?.inspect(|statement| {
+        context::with_queries(|programs| {
+            programs.truncate(MAX_PROGRAMS - 1);
+            programs.push(Arc::clone(statement.get_program().prepared()));
+        });
+    }))
+}
+
+fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
+    let trace = session.trace.get();
+    let (Some(Cmd::Stmt(mut stmt @ Stmt::Select(_))), _) = stages::parse(sql, None)? else {
+        return Ok(None);
+    };
+    let schemas = session
+        .temporary
+        .over(session.connection.current_schema())?;
+    let scope = Scope::of(schemas.visible());
+    let measured = expansion::check(&stmt, scope.schema)?;
+    measured.check_rewritten(&stmt, scope.schema)?;
+    let mut input = stages::Rewrite {
+        features: Features::of(&mut stmt, &scope)?,
+        stmt: &mut stmt,
+        owner: Owner::Session {
+            session,
+            schemas: &schemas,
+            schema_has: SchemaFeatures::UNKNOWN,
+            optimizes: session.optimizes() && !temporary::hides_tables(scope.schema),
+        },
+        scope: &scope,
+        target: schemas.main(),
+        schema_has: SchemaFeatures::UNKNOWN,
+        measured,
+        info: &mut StatementInfo::default(),
+        trace,
+    };
+    let mut remaining = REWRITE.rsplit(|rule| rule.name == "upsert_subquery");
+    let rules = [remaining.next().unwrap_or_default(), SESSION, FINAL];
+    work_limit::limited(stages::step_limit(measured), || {
+        let mut rules = rules.into_iter();
+        rules.try_for_each(|rules| rule::run(rules, &mut input, trace))
+    })?;
+    let statement = session.connection.prepare_translated_stmt(stmt, sql)?;
+    // The query only reads, so it needs no statement journal.
+    let program = statement.get_program().prepared();
+    let journal = &program.needs_stmt_subtransactions;
+    journal.store(false, Ordering::Relaxed);
+    super::finish(session, statement, &StatementInfo::default()).map(Some)
+}
