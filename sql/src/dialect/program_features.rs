@@ -20,6 +20,8 @@ pub(super) struct ProgramFeatures {
     pub(super) ephemeral: bool,
     /// A test of the counter of deferred foreign key violations.
     pub(super) deferred_counter: bool,
+    /// A function call.
+    pub(super) functions: bool,
 }
 
 impl ProgramFeatures {
@@ -29,6 +31,7 @@ impl ProgramFeatures {
         without_rowid: true,
         ephemeral: true,
         deferred_counter: true,
+        functions: true,
     };
 
     pub(super) fn of(program: &PreparedProgram) -> Self {
@@ -40,6 +43,7 @@ impl ProgramFeatures {
                     found.ephemeral = true;
                 }
                 Insn::FkIfZero { deferred: true, .. } => found.deferred_counter = true,
+                Insn::Function { .. } => found.functions = true,
                 _ => {}
             }
         }

@@ -159,7 +159,7 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "uncorrelated_upsert_subquery",
         kind: Compatibility,
-        applies: |it| it.writes(uncorrelated_upsert_subquery::applies),
+        applies: |it| it.features.functions && it.writes(uncorrelated_upsert_subquery::applies),
         apply: |it| it.edit(uncorrelated_upsert_subquery::edit),
     },
     Rule {
