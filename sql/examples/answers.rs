@@ -1,12 +1,15 @@
 //! Prints the engine's results for randomly generated SQL as JSON. `tests/workloads/beside-sqlite` compares them with
 //! stock SQLite's.
 //!
-//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --views] SEEDS STEPS [FIRST-SEED]`. Each seed is one
+//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --views | --plans] SEEDS STEPS [FIRST-SEED]`. Each seed is one
 //! client with a new database; the option chooses another [generator](ferrolite_workloads::grammar). Each line is an
 //! object with `seed`, the statement in the format of `ferrolite_workloads::grammar::json`, and either `rows` and
 //! `instructions` or `error`. A query also runs with the optimizer off; if that result is not the same, it is in
 //! `unoptimized`. When a statement in a transaction fails, a ROLLBACK follows and the rest of the transaction is
 //! skipped. A panic is an error that begins with `panic:`, and ends its seed.
+//!
+//! With `--plans`, every step also runs with the optimizer off, and without each optimization that has changed it. The
+//! results that are not the same are in `without`, by the name of the rule.
 //!
 //! With `--replay` as the only argument, the statements come from standard input in the same format, and only their
 //! results are printed. An empty line starts a new database.
@@ -17,10 +20,10 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use ferrolite_pager::PageFile;
-use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
+use ferrolite_sql::{Database, Error, Rewriter, RuleKind, Session, Step, ValueRef};
 use ferrolite_wal::view::{NoPages, WalView};
 use ferrolite_workloads::grammar::{
-    Generator, Kind, Layers, Production, Profile, Statement, Typed, Value, json,
+    Generator, Kind, Layers, Plans, Production, Profile, Statement, Typed, Value, json,
 };
 use tempfile::TempDir;
 
@@ -161,6 +164,56 @@ impl Client {
         }
         Ok(())
     }
+
+    fn run_all(&mut self, statements: &[Statement]) -> Vec<Answer> {
+        let all = statements.iter();
+        all.map(|it| self.run(&it.sql, &it.params)).collect()
+    }
+
+    /// Like [`step`](Self::step), for a step that leaves the database unchanged and can therefore be repeated.
+    fn step_without_each_rule(
+        &mut self,
+        seed: u64,
+        statements: &[Statement],
+        out: &mut impl Write,
+    ) -> Fallible<()> {
+        if self.has_panicked {
+            return Ok(());
+        }
+        self.session.trace_rules(&[])?;
+        let answers = self.run_all(statements);
+        let fired = self.session.take_fired_rules();
+        let mut others = Vec::new();
+        for rule in Rewriter::rules() {
+            if rule.kind == RuleKind::Optimization && fired.contains(&rule.name) {
+                self.session.trace_rules(&[rule.name])?;
+                others.push((rule.name, self.run_all(statements)));
+            }
+        }
+        self.session.trace_rules(&[])?;
+        if !self.has_panicked {
+            self.run("PRAGMA ferrolite_optimizer = OFF", &[])?;
+            others.push(("any optimization", self.run_all(statements)));
+        }
+        if !self.has_panicked {
+            self.run("PRAGMA ferrolite_optimizer = ON", &[])?;
+        }
+        for (nth, (statement, answer)) in statements.iter().zip(&answers).enumerate() {
+            let without = others.iter().filter_map(|(rule, answers)| {
+                let other = answers.get(nth)?;
+                let differs = answer.as_ref().map(|it| &it.0) != other.as_ref().map(|it| &it.0);
+                differs.then(|| format!("\"{rule}\": {{{}}}", members(other)))
+            });
+            writeln!(
+                out,
+                "{{\"seed\": {seed}, {}, {}, \"without\": {{{}}}}}",
+                statement.json_members(),
+                members(answer),
+                without.collect::<Vec<_>>().join(", ")
+            )?;
+        }
+        Ok(())
+    }
 }
 
 /// Generates the statements of a seed, grouped into steps.
@@ -194,6 +247,14 @@ fn views(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
     let mut statements = layers.schema();
     statements.extend((0..steps).map(|_| layers.query()));
     vec![statements]
+}
+
+/// The first step creates the database.
+fn plans(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
+    let mut plans = Plans::new(rng);
+    let mut all = vec![plans.schema()];
+    all.extend((0..steps).map(|_| plans.next_step().statements));
+    all
 }
 
 fn parameter(value: &serde_json::Value) -> Fallible<Value> {
@@ -231,11 +292,14 @@ fn main() -> Fallible<()> {
     // The message of a panic is printed as its statement's error.
     std::panic::set_hook(Box::new(|_| {}));
     let mut args = std::env::args().skip(1).peekable();
-    let usage = "usage: answers [--typed | --views] SEEDS STEPS [FIRST-SEED] | answers --replay";
-    let generate: Generate = match args.next_if(|arg| arg.starts_with("--")).as_deref() {
+    let usage =
+        "usage: answers [--typed | --views | --plans] SEEDS STEPS [FIRST-SEED] | answers --replay";
+    let mode = args.next_if(|arg| arg.starts_with("--"));
+    let generate: Generate = match mode.as_deref() {
         None => general,
         Some("--typed") => typed,
         Some("--views") => views,
+        Some("--plans") => plans,
         Some("--replay") => return replay(),
         Some(_) => return Err(usage.into()),
     };
@@ -249,8 +313,13 @@ fn main() -> Fallible<()> {
     let mut out = BufWriter::new(stdout().lock());
     for seed in first..first + seeds {
         let mut client = Client::new()?;
-        for step in generate(Rng::with_seed(seed), steps) {
-            client.step(seed, &step, &mut out)?;
+        for (nth, step) in generate(Rng::with_seed(seed), steps).iter().enumerate() {
+            match mode.as_deref() {
+                Some("--plans") if nth > 0 => {
+                    client.step_without_each_rule(seed, step, &mut out)?
+                }
+                _ => client.step(seed, step, &mut out)?,
+            }
         }
         // If the next seed aborts the process, the reader can tell which one it was.
         out.flush()?;

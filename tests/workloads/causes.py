@@ -39,9 +39,14 @@ def productions(statement: dict) -> list[str]:
     return re.findall(r"\w+", statement["productions"])
 
 
+def is_measured(statement: dict) -> bool:
+    """Whether the instructions of a statement are compared with SQLite's."""
+    return bool(productions(statement)) if statement["grammar"] == "plans" else statement["kind"] == "Read"
+
+
 def describe(statement: dict, found: str) -> str:
     params = str(statement["params"])
-    return f"{statement['grammar']} seed {statement['seed']}: {statement['sql'][:700]} {params if len(params) < 200 else '…'}\n  {found}"
+    return f"{statement['grammar']} seed {statement['seed']}: {statement.get('definition', '')}{statement['sql'][:700]} {params if len(params) < 200 else '…'}\n  {found}"
 
 
 class Report:
@@ -55,7 +60,7 @@ class Report:
 
     def count(self, statement: dict) -> None:
         self.counts["statements"] += 1
-        self.counts["queries"] += statement["kind"] == "Read"
+        self.counts["measured"] += is_measured(statement)
         self.drawn[statement["productions"]] += 1
 
     def add(self, other: "Report") -> None:
@@ -63,11 +68,20 @@ class Report:
         self.drawn += other.drawn
         self.differences += other.differences
 
-    def groups(self) -> dict[str, list[tuple[dict, str]]]:
-        """Groups errors by their message, and other differences by the production whose statements have them most often."""
+    def drawn_by_production(self) -> collections.Counter[str]:
         drawn: collections.Counter[str] = collections.Counter()
         for listed, times in self.drawn.items():
             drawn.update(dict.fromkeys(re.findall(r"\w+", listed), times))
+        return drawn
+
+    def print_slow_by_production(self) -> None:
+        slow = collections.Counter(name for statement, found in self.differences if found.startswith("slow") for name in productions(statement))
+        for name, times in sorted(self.drawn_by_production().items(), key=lambda item: -slow[item[0]] / item[1]):
+            print(f"{slow[name]:5} of {times:5} slow: {name}")
+
+    def groups(self) -> dict[str, list[tuple[dict, str]]]:
+        """Groups errors by their message, and other differences by the production whose statements have them most often."""
+        drawn = self.drawn_by_production()
         differed = collections.Counter((symptom(found), name) for statement, found in self.differences for name in productions(statement))
         groups = collections.defaultdict(list)
         for statement, found in self.differences:

@@ -5,8 +5,9 @@
 //! same seed yields the same SQL and parameters, byte for byte, because the generator uses neither a clock nor the
 //! database's responses.
 //!
-//! Two more generators are for a single client: [`Typed`] nests many more constructs, and [`Layers`] queries nested
-//! views over larger tables. The rest of this page describes [`Generator`].
+//! Three more generators are for a single client: [`Typed`] nests many more constructs, [`Layers`] queries nested views
+//! over larger tables, and [`Plans`] writes statements that need an index. The rest of this page describes
+//! [`Generator`].
 //!
 //! # Shared names
 //!
@@ -60,6 +61,7 @@ mod generator;
 pub mod json;
 mod layers;
 mod names;
+mod plans;
 mod production;
 mod profile;
 mod query;
@@ -70,6 +72,7 @@ mod values;
 
 pub use generator::Generator;
 pub use layers::Layers;
+pub use plans::Plans;
 pub use production::Production;
 pub use profile::Profile;
 pub use statement::{Kind, Statement, Step, Value};

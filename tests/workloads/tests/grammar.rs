@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use ferrolite_workloads::grammar::{
-    Generator, Kind, Layers, Production, Profile, Statement, Step, Typed, Value,
+    Generator, Kind, Layers, Plans, Production, Profile, Statement, Step, Typed, Value,
 };
 
 fn steps(seed: u64, count: usize) -> Vec<Step> {
@@ -17,6 +17,21 @@ fn steps(seed: u64, count: usize) -> Vec<Step> {
 fn typed_steps(seed: u64, count: usize) -> Vec<Step> {
     let mut generator = Typed::new(Rng::with_seed(seed));
     (0..count).map(|_| generator.next_step()).collect()
+}
+
+fn plan_steps(seed: u64, count: usize) -> Vec<Step> {
+    let mut generator = Plans::new(Rng::with_seed(seed));
+    (0..count).map(|_| generator.next_step()).collect()
+}
+
+/// The steps of the three generators that have productions of their own.
+fn all_steps(seed: u64) -> Vec<Step> {
+    [
+        steps(seed, 500),
+        typed_steps(seed, 60),
+        plan_steps(seed, 60),
+    ]
+    .concat()
 }
 
 /// The FNV-1a hash of the statements.
@@ -49,6 +64,7 @@ fn the_same_seed_makes_the_same_steps() {
     for seed in 0..20 {
         assert_eq!(steps(seed, 500), steps(seed, 500), "seed {seed}");
         assert_eq!(typed_steps(seed, 60), typed_steps(seed, 60), "seed {seed}");
+        assert_eq!(plan_steps(seed, 60), plan_steps(seed, 60), "seed {seed}");
     }
     assert_ne!(steps(1, 500), steps(2, 500));
 }
@@ -56,7 +72,7 @@ fn the_same_seed_makes_the_same_steps() {
 /// Every production is reachable.
 #[test]
 fn everything_is_produced() {
-    let all = (0..40).flat_map(|seed| [steps(seed, 500), typed_steps(seed, 60)].concat());
+    let all = (0..40).flat_map(all_steps);
     let seen: BTreeSet<Production> = all
         .flat_map(|step| step.statements)
         .flat_map(|statement| statement.productions)
@@ -106,6 +122,20 @@ fn steps_are_well_formed() {
         empty && longest > 16 * 1024,
         "the longest blob has {longest} bytes"
     );
+}
+
+/// No template has a misspelled rule or an unbalanced brace, and each step measures one statement.
+#[test]
+fn templates_are_expanded_completely() {
+    for step in plan_steps(0, 5000) {
+        for Statement { sql, params, .. } in &step.statements {
+            assert!(!sql.contains(['$', '#', '{', '|', '}', '`', '!']), "{sql}");
+            assert_eq!(sql.matches('?').count(), params.len(), "{sql}");
+        }
+        let all = step.statements.iter();
+        let measured = all.filter(|statement| !statement.productions.is_empty());
+        assert_eq!(measured.count(), 1, "{step:?}");
+    }
 }
 
 /// The grammar generates nothing that the product rejects.

@@ -225,4 +225,46 @@ productions! {
     Changes,
     /// All rows of a table after a change.
     Contents,
+    /// A join with `ORDER BY` and `LIMIT`.
+    JoinWithLimit,
+    /// `min` or `max` inside an expression.
+    NestedMinMax,
+    /// The rows after a key, by a row value or by `OR`.
+    KeysetPaging,
+    /// A row value with `=` or `IN` on the columns of an index.
+    RowValueLookup,
+    /// `IN` on one column of an index, and a condition on another.
+    ListAndCondition,
+    /// `NOT IN (SELECT …)` on an indexed column.
+    NotInQuery,
+    /// `LIKE` or `GLOB` with a constant prefix.
+    PrefixPattern,
+    /// `IS NOT NULL` on an indexed column.
+    NotNullRange,
+    /// An `ORDER BY` that no index satisfies completely.
+    PartialOrder,
+    /// A compound with `ORDER BY` and `LIMIT`.
+    CompoundWithLimit,
+    /// A condition with a constant part.
+    ConstantCondition,
+    /// A join whose speed depends on the order of its tables.
+    PlainJoin,
+    /// A subquery that can use an index for each outer row.
+    CorrelatedQuery,
+    /// A query of one indexed table.
+    SimpleLookup,
+    /// `UPDATE … FROM` on indexed tables.
+    JoinedUpdate,
+    /// `REPLACE` of a row that has children.
+    ReplaceParent,
+    /// An indexed query in `FROM`, `WITH` or `IN`.
+    InSubquery,
+    /// An indexed query in a view.
+    InView,
+    /// An indexed query in `INSERT`, `UPDATE` or `DELETE`.
+    InWrite,
+    /// An indexed statement in a trigger body.
+    InTrigger,
+    /// A write that finds its rows through an index.
+    DirectWrite,
 }
