@@ -102,3 +102,16 @@ SELECT cid, name FROM pragma_index_info('i'); DROP INDEX j; INSERT INTO t VALUES
 CREATE TABLE t(at, n); CREATE UNIQUE INDEX i ON t(date(at)); INSERT INTO t VALUES ('2020-01-01', 1);
 INSERT INTO t VALUES ('2020-01-01 10:00', 2) ON CONFLICT (date(at)) DO UPDATE SET n = 5; SELECT * FROM t;
 CREATE UNIQUE INDEX j ON t(n) WHERE date(at) > '2000'; INSERT INTO t VALUES ('2021-01-01', 5) ON CONFLICT (n) WHERE date(at) > '2000' DO UPDATE SET n = 6; SELECT * FROM t;
+-- @ an indexed expression in a join without an index
+CREATE TABLE a(k, s, o); CREATE TABLE b(k, v); CREATE TABLE log(n); CREATE INDEX i ON a(k, length(s));
+INSERT INTO a VALUES (1, 'x', 0), (2, 'yy', 0), (1, 'zzz', 5), (7, 'wwww', 0), (NULL, NULL, 0); INSERT INTO b VALUES (1, 1), (2, 2), (2, 3), (9, 3);
+SELECT length(s) AS n FROM a LEFT JOIN b ON b.k = a.k ORDER BY +n;
+SELECT a.k, length(s) AS n, o FROM a JOIN b ON b.k = a.k ORDER BY a.k, length(s);
+SELECT a.k, length(s) AS n, count(*) AS c FROM a LEFT JOIN b ON b.k = a.k GROUP BY a.k, length(s) ORDER BY 1, 2;
+SELECT sum(length(s)) AS n, count(v) AS c FROM a LEFT JOIN b ON b.k = a.k AND length(s) <> v WHERE length(s) < 4;
+SELECT sum(a.k) AS k, count(v) AS c FROM a LEFT JOIN b ON b.v = length(s);
+SELECT sum(length(s)) AS n, count(*) AS c FROM a FULL JOIN b ON b.k = a.k;
+SELECT sum(length(s)) AS n FROM a WHERE NOT EXISTS (SELECT 1 FROM b WHERE b.k = a.k);
+SELECT v, (SELECT sum(length(s) * x.v) FROM a LEFT JOIN b ON b.k = a.k) AS n FROM b AS x ORDER BY v, k;
+CREATE TRIGGER g AFTER INSERT ON log BEGIN INSERT INTO a SELECT 7, printf('%.*c', sum(length(s)), '.'), 0 FROM a LEFT JOIN b ON b.k = a.k; END;
+INSERT INTO log VALUES (1), (2); SELECT changes() AS c, last_insert_rowid() AS r; SELECT length(s) AS n FROM a ORDER BY rowid;

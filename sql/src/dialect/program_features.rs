@@ -20,6 +20,8 @@ pub(super) struct ProgramFeatures {
     pub(super) ephemeral: bool,
     /// A test of the counter of deferred foreign key violations.
     pub(super) deferred_counter: bool,
+    /// A hash join.
+    pub(super) hash_join: bool,
     /// A function call.
     pub(super) functions: bool,
 }
@@ -31,6 +33,7 @@ impl ProgramFeatures {
         without_rowid: true,
         ephemeral: true,
         deferred_counter: true,
+        hash_join: true,
         functions: true,
     };
 
@@ -43,6 +46,7 @@ impl ProgramFeatures {
                     found.ephemeral = true;
                 }
                 Insn::FkIfZero { deferred: true, .. } => found.deferred_counter = true,
+                Insn::HashBuild { .. } => found.hash_join = true,
                 Insn::Function { .. } => found.functions = true,
                 _ => {}
             }

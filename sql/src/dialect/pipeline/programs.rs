@@ -12,6 +12,7 @@ use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Workaround};
 use crate::schema::without_rowid;
 use crate::workarounds::conflicts::{do_update_aborts, ignored_upsert, resolution_program};
+use crate::workarounds::expression_indexes::hash_join;
 use crate::workarounds::generated_columns::{
     delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, upsert_affinity,
 };
@@ -151,6 +152,12 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         },
     },
     Rule {
+        name: "expression_index_hash_join",
+        kind: Workaround,
+        applies: |it| it.features.hash_join && it.any(hash_join::may_apply),
+        apply: |it| it.edit(hash_join::edit),
+    },
+    Rule {
         name: "shared_hash_table",
         kind: Workaround,
         applies: |it| it.features.ephemeral && it.any(shared_hash_table::may_apply),
@@ -171,16 +178,13 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
     Rule {
         name: "recursive_cte_cursor",
         kind: Workaround,
-        applies: |it| programs::any(&it.program, &recursive_cte_cursor::may_apply),
+        applies: |it| it.features.ephemeral && it.any(recursive_cte_cursor::may_apply),
         apply: |it| programs::edit_all(&mut it.program, &mut recursive_cte_cursor::edit),
     },
     Rule {
         name: "when_hash_join",
         kind: Workaround,
-        applies: |it| {
-            it.program.change_cnt_on
-                && programs::any(&it.program, &triggers::when_hash_join::may_apply)
-        },
+        applies: |it| it.features.hash_join && it.writes(triggers::when_hash_join::may_apply),
         apply: |it| programs::edit_all(&mut it.program, &mut triggers::when_hash_join::edit),
     },
     Rule {
