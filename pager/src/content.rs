@@ -33,6 +33,7 @@
 //! # }
 //! ```
 
+mod compact;
 mod encoding;
 mod reader;
 mod record;

@@ -45,8 +45,8 @@ use std::fmt;
 pub use crate::format::{Header, TreeKind};
 pub use page_usage::MAX_PROBLEMS;
 pub use schema::SchemaEntry;
-pub use source::Source;
 pub(crate) use source::{OpenFile, Opened};
+pub use source::{PageReader, Source};
 pub use utf8::{InvalidText, InvalidTexts};
 
 use crate::error::Error;

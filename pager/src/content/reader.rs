@@ -74,7 +74,12 @@ impl<'s> Content<'s> {
         }
     }
 
-    fn unsound(&self, page: u32, description: impl Into<String>) -> Error {
+    /// Reads the first bytes of page 1.
+    pub(super) fn read_start(&self, bytes: &mut [u8]) -> Result<(), Error> {
+        self.source.read_at(0, bytes).map(drop)
+    }
+
+    pub(super) fn unsound(&self, page: u32, description: impl Into<String>) -> Error {
         Error::Unsound {
             path: self.source.path().display().to_string(),
             problem: Box::new(Problem {

@@ -9,6 +9,7 @@
 
 use std::io::{Seek, SeekFrom, Write};
 
+use super::reader::Tree;
 use super::record::{Value, encode, put_varint};
 use crate::error::Error;
 use crate::format::{
@@ -30,7 +31,9 @@ pub struct Settings {
 #[derive(Debug)]
 pub struct Builder<W> {
     out: W,
-    page_size: usize,
+    /// The size of a page without its reserved bytes.
+    usable: usize,
+    reserved: u8,
     /// The next page number to allocate.
     next: u32,
     /// Number of pages written.
@@ -44,17 +47,24 @@ impl<W: Write + Seek> Builder<W> {
     /// # Errors
     /// Returns [`Error::Refused`] if the page size is invalid, and [`Error::Io`] if writing fails.
     pub fn new(out: W, page_size: u32) -> Result<Self, Error> {
+        Self::with_reserved(out, page_size, 0)
+    }
+
+    /// Like [`new`](Self::new), for the page layout of a valid header: each page ends with `reserved` unused bytes.
+    pub(super) fn with_reserved(out: W, page_size: u32, reserved: u8) -> Result<Self, Error> {
         if !is_page_size(page_size) {
             return Err(Error::Refused {
                 reason: "invalid page size",
             });
         }
+        let usable = page_size as usize - usize::from(reserved);
         let mut builder = Self {
             out,
-            page_size: page_size as usize,
+            usable,
+            reserved,
             next: 2,
             written: 0,
-            image: vec![0; page_size as usize],
+            image: vec![0; usable],
         };
         // A placeholder for page 1, which is written last.
         builder.write(1)?;
@@ -106,24 +116,33 @@ impl<W: Write + Seek> Builder<W> {
             tree.push(Some(row_id), &record)?;
         }
         let (mut root, mut last_child) = tree.close()?;
-        if root.bytes_with(None, last_child.is_none()) > self.page_size - HEADER_BYTES {
+        if root.bytes_with(None, last_child.is_none()) > self.usable - HEADER_BYTES {
             last_child = Some(self.write_node(&root, TreeKind::Table, last_child)?);
             root = Node::default();
         }
         root.image(TreeKind::Table, last_child, HEADER_BYTES, &mut self.image);
-        let header = header(self.page_size, self.written, settings);
+        let header = header(self.page_size(), self.reserved, self.written, settings);
         if let Some(place) = self.image.get_mut(..HEADER_BYTES) {
             place.copy_from_slice(&header);
         }
         let written = self.out.seek(SeekFrom::Start(0));
-        let written = written.and_then(|_| self.out.write_all(&self.image));
+        let written = written.and_then(|_| self.write_image());
         written.and_then(|()| self.out.flush()).map_err(failed)?;
         Ok(self.out)
     }
 
+    fn page_size(&self) -> usize {
+        self.usable + usize::from(self.reserved)
+    }
+
+    fn write_image(&mut self) -> std::io::Result<()> {
+        self.out.write_all(&self.image)?;
+        self.out.write_all(&vec![0; self.reserved.into()])
+    }
+
     /// Allocates a page number. Pages must be written in allocation order.
     fn page(&mut self) -> Result<u32, Error> {
-        if u64::from(self.next - 1) * self.page_size as u64 == LOCK_BYTE {
+        if u64::from(self.next - 1) * self.page_size() as u64 == LOCK_BYTE {
             self.next += 1;
         }
         let page = self.next;
@@ -137,10 +156,10 @@ impl<W: Write + Seek> Builder<W> {
     fn write(&mut self, page: u32) -> Result<(), Error> {
         if self.written + 1 < page {
             // The lock-byte page is never used.
-            let skipped = vec![0; self.page_size];
+            let skipped = vec![0; self.page_size()];
             self.out.write_all(&skipped).map_err(failed)?;
         }
-        self.out.write_all(&self.image).map_err(failed)?;
+        self.write_image().map_err(failed)?;
         self.written = page;
         Ok(())
     }
@@ -159,12 +178,12 @@ impl<W: Write + Seek> Builder<W> {
 }
 
 /// Encodes the database header (section 1.3).
-fn header(page_size: usize, pages: u32, settings: &Settings) -> Vec<u8> {
+fn header(page_size: usize, reserved: u8, pages: u32, settings: &Settings) -> Vec<u8> {
     // 65536 does not fit into two bytes.
     let page_size = u16::try_from(page_size).unwrap_or(1);
     let mut header = MAGIC.to_vec();
     header.extend_from_slice(&page_size.to_be_bytes());
-    header.extend_from_slice(&[2, 2, 0, 64, 32, 32]);
+    header.extend_from_slice(&[2, 2, reserved, 64, 32, 32]);
     let fields = [
         CHANGE_COUNTER,
         pages,
@@ -192,7 +211,7 @@ const UTF_8: u32 = 1;
 /// The SQLite version number that is recorded in the header.
 const SQLITE_VERSION: u32 = 3_040_000;
 
-fn failed(error: std::io::Error) -> Error {
+pub(super) fn failed(error: std::io::Error) -> Error {
     Error::io("write", "a new database".as_ref(), error)
 }
 
@@ -317,6 +336,16 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         self.end()
     }
 
+    /// Appends the current record of `from`, without holding all of it in memory.
+    ///
+    /// # Errors
+    /// See [`push`](Self::push) and [`Tree::read_record`].
+    pub fn copy_record(&mut self, from: &mut Tree<'_>) -> Result<(), Error> {
+        self.begin(from.row_id(), from.record_bytes())?;
+        from.read_record(|part| self.part(part))?;
+        self.end()
+    }
+
     /// Starts a record of `bytes` bytes. Supply them with [`part`](Self::part), then call [`end`](Self::end).
     ///
     /// # Errors
@@ -337,7 +366,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         }
         self.row_id = row_id;
         self.left = bytes;
-        self.local = local_bytes(bytes, self.builder.page_size, self.kind).unwrap_or_default();
+        self.local = local_bytes(bytes, self.builder.usable, self.kind).unwrap_or_default();
         Ok(())
     }
 
@@ -354,7 +383,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
         while !rest.is_empty() {
             // An overflow page starts with the number of the next one.
             let (number, mut page) = match self.overflow.take() {
-                Some((number, mut page)) if page.len() == self.builder.page_size => {
+                Some((number, mut page)) if page.len() == self.builder.usable => {
                     let next = self.builder.page()?;
                     self.write_overflow(number, &page, next)?;
                     page.truncate(4);
@@ -367,7 +396,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
                     (first, vec![0; 4])
                 }
             };
-            let capacity = self.builder.page_size - page.len();
+            let capacity = self.builder.usable - page.len();
             let (now, later) = rest.split_at(capacity.min(rest.len()));
             page.extend_from_slice(now);
             self.overflow = Some((number, page));
@@ -453,7 +482,7 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
     }
 
     fn fits(&self, level: usize, cell: usize) -> bool {
-        let capacity = self.builder.page_size - self.header;
+        let capacity = self.builder.usable - self.header;
         // A single cell fits into every page except possibly page 1.
         self.levels.get(level).is_none_or(|it| {
             it.node.cells.is_empty() || it.node.bytes_with(Some(cell), level == 0) <= capacity
@@ -463,8 +492,13 @@ impl<W: Write + Seek> TreeBuilder<'_, W> {
     /// Writes the current page of a level and starts a new one.
     fn write_level(&mut self, level: usize, last_child: Option<u32>) -> Result<u32, Error> {
         let node = self.levels.get_mut(level).map(|it| &mut it.node);
-        let node = node.map(std::mem::take).unwrap_or_default();
-        self.builder.write_node(&node, self.kind, last_child)
+        let mut empty = Node::default();
+        let node = node.unwrap_or(&mut empty);
+        let page = self.builder.write_node(node, self.kind, last_child)?;
+        // The next page reuses the buffers.
+        node.bytes.clear();
+        node.cells.clear();
+        Ok(page)
     }
 
     /// Writes all pages except the root, and returns the root with its rightmost child.

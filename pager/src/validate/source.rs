@@ -1,6 +1,7 @@
-//! Input sources for validation: paths, open files and byte slices.
+//! Input sources for validation: paths, open files, page readers and byte slices.
 
 use std::fs::File;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -10,10 +11,50 @@ use crate::directory::RealFile;
 use crate::error::Error;
 use crate::page_file::PageFile;
 
-/// Bytes that can be validated: a path, a [`PageFile`], or a slice.
+/// Bytes that can be validated: a path, a [`PageFile`], a [`PageReader`], or a slice.
 pub trait Source: sealed::Open {}
 
 impl<T: sealed::Open + ?Sized> Source for T {}
+
+/// A database that is not a file, and can only be read page by page.
+pub trait PageReader: std::fmt::Debug + Sync {
+    /// Returns the page size in bytes.
+    fn page_size(&self) -> u32;
+
+    /// Returns the number of pages.
+    fn pages(&self) -> u32;
+
+    /// Reads page `page_no`, counted from 1, into `page`, which has the size of one page.
+    ///
+    /// # Errors
+    /// Returns an error if the page cannot be read. It becomes the source of an [`Error::Io`].
+    fn read_page(&self, page_no: u32, page: &mut [u8]) -> io::Result<()>;
+}
+
+/// Reads from `position` until `buf` is full or the pages end, and returns the number of bytes read.
+fn read_pages(reader: &dyn PageReader, position: u64, buf: &mut [u8]) -> io::Result<usize> {
+    let page_size = reader.page_size() as usize;
+    let mut done = 0;
+    while let Some(rest) = buf.get_mut(done..).filter(|rest| !rest.is_empty()) {
+        let at = position + done as u64;
+        let page_no = u32::try_from(at / page_size as u64 + 1).ok();
+        let Some(page_no) = page_no.filter(|page_no| *page_no <= reader.pages()) else {
+            break;
+        };
+        let offset = usize::try_from(at % page_size as u64).unwrap_or_default();
+        let (part, _) = rest.split_at_mut(rest.len().min(page_size - offset));
+        if part.len() == page_size {
+            reader.read_page(page_no, part)?;
+        } else {
+            let mut page = vec![0; page_size];
+            reader.read_page(page_no, &mut page)?;
+            page.truncate(offset + part.len());
+            part.copy_from_slice(page.split_at(offset).1);
+        }
+        done += part.len();
+    }
+    Ok(done)
+}
 
 /// A source that is open for reading.
 #[derive(Debug)]
@@ -28,6 +69,7 @@ enum Bytes<'a> {
     File(RealFile),
     PageFile(&'a PageFile),
     Open(&'a dyn BackendFile),
+    Pages(&'a dyn PageReader),
     Slice(&'a [u8]),
 }
 
@@ -41,6 +83,7 @@ impl Opened<'_> {
             Bytes::File(file) => file.len(),
             Bytes::PageFile(file) => file.len(),
             Bytes::Open(file) => file.len(),
+            Bytes::Pages(reader) => Ok(u64::from(reader.pages()) * u64::from(reader.page_size())),
             Bytes::Slice(bytes) => Ok(bytes.len() as u64),
         };
         result.map_err(|e| Error::io("measure", &self.path, e))
@@ -52,6 +95,7 @@ impl Opened<'_> {
             Bytes::File(file) => file.read_at(position, buf),
             Bytes::PageFile(file) => file.read_at(position, buf),
             Bytes::Open(file) => file.read_at(position, buf),
+            Bytes::Pages(reader) => read_pages(*reader, position, buf),
             Bytes::Slice(bytes) => {
                 let rest = usize::try_from(position)
                     .ok()
@@ -135,6 +179,15 @@ impl sealed::Open for PageFile {
 impl sealed::Open for Arc<PageFile> {
     fn open(&self) -> Result<Opened<'_>, Error> {
         sealed::Open::open(self.as_ref())
+    }
+}
+
+impl sealed::Open for dyn PageReader + '_ {
+    fn open(&self) -> Result<Opened<'_>, Error> {
+        Ok(Opened {
+            bytes: Bytes::Pages(self),
+            path: PathBuf::from("the database"),
+        })
     }
 }
 

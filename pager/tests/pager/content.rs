@@ -280,3 +280,49 @@ fn keys_are_compared_without_what_follows() {
     let nothing = key(Value::Null, 1);
     assert_eq!(compare_keys(&columns, &nothing, &nothing), None);
 }
+
+/// The schema rows without their root pages, and the records of each b-tree.
+fn objects(file: &[u8]) -> Vec<(Vec<u8>, Records)> {
+    let object = |(_, record): (_, Vec<u8>)| {
+        let mut row = values(&record).unwrap();
+        let records = match row.remove(3) {
+            Value::Integer(root @ 1..) => read(file, root.try_into().unwrap()),
+            _ => Vec::new(),
+        };
+        let mut definition = Vec::new();
+        encode(&row, &mut definition);
+        (definition, records)
+    };
+    read(file, 1).into_iter().map(object).collect()
+}
+
+/// Free pages and a pointer map are dropped, and reserved bytes are kept.
+#[test]
+fn a_compacted_copy_has_the_same_records() {
+    for fixture in &FIXTURES[..3] {
+        let mut file = fixture.to_vec();
+        // The suggested cache size.
+        file[51] = 77;
+        let content = Content::open(file.as_slice()).unwrap();
+        let mut pages = Vec::new();
+        let write = |page_no, page: &[u8]| {
+            pages.push((page_no, page.to_vec()));
+            Ok(())
+        };
+        content.compact(write).unwrap();
+        pages.rotate_right(1);
+        assert!((1..).zip(&pages).all(|(nth, page)| nth == page.0));
+        let copy: Vec<u8> = pages.into_iter().flat_map(|page| page.1).collect();
+
+        let report = validate::file(copy.as_slice()).unwrap();
+        assert!(report.is_sound(), "{report:?}");
+        let (old, new) = (content.header(), report.header);
+        assert_eq!((new.freelist_pages, new.largest_root_page), (0, 0));
+        assert_eq!(new.reserved_bytes, old.reserved_bytes);
+        assert_eq!(new.schema_cookie, old.schema_cookie);
+        assert_eq!(copy[51], 77);
+        assert_eq!(objects(&copy), objects(&file));
+    }
+    let utf_16 = Content::open(FIXTURES[3]).unwrap();
+    assert!(utf_16.compact(|_, _| Ok(())).is_err());
+}
