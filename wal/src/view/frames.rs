@@ -80,6 +80,8 @@ pub(super) struct Frames {
     image_bytes: u64,
     /// The file for pages that exceed the memory limit.
     pub spill: Option<Spill>,
+    /// The open transaction is exempt from the size limit.
+    pub is_unlimited: bool,
 }
 
 impl Frames {
@@ -214,6 +216,12 @@ impl Frames {
             }
         }
         commits
+    }
+
+    /// Removes the frames after the last commit.
+    pub fn discard_open(&mut self) {
+        self.truncate(self.open_from);
+        self.forget_pages();
     }
 
     fn pop(&mut self) -> Option<Slot> {
