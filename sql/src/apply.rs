@@ -31,8 +31,6 @@ pub const NEWEST_SCHEMA_FORMAT: u32 = 4;
 pub struct Applier {
     database: Arc<Database>,
     connection: Arc<Connection>,
-    /// The buffer for the current frame.
-    frame: Vec<u8>,
 }
 
 impl fmt::Debug for Applier {
@@ -65,7 +63,6 @@ impl Database {
         Ok(Applier {
             database: Arc::clone(self),
             connection,
-            frame: Vec::new(),
         })
     }
 }
@@ -105,42 +102,57 @@ impl Applier {
     }
 
     fn insert<E: From<Error>>(
-        &mut self,
+        &self,
         db_size: u32,
         pages: impl Iterator<Item = Result<(u32, Vec<u8>), E>>,
     ) -> Result<(), E> {
-        let state = self.connection.wal_state();
-        let mut frame_no = state
-            .map_err(|error| self.database.explain(error))?
-            .max_frame;
+        let explain = |error| self.database.explain(error);
+        let mut frames = FrameWriter::new(&self.connection).map_err(explain)?;
         let mut pages = pages.peekable();
         while let Some(page) = pages.next() {
             let (page_no, image) = page?;
             // The last frame marks the commit, so it must be recognized as the last.
-            let is_last = pages.peek().is_none();
-            frame_no += 1;
-            self.put(frame_no, page_no, if is_last { db_size } else { 0 }, &image)?;
+            let db_size = if pages.peek().is_none() { db_size } else { 0 };
+            frames.append(page_no, db_size, &image).map_err(explain)?;
         }
         Ok(())
     }
+}
 
-    fn put(
+/// Appends frames to the WAL, within the write transaction of a connection.
+pub(crate) struct FrameWriter<'c> {
+    connection: &'c Connection,
+    /// The number of the last frame.
+    frame_no: u64,
+    /// The buffer for the current frame.
+    frame: Vec<u8>,
+}
+
+impl<'c> FrameWriter<'c> {
+    pub(crate) fn new(connection: &'c Connection) -> Result<Self, LimboError> {
+        Ok(Self {
+            connection,
+            frame_no: connection.wal_state()?.max_frame,
+            frame: Vec::new(),
+        })
+    }
+
+    /// Appends a page. A `db_size` other than 0 commits the transaction.
+    pub(crate) fn append(
         &mut self,
-        frame_no: u64,
         page_no: u32,
         db_size: u32,
         image: &[u8],
-    ) -> Result<(), Error> {
+    ) -> Result<(), LimboError> {
         // The engine reads these two header fields and computes the others.
         self.frame.clear();
         self.frame.extend_from_slice(&page_no.to_be_bytes());
         self.frame.extend_from_slice(&db_size.to_be_bytes());
         self.frame.resize(FRAME_HEADER_BYTES, 0);
         self.frame.extend_from_slice(image);
-        self.connection
-            .wal_insert_frame(frame_no, &self.frame)
-            .map_err(|error| self.database.explain(error))?;
-        Ok(())
+        self.frame_no += 1;
+        let inserted = self.connection.wal_insert_frame(self.frame_no, &self.frame);
+        inserted.map(drop)
     }
 }
 

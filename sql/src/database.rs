@@ -283,9 +283,21 @@ impl Database {
     /// Returns the number of free pages, or 0 if it is unavailable. New data fills these pages before the file grows.
     #[must_use]
     pub fn free_pages(self: &Arc<Self>) -> u32 {
+        self.count_pages("PRAGMA freelist_count")
+    }
+
+    /// Returns the size of the pages that are not free, in bytes, or 0 if it is unavailable.
+    #[must_use]
+    pub fn used_bytes(self: &Arc<Self>) -> u64 {
+        let pages = self.count_pages("PRAGMA page_count");
+        u64::from(pages.saturating_sub(self.free_pages())) * u64::from(self.view().page_size())
+    }
+
+    /// Returns the result of a PRAGMA that counts pages, or 0 if it fails.
+    fn count_pages(self: &Arc<Self>, pragma: &str) -> u32 {
         let count = || {
             let session = self.connect()?;
-            let Some(mut statement) = session.prepare("PRAGMA freelist_count")? else {
+            let Some(mut statement) = session.prepare(pragma)? else {
                 return Ok(None);
             };
             session.step(&mut statement)?;
@@ -294,7 +306,6 @@ impl Database {
                 _ => None,
             })
         };
-        // If the count is unavailable, no page can be assumed free.
         count().ok().flatten().unwrap_or(0)
     }
 
@@ -342,6 +353,7 @@ pub(crate) fn open_engine(
     io: Arc<dyn IO>,
     path: &str,
 ) -> Result<Arc<Engine>, limbo_core::LimboError> {
+    // The engine only compiles VACUUM; the session runs it.
     let features = DatabaseOpts::new()
         .with_vacuum(true)
         .with_without_rowid(true);

@@ -90,7 +90,6 @@ mod session;
 mod step;
 mod sys;
 mod transaction;
-mod vacuum;
 mod value;
 mod workarounds;
 

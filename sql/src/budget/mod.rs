@@ -7,6 +7,7 @@
 //! | caller | when | checks |
 //! |---|---|---|
 //! | the engine's progress handler, [`tick`] | every 128 instructions | allowance, stack, interrupt, time, memory |
+//! | VACUUM, [`tick`] | for each page that it reads | the same |
 //! | SQL functions, [`admit_value`] | before they allocate a result | value size, memory |
 //! | rewrites and long functions, [`check_interrupt`] | in their loops | interrupt, time, memory |
 //! | the engine's [compiler](compilation) | regularly, for a very large statement | interrupt, time, memory |
@@ -15,7 +16,7 @@
 //!
 //! # Stopping
 //!
-//! The engine does not preserve the reason for a stop: inside a trigger, a foreign key action, VACUUM or a nested
+//! The engine does not preserve the reason for a stop: inside a trigger, a foreign key action or a nested
 //! statement it reports an interrupt as `Busy`. The budget therefore records the reason, and the session reports it in
 //! place of the engine's error.
 //!

@@ -1,6 +1,6 @@
 //! Accounting for the engine's temporary files against the limit for temporary space.
 //!
-//! Sorters, hash tables, intermediate results and VACUUM open their files through the database's I/O, which wraps them
+//! Sorters, hash tables and intermediate results open their files through the database's I/O, which wraps them
 //! here. Temporary *tables* bypass that I/O; the session bounds them by their page count instead.
 
 use std::sync::Arc;

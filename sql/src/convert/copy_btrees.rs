@@ -145,9 +145,7 @@ impl<'a> TreeCopier<'a> {
         let mut tree = self.content.tree(root);
         while tree.advance()? {
             self.progress.step(self.content)?;
-            to.begin(tree.row_id(), tree.record_bytes())?;
-            tree.read_record(|part| to.part(part))?;
-            to.end()?;
+            to.copy_record(&mut tree)?;
         }
         Ok(())
     }

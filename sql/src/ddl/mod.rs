@@ -15,22 +15,21 @@ pub(crate) mod name_case;
 mod statistics;
 mod stored_text;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
+use limbo_core::LimboError;
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, LimboError};
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, QualifiedName, Stmt, TableConstraint};
 
 use crate::context::{SessionContext, temporary};
+use crate::dialect;
 use crate::error::Error;
 use crate::parser::schema_text;
 use crate::schema::schema_rows::{
-    self, Row, begun, has_counters, last_row, nested, put, remove, rows, table_name, temporary_rows,
+    Row, begun, has_counters, last_row, nested, put, remove, rows, table_name, temporary_rows,
 };
 use crate::schema::sqlite_sequence;
 use crate::step::Step;
-use crate::{budget, dialect};
 use alter_table::Alteration;
 
 pub(crate) use stored_text::is_equivalent_renamed;
@@ -61,7 +60,6 @@ pub(crate) enum Definition {
     },
     /// DROP TABLE or DROP INDEX after ANALYZE.
     DropAnalyzed(statistics::Dropped),
-    Vacuum,
     Analyze,
 }
 
@@ -97,7 +95,6 @@ impl Definition {
                 name: trigger_name.name.as_str().to_owned(),
                 is_temporary,
             }),
-            Stmt::Vacuum { into: None, .. } => Some(Self::Vacuum),
             Stmt::Analyze { .. } => Some(Self::Analyze),
             _ => statistics::Dropped::of(stmt, schema).map(Self::DropAnalyzed),
         }
@@ -117,9 +114,6 @@ impl Definition {
         act: impl FnOnce() -> std::result::Result<Step, Error>,
     ) -> std::result::Result<Step, Error> {
         let connection = &client.connection;
-        if let Self::Vacuum = self {
-            return vacuum(connection, act);
-        }
         if let Self::Analyze = self {
             return statistics::analyze(connection, act);
         }
@@ -270,38 +264,6 @@ fn counts(body: &CreateTableBody) -> bool {
     }) || of_table.any(|own| {
         matches!(own.constraint, TableConstraint::PrimaryKey { auto_increment, .. } if auto_increment)
     })
-}
-
-/// Runs VACUUM, which rewrites the schema in the engine's formatting, and restores the texts and the triggers that it has skipped. VACUUM cannot run in a
-/// transaction; the one that follows it reaches the log together with it.
-fn vacuum<T>(
-    connection: &Arc<Connection>,
-    act: impl FnOnce() -> std::result::Result<T, Error>,
-) -> std::result::Result<T, Error> {
-    let before = rows(connection, 0)?;
-    let done = dialect::replaying(act)?;
-    let put_back = || {
-        sqlite_sequence::drop_counters(connection)?;
-        let key = |row: &Row| (row.kind.clone(), row.name.to_ascii_lowercase());
-        let copied = rows(connection, 0)?;
-        let copied: HashMap<_, _> = copied.iter().map(|row| (key(row), row)).collect();
-        let mut has_skipped = false;
-        for row in &before {
-            match copied.get(&key(row)) {
-                Some(now) => put(connection, now, row)?,
-                None if row.kind == "trigger" => {
-                    schema_rows::insert_trigger(connection, row)?;
-                    has_skipped = true;
-                }
-                None => {}
-            }
-        }
-        if has_skipped {
-            schema_rows::reload_schema(connection)?;
-        }
-        Ok(done)
-    };
-    budget::unstoppable(|| begun(connection, "BEGIN IMMEDIATE", put_back))
 }
 
 /// Returns the name that a constraint's index has if its table is named `table`. Other names are returned unchanged.

@@ -211,7 +211,7 @@ impl limbo_core::Dialect for Dialect {
         // not read the text back, the text is generated from the AST.
         let kept = schema_text::kept(input).filter(|_| !is_without_rowid(body));
         let kept = kept.and_then(|text| create_table_text::kept_as(&text, None).ok()?);
-        let kept = kept.filter(|text| stored_ast::fits(text, name, body));
+        let kept = kept.filter(|text| stored_ast::table(text, 1).is_ok());
         kept.map_or_else(|| self.format_from_ast(input, name, body), Ok)
     }
 

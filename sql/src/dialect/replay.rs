@@ -1,16 +1,14 @@
-//! Replay of stored definitions: the engine compiles them as its own statements, for example when VACUUM copies a schema.
+//! Replay of a stored table definition: the engine compiles it as its own statement, so that ALTER TABLE can check it.
 //!
-//! Tables and indexes are then rewritten as when they are [loaded](super::stored_ast), so that their expressions have the same
-//! meaning. An INSTEAD OF trigger, which the engine cannot create, is skipped; the caller must add its row.
+//! The table is then rewritten as when it is [loaded](super::stored_ast), so that its expressions have the same meaning.
 
 use std::cell::Cell;
 
-use turso_parser::ast::{Cmd, Stmt, TriggerTime};
+use turso_parser::ast::{Cmd, Stmt};
 
 use super::stages;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::Result;
-use crate::context;
 use crate::workarounds::strict_check_types;
 
 thread_local! {
@@ -34,32 +32,10 @@ pub(crate) fn replaying<T>(act: impl FnOnce() -> T) -> T {
 
 /// Rewrites one of the engine's own statements if it is such a definition.
 pub(super) fn rewrite(cmd: Option<&mut Cmd>) -> Result {
-    let Some(Cmd::Stmt(stmt)) = cmd.filter(|_| IS_REPLAYING.get()) else {
+    let cmd = cmd.filter(|_| IS_REPLAYING.get());
+    let Some(Cmd::Stmt(stmt @ Stmt::CreateTable { .. })) = cmd else {
         return Ok(());
     };
-    match (&*stmt, context::current()) {
-        (Stmt::CreateTable { .. }, _) => {
-            strict_check_types::rewrite(stmt);
-            stages::for_schema(stmt, &Scope::of(&EMPTY_SCHEMA), None)
-        }
-        (Stmt::CreateIndex { .. }, Some(client)) => {
-            stages::for_schema(stmt, &Scope::of(&client.connection.current_schema()), None)?;
-            crate::compat::dates_in_definitions::make_indirect(stmt)
-        }
-        (
-            Stmt::CreateTrigger {
-                time: Some(TriggerTime::InsteadOf),
-                trigger_name,
-                ..
-            },
-            _,
-        ) => {
-            *stmt = Stmt::DropTrigger {
-                if_exists: true,
-                trigger_name: trigger_name.clone(),
-            };
-            Ok(())
-        }
-        _ => Ok(()),
-    }
+    strict_check_types::rewrite(stmt);
+    stages::for_schema(stmt, &Scope::of(&EMPTY_SCHEMA), None)
 }

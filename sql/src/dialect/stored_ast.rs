@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
-use turso_parser::ast::{CreateTableBody, Name, QualifiedName, SortedColumn, Stmt};
+use turso_parser::ast::{Name, QualifiedName, SortedColumn, Stmt};
 
 use super::{stages, table_stage, trigger_bodies};
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
@@ -35,15 +35,6 @@ pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {
         Ok(stmt) => rewritten_table(stmt, root_page),
         Err(_) => SqliteDialect.parse_table_sql(sql, root_page),
     }
-}
-
-/// Whether the engine can parse a table's text, and finds the same rowid alias in it as in the AST that it builds the
-/// table from. The two differ when VACUUM copies a table whose key type a client's statement would
-/// [have respelled](crate::schema::create_table_text).
-pub(crate) fn fits(sql: &str, name: &QualifiedName, body: &CreateTableBody) -> bool {
-    let rowid = |table: BTreeTable| table.get_rowid_alias_column().map(|(nth, _)| nth);
-    let built = BTreeTable::from_create_table_ast(name, body, 1, false);
-    table(sql, 1).is_ok_and(|read| built.ok().is_none_or(|built| rowid(built) == rowid(read)))
 }
 
 /// Builds the table that a CREATE TABLE defines, with rewritten expressions.

@@ -49,17 +49,6 @@ impl Gate {
         result
     }
 
-    /// Whether `error` is the gate's refusal.
-    pub(crate) fn refused(error: &LimboError) -> bool {
-        matches!(
-            error,
-            LimboError::CompletionError(CompletionError::IOError(
-                ErrorKind::PermissionDenied,
-                GATE_CLOSED
-            ))
-        )
-    }
-
     fn check(&self) -> Result<()> {
         if self.0.load(Ordering::SeqCst) {
             Ok(())

@@ -220,17 +220,6 @@ pub(crate) fn begin_temporary_change(connection: &Arc<Connection>) -> Result {
     connection.execute("DROP VIEW temp.ferrolite_changed")
 }
 
-/// Adds the row of a trigger to the main schema.
-pub(crate) fn insert_trigger(connection: &Arc<Connection>, row: &Row) -> Result {
-    let insert = "INSERT INTO main.sqlite_schema VALUES ('trigger', ?1, ?2, 0, ?3)";
-    let sql = row.sql.as_deref().unwrap_or_default();
-    nested(
-        connection,
-        insert,
-        &[&row.name, &row.table, sql].map(text_value),
-    )
-}
-
 /// Makes the engine reload the schema. The open transaction must already have written.
 pub(crate) fn reload_schema(connection: &Arc<Connection>) -> Result {
     let version = connection.read_schema_version()?;

@@ -20,6 +20,7 @@ mod statement;
 mod statement_fk_check;
 mod statement_rollback;
 mod transaction_end;
+mod vacuum;
 
 use std::fmt;
 use std::sync::Arc;
@@ -30,14 +31,13 @@ use limbo_core::{Connection, LimboError, StepResult};
 use crate::budget::{self, Budget};
 use crate::database::Database;
 use crate::dialect::{self, SessionContext, ViewTriggers};
-use crate::engine::io::Gate;
 use crate::engine::page_caches::Share;
 use crate::engine::write_lock::WriteLock;
 use crate::error::{Error, code};
 use crate::error_messages::{self, unique};
 use crate::guard::{self, Inspected, Kind, Marks};
+use crate::parameters;
 use crate::transaction::{self, Admitted, Nested, Transaction};
-use crate::{parameters, vacuum};
 use savepoints::Savepoints;
 use settings::Versions;
 
@@ -290,9 +290,6 @@ impl Session {
             })?;
             self.begin_run(statement, was_open)?;
         }
-        if statement.kind == Kind::Vacuum {
-            vacuum::check(&self.connection, self.database.view())?;
-        }
         // Only transaction control statements read or create savepoints.
         if !was_open && statement.is_transaction_control() {
             self.savepoints.forget();
@@ -307,6 +304,8 @@ impl Session {
         let result = if is_query {
             let _nested = was_open.then(|| Nested::query(&self.connection));
             self.advance(statement)
+        } else if statement.kind == Kind::Vacuum {
+            self.vacuum()
         } else if let Some((table, is_temporary)) = self.to_be_emptied(statement) {
             self.empty_and_drop(&table, is_temporary, statement)
         } else if let Some((table, is_temporary)) = self.to_be_counted(statement) {
@@ -472,12 +471,6 @@ impl Session {
                     if let Err(error) = statement.inner._io().step() {
                         return Err(self.explain_write(error));
                     }
-                }
-                Err(error) if statement.kind == Kind::Vacuum && Gate::refused(&error) => {
-                    // VACUUM commits and then attempts its own checkpoint. The gate refuses that, and the commit
-                    // remains valid.
-                    statement.inner.reset_best_effort();
-                    return Ok(Step::Done);
                 }
                 Err(error) => return Err(self.explain_write(error)),
             }

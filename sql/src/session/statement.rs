@@ -201,6 +201,12 @@ impl Statement {
         guard::frees_space(self.inner.get_sql())
     }
 
+    /// Returns whether the statement is VACUUM, which writes [all pages in use](crate::Database::used_bytes) again.
+    #[must_use]
+    pub fn is_vacuum(&self) -> bool {
+        self.kind == Kind::Vacuum
+    }
+
     /// Returns whether the statement may change the schema.
     #[must_use]
     pub fn may_change_schema(&self) -> bool {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 const LAYERS: &[&[&str]] = &[
     &["rule", "step", "sys", "value"],
     &["budget", "error", "error_messages", "guard"],
-    &["engine", "transaction", "vacuum"],
+    &["engine", "transaction"],
     &["context"],
     &["functions"],
     &["ast"],

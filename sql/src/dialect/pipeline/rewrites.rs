@@ -233,7 +233,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         apply: |it| row_value_misuse::check(it.stmt, it.scope),
     },
     // Before the rules for subqueries, which must see those that it builds. No index may be created that needs it,
-    // because VACUUM creates indexes again without the rules.
+    // because the VACUUM of an earlier release creates indexes again without the rules.
     Rule {
         name: "row_values",
         kind: Compatibility,

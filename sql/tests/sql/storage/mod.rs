@@ -6,3 +6,4 @@ mod page_caches;
 mod pages;
 mod random_workload;
 mod read_errors;
+mod vacuum;

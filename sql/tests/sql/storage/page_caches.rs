@@ -169,10 +169,9 @@ fn no_cache_release_in_a_transaction() {
     node.run(&mut session, "UPDATE t SET b = zeroblob(30) WHERE id < 300");
 }
 
-/// VACUUM of a database that exceeds the transaction size limit is refused at once, with a remedy. Free pages do not
-/// count.
+/// Without a spill file, the transaction size limit also applies to VACUUM. Free pages do not count.
 #[test]
-fn vacuum_is_refused_before_it_begins() {
+fn vacuum_in_memory_is_limited() {
     let node = Node::new(1 << 20, 3 << 20);
     let mut session = node.database.connect().unwrap();
     let mut statement = session.prepare("VACUUM").unwrap().unwrap();
