@@ -13,7 +13,7 @@ use crate::thresholds::Thresholds;
 const MIN_VALUE_BYTES: u64 = 16 << 20;
 /// Above the 64 MiB that the engine gives to the hash table of a join.
 const MIN_STATEMENT_BYTES: u64 = 96 << 20;
-/// A sort of a whole table, or VACUUM, needs up to twice the size of the database.
+/// A sort of a whole table needs up to twice the size of the database.
 const TEMPORARY_PER_DATABASE_BYTE: u64 = 4;
 
 /// The engine recurses for each level of a statement, which needs up to 5 MiB, and for each level of a cascade.

@@ -218,6 +218,12 @@ impl DiskSpace {
         Ok(())
     }
 
+    /// The space that a statement which frees space may use, in bytes: all but the final reserve.
+    pub(crate) fn usable_bytes(&self) -> u64 {
+        let state = self.fresh_state();
+        state.free_bytes.saturating_sub(state.last_bytes)
+    }
+
     fn note(&self, state: &mut State, space: Space) {
         let reserve = self.reserve(space);
         let owed = self.owed_bytes.load(Ordering::Relaxed);

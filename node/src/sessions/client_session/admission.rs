@@ -132,6 +132,9 @@ impl ClientSession {
             return Err(Blocked::SnapshotPassed);
         }
         self.check_disk_space(cached)?;
+        if statement.is_vacuum() && !self.sql.in_transaction() {
+            self.check_vacuum_space()?;
+        }
         let behind_bytes = self.handle.behind_bytes();
         if behind_bytes > MAX_BEHIND_BYTES {
             return Err(Blocked::QuorumLag(behind_bytes));
@@ -158,6 +161,23 @@ impl ClientSession {
                 Failure::from(short).into()
             }
         })
+    }
+
+    /// Checks that the pages in use fit on the disk twice more. Until VACUUM commits, they are in both the spill file
+    /// and the log.
+    fn check_vacuum_space(&self) -> Result<(), Failure> {
+        let needed_bytes = 2 * self.database.sql.used_bytes();
+        let usable_bytes = self.handle.store.space.usable_bytes();
+        if needed_bytes <= usable_bytes {
+            return Ok(());
+        }
+        let message = format!(
+            "database or disk is full: VACUUM needs {} MiB in the leader's data directory, but {} MiB are available; \
+             free disk space, or delete rows first",
+            needed_bytes.div_ceil(1 << 20),
+            usable_bytes >> 20
+        );
+        Err(Failure::new(ErrorCode::FULL, message))
     }
 
     /// Takes the granted write lock, or the lock if it is free. A granted lock that is no longer needed goes to the
