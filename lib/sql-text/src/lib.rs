@@ -7,6 +7,7 @@
 //!   transaction (a failover in between must be reported), or changes the schema (completion must reload its names).
 //! - [`Parameters`] lists the parameters of a statement.
 //! - [`literal`] writes values so that they read back unchanged.
+//! - [`normalize`] removes the values from a statement, for statistics and logs.
 //! - [`dump`] lays out an SQL dump.
 //!
 //! The [`lexer`] underneath recognizes quotes, comments, words and parameters.
@@ -15,6 +16,7 @@ pub mod classify;
 pub mod dump;
 pub mod lexer;
 pub mod literal;
+pub mod normalize;
 pub mod parameters;
 pub mod splitter;
 
