@@ -6,4 +6,5 @@ pub(crate) mod instructions;
 pub(crate) mod io;
 pub(crate) mod page_caches;
 pub(crate) mod programs;
+pub(crate) mod scans;
 pub(crate) mod write_lock;

@@ -19,6 +19,7 @@ mod snapshot_upgrade;
 mod statement;
 mod statement_fk_check;
 mod statement_rollback;
+mod statistics;
 mod transaction_end;
 mod vacuum;
 

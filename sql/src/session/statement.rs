@@ -11,6 +11,7 @@ use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
 use crate::dialect::{ColumnOrigin, StatementInfo};
+use crate::engine::scans;
 use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
 use crate::transaction;
@@ -32,7 +33,7 @@ pub struct Statement {
     pub(super) columns: Option<(Arc<PreparedProgram>, Arc<Columns>)>,
 }
 
-/// What the bytecode of a write requires. A statement that is compiled again has another program, and another shape.
+/// What the bytecode of a statement does and requires. A statement that is compiled again has another program, and another shape.
 pub(super) struct Shape {
     program: Arc<PreparedProgram>,
     /// It has a loop, a trigger or a foreign key action, so its duration depends on the data.
@@ -40,6 +41,7 @@ pub(super) struct Shape {
     /// It may run a recursive trigger or foreign key action.
     may_recurse: bool,
     needs_journal: bool,
+    pub(super) scans: bool,
 }
 
 /// The columns of a statement's result.
@@ -62,7 +64,7 @@ impl fmt::Debug for Statement {
 }
 
 impl Statement {
-    fn shape(&mut self) -> &Shape {
+    pub(super) fn shape(&mut self) -> &Shape {
         let program = self.inner.get_program().prepared();
         self.shape
             .take_if(|known| !Arc::ptr_eq(&known.program, program));
@@ -76,6 +78,7 @@ impl Statement {
                     || cascades::has_cycle(&self.inner.get_program().connection.current_schema())),
             // A client that does not accept all rows of RETURNING stops the statement after its changes.
             needs_journal: self.marks.returning || transaction::needs_journal(program),
+            scans: scans::has_full_scan(program),
             program: Arc::clone(program),
         })
     }
