@@ -53,6 +53,7 @@ pub use self::permit::{Authority, Pending, Permit};
 pub use self::refusal::Refusal;
 pub use self::server::{Options, Server, is_http};
 pub use self::status_page::{
-    Database, Disk, Load, MemberInfo, Report, RoundTrip, Times, Transaction, Warning,
+    Database, Disk, Load, MemberInfo, Report, RoundTrip, StatementStats, Times, Transaction,
+    Warning,
 };
 pub use self::upload::Upload;

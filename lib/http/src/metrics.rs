@@ -97,7 +97,7 @@ impl Sample {
     clippy::cast_precision_loss,
     reason = "a count that large is never reached"
 )]
-fn float(count: u64) -> f64 {
+pub(crate) fn float(count: u64) -> f64 {
     count as f64
 }
 

@@ -15,7 +15,7 @@ use crate::access::{AccessLevel, Credentials, Forwarded, Rights};
 use crate::metrics::Family;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
-use crate::status_page::Report;
+use crate::status_page::{Report, StatementStats};
 use crate::upload::Upload;
 
 /// An error with an SQLite extended result code and a message.
@@ -232,6 +232,12 @@ pub trait Node: Send + Sync + 'static {
     /// Returns the node's report for the status page. By default it contains only the data of [`Node::status`].
     fn report(&self) -> Report {
         self.status().into()
+    }
+
+    /// Returns, for each database, at least the [`StatementStats::LISTED`] statements with the most total time on this
+    /// node. By default there are none.
+    fn statements(&self) -> Vec<StatementStats> {
+        Vec::new()
     }
 
     /// Rolls back one of the reported [transactions](Report::transactions). Its client receives

@@ -1,7 +1,8 @@
 //! Simulated clusters: each node's report as a function of the seconds since the program started.
 
 use ferrolite_http::{
-    Database, Disk, Load, MemberInfo, Report, Role, RoundTrip, Times, Transaction, Warning,
+    Database, Disk, Load, MemberInfo, Report, Role, RoundTrip, StatementStats, Times, Transaction,
+    Warning,
 };
 
 pub struct Cluster {
@@ -235,6 +236,40 @@ fn hostile(cluster: &Cluster, id: u64, now: u64) -> Report {
             warning(now + 90, NAMES[1], ""),
         ],
         ..fine
+    }
+}
+
+/// The statements that each node of a cluster reports.
+pub fn statements(cluster: &Cluster) -> Vec<StatementStats> {
+    let statement = |id: u64, database: &str, sql: String| StatementStats {
+        database: database.to_owned(),
+        id: format!("{id:016x}"),
+        sql,
+        calls: 1000 << id,
+        errors: id % 2,
+        total_micros: 900_000_000 >> id,
+        max_micros: 2_000_000 >> id,
+        rows_read: 40_000_000,
+        scans: id == 0,
+    };
+    match cluster.name {
+        "alone" => Vec::new(),
+        "hostile" => (0..)
+            .zip(NAMES)
+            .map(|(id, name)| statement(id, name, format!("SELECT [{name}] FROM t")))
+            .collect(),
+        _ => vec![
+            statement(
+                0,
+                "shop",
+                "SELECT * FROM orders WHERE note LIKE ?".to_owned(),
+            ),
+            statement(
+                7,
+                "shop",
+                "INSERT INTO items VALUES (?, ?, ?), ...".to_owned(),
+            ),
+        ],
     }
 }
 

@@ -57,6 +57,7 @@ fn node(cluster: &'static Cluster) -> Arc<Server<Mock>> {
             let (id, node) = (*id, Mock::new(*id, leader_for(cluster, *id)));
             let tell = move || (cluster.tell)(cluster, id, began.elapsed().as_secs());
             *node.report.lock() = Some(Box::new(tell));
+            *node.statements.lock() = clusters::statements(cluster);
             answer_queries(&node);
             if cluster.name == "users" {
                 let mut users = node.users.lock();

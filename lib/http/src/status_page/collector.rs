@@ -19,6 +19,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::report::Report;
+use super::statements::{ReportWithStatements, StatementStats};
 use crate::access::Rights;
 use crate::body::Body;
 use crate::forward::FORWARDED;
@@ -34,8 +35,12 @@ const CACHE_TTL: Duration = Duration::from_secs(1);
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 type Connection = SendRequest<Body>;
-/// This node's report, and the other members' reports or the reasons why they are missing.
-type Reports = (Report, BTreeMap<u64, Result<Report, String>>);
+/// This node's report, the other members' reports or the reasons why they are missing, and the statements of all.
+type Reports = (
+    Report,
+    BTreeMap<u64, Result<Report, String>>,
+    Vec<StatementStats>,
+);
 /// One round of requests to the other nodes, and when it ended.
 type Round = OnceCell<(Instant, Reports)>;
 /// Identifies a [`Sender`] without keeping its password: a keyed hash of its `Authorization` header, and its rights.
@@ -106,17 +111,19 @@ impl Collector {
                 (id, answer.unwrap_or_else(|_| too_late()))
             });
         }
-        let mut answers = BTreeMap::new();
+        let (mut answers, mut statements) = (BTreeMap::new(), node.statements());
         while let Some(asked) = asked.join_next().await {
             // A task that panicked has already reported that. Its node is omitted.
             let Ok((id, answer)) = asked else { continue };
             let report = answer.and_then(|(connection, status, body)| {
                 self.0.lock().connections.insert(id, connection);
-                read(status, &body)
+                let answer = read(status, &body)?;
+                statements.extend(answer.statements);
+                Ok(answer.report)
             });
             answers.insert(id, report);
         }
-        (own, answers)
+        (own, answers, statements)
     }
 }
 
@@ -172,7 +179,7 @@ fn to_message(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-fn read(status: StatusCode, body: &[u8]) -> Result<Report, String> {
+fn read(status: StatusCode, body: &[u8]) -> Result<ReportWithStatements, String> {
     match status {
         StatusCode::OK => {
             serde_json::from_slice(body).map_err(|error| format!("invalid response: {error}"))

@@ -1,11 +1,12 @@
 //! Restricts reports and metrics to what their reader may see.
 //!
-//! An administrator of the cluster sees everything. Any other user sees the databases that they may read and the transactions in those,
-//! but no warnings: a log message can name any database, user or address.
+//! An administrator of the cluster sees everything. Any other user sees the databases that they may read, and the transactions and
+//! statements in those, but no warnings: a log message can name any database, user or address.
 
 use std::collections::BTreeSet;
 
 use super::report::Report;
+use super::statements::{self, StatementStats};
 use crate::access::{Credentials, Rights};
 use crate::metrics::{Family, Sample};
 use crate::node::Node;
@@ -48,6 +49,16 @@ impl<N: Node> Viewer<'_, N> {
         for report in reports {
             report.databases.truncate(MAX_DATABASES);
         }
+    }
+
+    /// The statements with the most total time in the databases that the viewer may read.
+    pub(super) async fn top_statements(&self, mut all: Vec<StatementStats>) -> Vec<StatementStats> {
+        if !self.rights.cluster {
+            let names = all.iter().map(|it| it.database.clone()).collect();
+            let readable = self.readable(names).await;
+            all.retain(|it| readable.contains(&it.database));
+        }
+        statements::top(all)
     }
 
     /// Removes the samples of databases that the viewer may not read.

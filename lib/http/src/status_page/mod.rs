@@ -13,6 +13,7 @@ mod disclosure;
 mod findings;
 mod overview;
 mod report;
+mod statements;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -29,6 +30,8 @@ use self::overview::Overview;
 pub use self::report::{
     Database, Disk, Load, MemberInfo, Report, RoundTrip, Times, Transaction, Warning,
 };
+use self::statements::ReportWithStatements;
+pub use self::statements::StatementStats;
 use crate::access::Rights;
 use crate::body::Body;
 use crate::metrics;
@@ -90,21 +93,27 @@ pub(crate) async fn disclose<N: Node>(
         let mut families = service.node.metrics();
         families.push(service.requests.family());
         viewer.restrict_metrics(&mut families).await;
+        let top = viewer.top_statements(service.node.statements()).await;
+        families.extend(statements::families(&top));
         let text = Body::Whole(metrics::write(&families).into());
         return Ok(reply(StatusCode::OK, metrics::CONTENT_TYPE, text));
     }
     if parameters.has("own") {
         let mut own = service.node.report();
         viewer.restrict_reports(vec![&mut own]).await;
-        return json(&own);
+        return json(&ReportWithStatements {
+            report: own,
+            statements: viewer.top_statements(service.node.statements()).await,
+        });
     }
     let sender = sender(&head.headers, viewer.rights);
-    let (mut own, mut others) = service.page.0.reports(&service.node, sender).await;
+    let (mut own, mut others, statements) = service.page.0.reports(&service.node, sender).await;
     // Other nodes may have answered with this node's rights instead of the viewer's, or run a version that does not restrict.
     let reports = others.values_mut().flatten().chain([&mut own]).collect();
     viewer.restrict_reports(reports).await;
     json(&ViewerOverview {
         overview: &Overview::new(own, others),
+        statements: viewer.top_statements(statements).await,
         may_end: viewer.rights.cluster,
     })
 }
@@ -121,6 +130,8 @@ fn sender(headers: &HeaderMap, rights: Rights) -> Sender<'_> {
 struct ViewerOverview<'o> {
     #[serde(flatten)]
     overview: &'o Overview,
+    /// The statements with the most total time on all nodes.
+    statements: Vec<StatementStats>,
     /// Whether the viewer may end transactions.
     may_end: bool,
 }

@@ -217,6 +217,21 @@ function transactions() {
       told.may_end ? make("button", { "data-end": JSON.stringify(open) }, "Roll back …") : make("span")))));
 }
 
+function statements() {
+  const figure = (value, label, level) => make("div", { class: "number" }, value, make("small", { class: level }, label));
+  fill("statements", make("h2", {}, "Statements by total time"),
+    told.statements.length === 0 ? make("p", { class: "soft" }, "No statements have run since the nodes started.")
+      : make("ul", { tabindex: "0", "aria-label": "Statements by total time" }, told.statements.map(it => {
+        const mean = total => Math.round(total / Math.max(1, it.calls));
+        return make("li", { class: "statement", "data-key": `${it.id}/${it.database}` },
+          make("div", {}, make("span", { class: "sql" }, plain(it.sql)), make("small", {}, plain(it.database), `, ID ${it.id}`)),
+          figure(make("b", {}, time(it.total_micros)), "total"),
+          figure(rounded(many(it.calls, "call"), exact(it.calls)), it.errors > 0 && `${count(it.errors)} failed`, "bad"),
+          figure(`${time(mean(it.total_micros))} mean`, `${time(it.max_micros)} max`),
+          figure(make("span", { class: it.scans && "warning" }, it.scans ? "full scan" : "no scan"), `${many(mean(it.rows_read), "row")} read per call`));
+      })));
+}
+
 function care() {
   const reports = told.nodes.filter(node => node.report);
   const backups = reports.map(node => node.report.backup_seconds).filter(ago => ago != null);
@@ -387,7 +402,7 @@ async function ask(way = "query") {
 
 function show() {
   id("cluster").hidden = false;
-  [verdict, nodes, disks, charts, waits, transactions, care, warnings, databases].forEach(section => section());
+  [verdict, nodes, disks, charts, waits, transactions, statements, care, warnings, databases].forEach(section => section());
 }
 
 /** How old this is. A page that nobody looks at asks nothing, and is old when somebody does. */

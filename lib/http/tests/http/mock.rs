@@ -10,7 +10,7 @@ use bytes::Bytes;
 use ferrolite_http::{
     AccessLevel, Check, Chunks, Column, Credentials, Description, ExecSummary, Failure, Family,
     Interrupter, Kind, Leader, Node, ReadConsistency, Refusal, Report, ResultHeader, Rights, Role,
-    Rows, Server, Session, Statement, Status, Upload,
+    Rows, Server, Session, Statement, StatementStats, Status, Upload,
 };
 use ferrolite_wire::{ErrorCode, Value};
 use parking_lot::Mutex;
@@ -51,6 +51,7 @@ pub struct Mock {
     pub shown: Mutex<Option<&'static str>>,
     /// The file that an export returns and an import replaces.
     pub file: Mutex<Vec<u8>>,
+    pub statements: Mutex<Vec<StatementStats>>,
     /// Overrides the default report.
     pub report: Mutex<Option<Tell>>,
 }
@@ -75,6 +76,7 @@ impl Mock {
             users: Mutex::default(),
             shown: Mutex::default(),
             file: Mutex::default(),
+            statements: Mutex::default(),
             report: Mutex::default(),
         })
     }
@@ -427,6 +429,10 @@ impl Node for Mock {
             Some(tell) => tell(),
             None => self.status().into(),
         }
+    }
+
+    fn statements(&self) -> Vec<StatementStats> {
+        self.statements.lock().clone()
     }
 
     async fn end_transaction(&self, id: u64) -> bool {

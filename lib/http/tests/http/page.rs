@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use ferrolite_http::{Database, Leader, MemberInfo, Report, Rights, Role, Transaction, Warning};
+use ferrolite_http::{
+    Database, Leader, MemberInfo, Report, Rights, Role, StatementStats, Transaction, Warning,
+};
 use serde_json::Value;
 
 use crate::client::{Client, leading, server};
@@ -201,4 +203,50 @@ async fn reports_are_restricted_before_they_are_shortened() {
         );
         assert_eq!(databases.last().unwrap()["name"], last);
     }
+}
+
+/// The statements of all nodes are added up, and those of other users' databases do not displace the viewer's.
+#[tokio::test]
+async fn statements_are_merged_and_restricted() {
+    let (leader, follower, mut client) = cluster().await;
+    let statement = |database: &str, id: u64, total_micros| StatementStats {
+        database: database.to_owned(),
+        id: id.to_string(),
+        calls: 1,
+        total_micros,
+        max_micros: total_micros,
+        ..StatementStats::default()
+    };
+    *leader.statements.lock() = vec![statement("mine", 0, 3)];
+    let others = (0..100).map(|id| statement("other", id, 100 + id));
+    *follower.statements.lock() = others.chain([statement("mine", 0, 4)]).collect();
+    let reader = Rights {
+        read: true,
+        status: true,
+        ..Rights::default()
+    };
+    for node in [&leader, &follower] {
+        let users = [
+            ("rd@default", reader),
+            ("rd@mine", reader),
+            ("root@default", Rights::ALL),
+        ];
+        node.users
+            .lock()
+            .extend(users.map(|(name, rights)| (name.to_owned(), rights)));
+    }
+    let mut listed = async |user: &str| {
+        let request = format!("GET /overview\nAuthorization: Bearer {user}");
+        let mut overview: Value =
+            serde_json::from_slice(&client.ask(&request, "").await.body).unwrap();
+        serde_json::from_value::<Vec<StatementStats>>(overview["statements"].take()).unwrap()
+    };
+    let sum = StatementStats {
+        calls: 2,
+        max_micros: 4,
+        ..statement("mine", 0, 7)
+    };
+    assert_eq!(listed("rd").await, [sum]);
+    let top = (50..100).rev().map(|id| statement("other", id, 100 + id));
+    assert_eq!(listed("root").await, top.collect::<Vec<_>>());
 }
