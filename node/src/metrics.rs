@@ -6,6 +6,7 @@
 mod catch_up;
 mod round_trips;
 mod sizes;
+pub(crate) mod statement_stats;
 mod transactions;
 pub(crate) mod warnings;
 
@@ -16,6 +17,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use self::catch_up::CatchUp;
 use self::round_trips::RoundTrips;
 use self::sizes::Sizes;
+use self::statement_stats::StatementTable;
 pub(crate) use self::transactions::{Client, Transactions};
 
 /// See the [module](self).
@@ -23,6 +25,7 @@ pub(crate) use self::transactions::{Client, Transactions};
 pub(crate) struct Counters {
     pub(crate) reads: Statements,
     pub(crate) writes: Statements,
+    pub(crate) statements: StatementTable,
     /// The latency of log syncs.
     pub(crate) syncs: Histogram,
     pub(crate) round_trips: RoundTrips,
@@ -39,6 +42,14 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
+    /// Creates counters that log statements which take at least `slow`.
+    pub(crate) fn new(slow: Option<Duration>) -> Self {
+        Self {
+            statements: StatementTable::new(slow),
+            ..Self::default()
+        }
+    }
+
     /// Records that a client has received a complete export.
     pub(crate) fn copied(&self) {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -74,6 +74,9 @@ pub struct Options {
     pub max_temporary_bytes: Option<u64>,
     /// Maximum time from the start of a statement to its last row. Default: unlimited.
     pub max_statement_time: Option<Duration>,
+    /// Statements that take at least this long are logged without their values, as warnings with the target
+    /// `ferrolite_node::slow_statements`. Time spent waiting for a client to read rows does not count. Default: none.
+    pub slow_statement_time: Option<Duration>,
     /// Log retention for offline or slow nodes, in bytes. A node that is further behind receives a snapshot instead. In
     /// addition, the log keeps the entries that are not checkpointed yet, and the entries that retained deltas may
     /// refer to: up to half as much again, and at most 32 MiB. Of the entries that all nodes have, at most 32,768 are
@@ -141,6 +144,7 @@ impl Default for Options {
             max_statement_bytes: None,
             max_temporary_bytes: None,
             max_statement_time: None,
+            slow_statement_time: None,
             log_bytes: 64 << 20,
             reader_log_bytes: 1 << 30,
             checkpoint_bytes: 8 << 20,

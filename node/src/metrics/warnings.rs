@@ -8,6 +8,8 @@ use log::{Level, Log, Metadata, Record};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
+use super::statement_stats;
+
 /// Maximum number of warnings kept.
 const MAX_WARNINGS: usize = 20;
 /// Maximum length of a warning in bytes, because part of it may come from untrusted clients.
@@ -49,7 +51,10 @@ pub(crate) fn all() -> Vec<Warning> {
 pub struct WarningRecorder<L>(pub L);
 
 fn is_recorded(metadata: &Metadata<'_>) -> bool {
-    metadata.level() <= Level::Warn && metadata.target().starts_with("ferrolite")
+    metadata.level() <= Level::Warn
+        && metadata.target().starts_with("ferrolite")
+        // They have their own section on the status page, and would push out all other warnings.
+        && metadata.target() != statement_stats::LOG_TARGET
 }
 
 impl<L: Log> Log for WarningRecorder<L> {
@@ -142,6 +147,7 @@ mod tests {
             say(Level::Warn, "tokio", "another's");
         }
         say(Level::Warn, "ferrolite_node::peers", "first");
+        say(Level::Warn, statement_stats::LOG_TARGET, "slow statement");
         let told = all();
         let texts: Vec<_> = told.iter().map(|warning| &*warning.text).collect();
         assert_eq!(

@@ -76,6 +76,7 @@ impl Replica {
                     sizes.note(&part.database, entry.index, bytes);
                 }
                 if is_deletion {
+                    self.node.store.counters.statements.forget(&part.database);
                     // Remove the database's file soon, even if little else is written.
                     self.files.want_checkpoint();
                     self.pending_purge.note(now, entry.index);
@@ -114,6 +115,8 @@ impl Replica {
         self.applied = self.applied.max(install.index());
         self.committed = self.committed.max(install.index());
         self.files.reset(install.index(), install.configuration());
+        // The entries that the snapshot replaces may have deleted any database.
+        self.node.store.counters.statements.clear();
         self.send_work(Work::Reset { token, install });
     }
 }

@@ -137,6 +137,13 @@ impl ClientDatabase {
         }
     }
 
+    /// Excludes a wait for the client from the time of the current statement.
+    fn exclude_client_wait(&mut self, wait: Duration) {
+        if let SessionState::Open(session) = &mut self.state {
+            session.meter.exclude(wait);
+        }
+    }
+
     /// The client's prepared statements.
     pub(crate) fn statements(&mut self) -> Result<&mut Statements, Failure> {
         match &mut self.state {
@@ -349,9 +356,9 @@ impl ClientDatabase {
         };
         match queue::run(&self.handle, &database, request, busy_timeout).await {
             WriteOutcome::Done(result) => {
-                let counters = &mut self.session()?.counters;
-                let effect = result.map(|changed| counters.shared(changed))?;
-                Ok(Ok((effect, offset)))
+                let (session, changed) = (self.session()?, result?);
+                session.meter.ran(None, changed.reads);
+                Ok(Ok((session.counters.shared(changed), offset)))
             }
             WriteOutcome::Returned(returned) => Ok(Err(Arc::new(Params::new(returned)))),
             WriteOutcome::Failed(failure) => Err(failure),

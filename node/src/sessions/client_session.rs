@@ -33,6 +33,7 @@ use self::transaction::Transaction;
 use super::change_counters::SessionCounters;
 use super::failure::Failure;
 use super::group_commit::queue::GroupCommit;
+use super::meter::{self, Meter};
 use super::params::{self, Params};
 use super::result_set::ResultHeader;
 use super::snapshots::{HeldSnapshot, WRITES, is_too_old};
@@ -59,6 +60,7 @@ pub(crate) struct ClientSession {
     pub(crate) sql: Session,
     pub(super) statements: Statements,
     pub(super) counters: SessionCounters,
+    pub(super) meter: Meter,
     handle: Handle,
     pub(super) transaction: Transaction,
     /// The value of [`LiveDatabase::snapshots`] before the current transaction took its snapshot. Read by the engine's
@@ -159,6 +161,7 @@ impl ClientSession {
             sql,
             statements: Statements::default(),
             counters: SessionCounters::default(),
+            meter: Meter::default(),
             handle: handle.clone(),
             transaction: Transaction::default(),
             began,
@@ -202,8 +205,8 @@ impl ClientSession {
         }
     }
 
-    /// If the statement may join a group commit, returns its SQL and the offset after it.
-    pub(super) fn shareable(&self, text: &Text) -> Option<(Arc<str>, usize)> {
+    /// If the statement may join a group commit, begins to measure it, and returns its SQL and the offset after it.
+    pub(super) fn shareable(&mut self, text: &Text) -> Option<(Arc<str>, usize)> {
         if self.sql.is_bound()
             || !self.counters.shares()
             || self.attached.is_some()
@@ -217,7 +220,12 @@ impl ClientSession {
         }
         let cached = self.statements.get(text)?;
         let shareable = cached.cost != Cost::Heavy && cached.statement.is_shareable();
-        shareable.then(|| (Arc::clone(&cached.sql), text.after(&cached.statement)))
+        if !shareable {
+            return None;
+        }
+        let table = &self.handle.store.counters.statements;
+        self.meter.begin(cached.stats(table, &self.database.name));
+        Some((Arc::clone(&cached.sql), text.after(&cached.statement)))
     }
 
     /// The instruction allowance in this mode.
@@ -283,6 +291,8 @@ impl ClientSession {
             Err(Error::AllowanceExceeded) => return Err(Blocked::ExceedsInlineBudget),
             Err(error) => return Ok(self.ended(Err(error), text.start(), mode, true)),
         };
+        let table = &self.handle.store.counters.statements;
+        self.meter.begin(cached.stats(table, &self.database.name));
         let offset = text.after(&cached.statement);
         let control = cached.statement.is_transaction_control();
         let admitted = self.admit(&mut cached, grants, mode);
@@ -344,6 +354,8 @@ impl ClientSession {
         let mut result = ready
             .and_then(|()| params.bind(&mut cached.statement, writes_much))
             .and_then(|()| work(self, cached));
+        self.meter
+            .ran(Some(begun), meter::reads(&mut cached.statement));
         let reset = cached.statement.reset();
         result = result.and_then(|value| reset.map(|()| value));
         drop(at_work);

@@ -28,6 +28,7 @@ pub(crate) mod group_commit;
 pub(crate) mod import;
 pub(crate) mod internal_queries;
 pub(crate) mod interrupts;
+mod meter;
 pub(crate) mod params;
 pub(crate) mod result_set;
 pub(crate) mod snapshots;

@@ -4,15 +4,17 @@
 //! bounded cache keyed by their SQL. The engine recompiles a cached statement when the schema changes.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ferrolite_sql::{Error, Session, Statement};
+use ferrolite_users::schema::is_internal;
 use ferrolite_wire::ErrorCode;
 
 use super::failure::Failure;
 use super::staleness::Setting;
 use super::text::{Text, has_tail};
 use super::values::ColumnInfo;
+use crate::metrics::statement_stats::{Entry, StatementTable};
 
 /// The capacity of the cache.
 const MAX_CACHED_TEXTS: usize = 32;
@@ -40,6 +42,7 @@ pub(crate) struct CachedStatement {
     pub(super) cost: Cost,
     /// The last run returned large rows.
     pub(crate) had_large_rows: bool,
+    stats: OnceLock<Option<Arc<Entry>>>,
 }
 
 impl CachedStatement {
@@ -51,7 +54,17 @@ impl CachedStatement {
             shape: None,
             cost: Cost::Unknown,
             had_large_rows: false,
+            stats: OnceLock::new(),
         })
+    }
+
+    /// The statement's entry in `table`, which is looked up once. The cluster's own databases have no statistics.
+    pub(super) fn stats(&self, table: &StatementTable, database: &str) -> Option<&Arc<Entry>> {
+        let look_up = || table.entry(database, self.statement.normalized(&self.sql));
+        let entry = self
+            .stats
+            .get_or_init(|| (!is_internal(database)).then(look_up));
+        entry.as_ref()
     }
 
     /// Prepares the statement again, to free the values that the engine retains from its last run.

@@ -5,12 +5,15 @@
 //! directly from the engine to save a copy. A message that has been started is completed even if its snapshot is
 //! revoked, because nothing else can be sent in the middle of it.
 
+use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_sql::Error;
 use ferrolite_wire::Value;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use super::client_session::ClientSession;
 use super::commit_wait::CommitWait;
@@ -92,6 +95,8 @@ pub(crate) struct Stream<F: RowFormat, R> {
     /// Receives the [`CommitWait`] of the result, together with its first part.
     pub(super) observed: Option<oneshot::Sender<CommitWait>>,
     pub(super) release: R,
+    /// The time for which the channel was full.
+    pub(super) client_wait: Cell<Duration>,
 }
 
 impl<F: RowFormat, R: Fn() -> CommitWait> Stream<F, R> {
@@ -100,7 +105,10 @@ impl<F: RowFormat, R: Fn() -> CommitWait> Stream<F, R> {
             self.workers.send(queue, item)
         } else {
             // Release the worker permit while waiting for a slow client.
-            self.working.aside(|| self.workers.send(queue, item))
+            let since = Instant::now();
+            let sent = self.working.aside(|| self.workers.send(queue, item));
+            self.client_wait.update(|wait| wait + since.elapsed());
+            sent
         }
     }
 

@@ -198,7 +198,7 @@ impl Store {
             backup_hold: BackupHold::new(options.backup.is_some()),
             ids: TransactionIds::new(process_id),
             process_id,
-            counters: Counters::default(),
+            counters: Counters::new(options.slow_statement_time),
             max_transaction_bytes: options.max_transaction_bytes,
             // A simulated node has an engine environment, and must not depend on the host.
             statement_limits: statement_limits(options, engine.is_none()),

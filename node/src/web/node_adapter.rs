@@ -8,7 +8,7 @@ use std::time::SystemTime;
 use ferrolite_consensus::{Change, Role as Given, State};
 use ferrolite_http::{
     ChangeSink, Check, Chunks, Credentials, Failure, Family, Forwarded, Leader, Node, Permit,
-    ReadConsistency, Refusal, Report, Rights, Role, Status, Subscription, Upload,
+    ReadConsistency, Refusal, Report, Rights, Role, StatementStats, Status, Subscription, Upload,
 };
 
 use super::gate::HttpCaller;
@@ -256,6 +256,10 @@ impl Node for NodeAdapter {
 
     fn report(&self) -> Report {
         self.history.report(self.context(), self.status())
+    }
+
+    fn statements(&self) -> Vec<StatementStats> {
+        self.handle().store.counters.statements.top()
     }
 
     async fn end_transaction(&self, id: u64) -> bool {

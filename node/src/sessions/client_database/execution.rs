@@ -1,8 +1,11 @@
 //! Runs a statement in the client's own session, inline or on a worker, and waits until its outcome may be returned.
 
+use std::cell::Cell;
+use std::pin::pin;
 use std::sync::Arc;
 
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use super::ClientDatabase;
 use crate::sessions::client_session::{
@@ -11,10 +14,10 @@ use crate::sessions::client_session::{
 use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
 use crate::sessions::params::Params;
-use crate::sessions::snapshots;
 use crate::sessions::streaming::{self, Client, RowFormat, Stream};
 use crate::sessions::text::Text;
 use crate::sessions::waiting::Execution;
+use crate::sessions::{meter, snapshots};
 
 impl ClientDatabase {
     /// Runs a statement for its effect.
@@ -83,7 +86,9 @@ impl ClientDatabase {
                     result => self.release(Ended { result, ..ended }).await?,
                 };
                 for part in parts {
-                    client.take(part).await?;
+                    let (taken, wait) = meter::waiting(pin!(client.take(part))).await;
+                    self.exclude_client_wait(wait);
+                    taken?;
                 }
                 return Ok(());
             }
@@ -120,22 +125,32 @@ impl ClientDatabase {
                         working: Arc::clone(&session.working),
                         observed: Some(observed),
                         release: session.observed(session.needs_confirmation()),
+                        client_wait: Cell::default(),
                     };
-                    Ok(vec![F::make(session, cached, &mut stream)?])
+                    let last = F::make(session, cached, &mut stream);
+                    session.meter.exclude(stream.client_wait.get());
+                    Ok(vec![last?])
                 },
             )
         });
+        let job = async { (job.await, Instant::now()) };
+        let mut released = None;
         let stream = async {
             // For a result that fits in one part, the sender is dropped unused.
             if let Ok(release) = observes.await {
                 wait_for_commit(&handle, &database, release).await?;
+                released = Some(Instant::now());
             }
             snapshots::forward_parts::<F>(&mut ready, &held, client).await?;
             // The receiver is dropped with this block, which ends a query whose client has gone.
             drop(ready);
             Ok::<(), Failure>(())
         };
-        let (ran, streamed) = tokio::join!(job, stream);
+        let ((ran, finished), streamed) = tokio::join!(job, stream);
+        if let Some(released) = released {
+            // Since then, only the client's reading of the queued parts was awaited.
+            self.exclude_client_wait(finished.max(released).elapsed());
+        }
         streamed?;
         ran
     }

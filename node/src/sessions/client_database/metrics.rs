@@ -46,6 +46,10 @@ impl ClientDatabase {
             let message = "an operator terminated this transaction; it was rolled back";
             return Err(Failure::new(ErrorCode::INTERRUPT, message).closing());
         }
+        if let SessionState::Open(session) = &mut self.state {
+            // The caller may have dropped the previous statement before it ended.
+            session.meter.abandon();
+        }
         let (writes, is_small) = self.knows(text);
         let is_noted = in_transaction || !is_small;
         if is_noted {
@@ -92,8 +96,17 @@ impl ClientDatabase {
             Some(true) => &counters.writes,
             _ => &counters.reads,
         };
-        match failure.map(|failure| failure.code) {
-            None => counted.times.record(begun.at.elapsed()),
+        let (elapsed, code) = (begun.at.elapsed(), failure.map(|failure| failure.code));
+        if let SessionState::Open(session) = &mut self.state {
+            match code {
+                Some(ErrorCode::IOERR_NOT_LEADER) => session.meter.discard(),
+                _ => session
+                    .meter
+                    .end(elapsed, code.is_some(), self.user.as_deref()),
+            }
+        }
+        match code {
+            None => counted.times.record(elapsed),
             // The statement is retried on another node and counted there.
             Some(ErrorCode::IOERR_NOT_LEADER) => {}
             Some(ErrorCode::IOERR_LEADERSHIP_LOST) => {

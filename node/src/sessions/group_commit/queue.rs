@@ -39,6 +39,7 @@ use tokio::sync::oneshot;
 
 use super::session::{GroupCommitSession, Verdict};
 use crate::databases::live::LiveDatabase;
+use crate::metrics::statement_stats::Reads;
 use crate::replica::handle::Handle;
 use crate::sessions::client_session::{MAX_BEHIND_BYTES, reopen_if_schema_inconsistent};
 use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
@@ -102,6 +103,7 @@ pub(crate) struct Changed {
     pub(in crate::sessions) rowid: Option<i64>,
     /// The number of changed rows, including those changed by triggers.
     pub(in crate::sessions) total: i64,
+    pub(in crate::sessions) reads: Reads,
 }
 
 /// The group commit state of a database. See the [module](self).

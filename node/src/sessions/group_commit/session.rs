@@ -9,6 +9,7 @@ use super::queue::{Changed, Write};
 use crate::databases::live::LiveDatabase;
 use crate::replica::handle::Handle;
 use crate::sessions::failure::Failure;
+use crate::sessions::meter;
 use crate::sessions::values::value_ref;
 use crate::thresholds::Thresholds;
 
@@ -208,6 +209,7 @@ impl GroupCommitSession {
                 Err(error) => result = Err(error),
             }
         }
+        let reads = meter::reads(&mut kept.statement);
         if let Err(error) = kept.statement.reset()
             && result.is_ok()
         {
@@ -236,6 +238,7 @@ impl GroupCommitSession {
             rows,
             rowid: inserted.then(|| self.session.last_insert_rowid()),
             total: self.session.total_changes() - total,
+            reads,
         })
     }
 

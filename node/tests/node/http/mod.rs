@@ -10,6 +10,7 @@ mod page;
 mod parameters;
 mod sql;
 mod state;
+mod statements;
 mod streams;
 use std::path::Path;
 

@@ -3,6 +3,7 @@
 mod forwarding;
 mod reserved;
 mod revocation;
+mod statements;
 mod traces;
 mod unauthenticated;
 mod web;

@@ -158,6 +158,14 @@ pub(crate) struct ServeArgs {
     /// Statement timeout, in milliseconds. 0 disables it
     #[arg(long, value_name = "N", default_value_t = 0)]
     max_statement_ms: u64,
+    /// Log statements that take at least this long, without their values, in milliseconds. 0 disables it
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = 0,
+        env = "FERROLITE_SLOW_STATEMENT_MS"
+    )]
+    slow_statement_ms: u64,
     /// Set all internal size thresholds very low, for tests
     #[arg(long, hide = true, env = "FERROLITE_TINY_THRESHOLDS")]
     tiny_thresholds: bool,
@@ -235,6 +243,8 @@ impl ServeArgs {
         options.max_temporary_bytes = self.max_temporary_mib.map(|mib| mib << 20);
         options.max_statement_time =
             (self.max_statement_ms > 0).then(|| Duration::from_millis(self.max_statement_ms));
+        options.slow_statement_time =
+            (self.slow_statement_ms > 0).then(|| Duration::from_millis(self.slow_statement_ms));
         options.tiny_thresholds = self.tiny_thresholds;
         options.log_bytes = self.log_mib << 20;
         options.reader_log_bytes = self.reader_log_mib << 20;

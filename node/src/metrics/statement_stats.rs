@@ -1,0 +1,256 @@
+//! Statistics for each normalized statement, and the slow statement log.
+//!
+//! A compiled statement [looks up](StatementTable::entry) its entry once and keeps it. Recording a call then takes a few
+//! atomic additions, without a lock or an allocation.
+//!
+//! An entry is never evicted while a compiled statement holds it, and is much smaller than that statement. Of the
+//! other entries, the [`RETAINED`] with the most total time are kept.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
+
+use ferrolite_http::StatementStats;
+use ferrolite_sql_text::normalize::Normalized;
+use parking_lot::RwLock;
+
+/// The log target of slow statements.
+pub(super) const LOG_TARGET: &str = "ferrolite_node::slow_statements";
+
+/// The number of unused entries that an eviction keeps, and the minimum number of new entries between two evictions.
+const RETAINED: usize = 1000;
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(crate) struct StatementTable {
+    /// Calls that take at least this long are logged.
+    slow: Option<Duration>,
+    state: RwLock<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// The entries by database and statement ID.
+    databases: BTreeMap<String, BTreeMap<u64, Arc<Entry>>>,
+    /// The number of entries that may be added before the next eviction.
+    room: usize,
+}
+
+/// The statistics of one normalized statement in one database.
+#[derive(Debug)]
+pub(crate) struct Entry {
+    database: String,
+    statement: Normalized,
+    slow: Option<Duration>,
+    calls: AtomicU64,
+    errors: AtomicU64,
+    total_nanos: AtomicU64,
+    max_nanos: AtomicU64,
+    rows_read: AtomicU64,
+    scans: AtomicBool,
+}
+
+/// What one run of a statement has read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Reads {
+    pub(crate) rows: u64,
+    /// Its plan has a full scan.
+    pub(crate) scans: bool,
+}
+
+/// One call of a statement.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Call<'a> {
+    pub(crate) took: Duration,
+    /// `None` if the statement failed before the engine reported on it.
+    pub(crate) reads: Option<Reads>,
+    pub(crate) failed: bool,
+    pub(crate) user: Option<&'a str>,
+}
+
+impl StatementTable {
+    pub(crate) fn new(slow: Option<Duration>) -> Self {
+        Self {
+            slow,
+            state: RwLock::default(),
+        }
+    }
+
+    /// Finds or creates the entry of a statement.
+    pub(crate) fn entry(&self, database: &str, statement: Normalized) -> Arc<Entry> {
+        let find = |state: &State| state.databases.get(database)?.get(&statement.id).cloned();
+        if let Some(entry) = find(&self.state.read()) {
+            return entry;
+        }
+        let mut state = self.state.write();
+        if let Some(entry) = find(&state) {
+            return entry;
+        }
+        if state.room == 0 {
+            state.evict();
+        }
+        state.room -= 1;
+        let entry = Arc::new(Entry {
+            database: database.to_owned(),
+            statement,
+            slow: self.slow,
+            calls: AtomicU64::new(0),
+            errors: AtomicU64::new(0),
+            total_nanos: AtomicU64::new(0),
+            max_nanos: AtomicU64::new(0),
+            rows_read: AtomicU64::new(0),
+            scans: AtomicBool::new(false),
+        });
+        let entries = state.databases.entry(database.to_owned()).or_default();
+        entries.insert(entry.statement.id, Arc::clone(&entry));
+        entry
+    }
+
+    /// Removes the statements of a deleted database.
+    pub(crate) fn forget(&self, database: &str) {
+        self.state.write().databases.remove(database);
+    }
+
+    /// Removes all statements.
+    pub(crate) fn clear(&self) {
+        self.state.write().databases.clear();
+    }
+
+    /// For each database, the statements with the most total time.
+    pub(crate) fn top(&self) -> Vec<StatementStats> {
+        let mut top = Vec::new();
+        for entries in self.state.read().databases.values() {
+            let mut called: Vec<_> = entries
+                .values()
+                .filter(|entry| entry.calls.load(Relaxed) > 0)
+                .collect();
+            called.sort_by_cached_key(|entry| Reverse(entry.total_nanos.load(Relaxed)));
+            top.extend(called.into_iter().take(StatementStats::LISTED).cloned());
+        }
+        top.iter().map(|entry| entry.read()).collect()
+    }
+}
+
+impl State {
+    fn evict(&mut self) {
+        let all = || self.databases.values().flat_map(BTreeMap::values);
+        let unused = all().filter(|entry| Arc::strong_count(entry) == 1);
+        let mut unused: Vec<_> = unused.cloned().collect();
+        // Otherwise many entries in use would make evictions expensive.
+        self.room = RETAINED.max(all().count() / 2);
+        unused.sort_by_cached_key(|entry| Reverse(entry.total_nanos.load(Relaxed)));
+        for entry in unused.iter().skip(RETAINED) {
+            if let Some(entries) = self.databases.get_mut(&entry.database) {
+                entries.remove(&entry.statement.id);
+            }
+        }
+        self.databases.retain(|_, entries| !entries.is_empty());
+    }
+}
+
+impl Entry {
+    /// Counts a call, and logs it if it was slow.
+    pub(crate) fn record(&self, call: Call<'_>) {
+        let nanos = u64::try_from(call.took.as_nanos()).unwrap_or(u64::MAX);
+        self.calls.fetch_add(1, Relaxed);
+        self.total_nanos.fetch_add(nanos, Relaxed);
+        if nanos > self.max_nanos.load(Relaxed) {
+            self.max_nanos.fetch_max(nanos, Relaxed);
+        }
+        if let Some(reads) = call.reads {
+            self.rows_read.fetch_add(reads.rows, Relaxed);
+            self.scans.store(reads.scans, Relaxed);
+        }
+        if call.failed {
+            self.errors.fetch_add(1, Relaxed);
+        }
+        if self.slow.is_some_and(|slow| call.took >= slow) {
+            self.log(call);
+        }
+    }
+
+    /// The error message is not logged, because it can quote values.
+    #[cold]
+    fn log(&self, call: Call<'_>) {
+        let milliseconds = format!("{:.1}", call.took.as_secs_f64() * 1000.0);
+        let outcome = if call.failed { "error" } else { "ok" };
+        log::warn!(
+            target: LOG_TARGET,
+            duration_ms = milliseconds.as_str(),
+            outcome,
+            scans = self.scans.load(Relaxed),
+            rows_read = call.reads.map_or(0, |reads| reads.rows),
+            id = self.id().as_str(),
+            database = self.database.as_str(),
+            user = call.user.unwrap_or("-"),
+            sql = self.statement.text.as_str();
+            "slow statement"
+        );
+    }
+
+    fn id(&self) -> String {
+        format!("{:016x}", self.statement.id)
+    }
+
+    fn read(&self) -> StatementStats {
+        StatementStats {
+            database: self.database.clone(),
+            id: self.id(),
+            sql: self.statement.text.clone(),
+            calls: self.calls.load(Relaxed),
+            errors: self.errors.load(Relaxed),
+            total_micros: self.total_nanos.load(Relaxed) / 1000,
+            max_micros: self.max_nanos.load(Relaxed) / 1000,
+            rows_read: self.rows_read.load(Relaxed),
+            scans: self.scans.load(Relaxed),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ferrolite_sql_text::normalize::normalize;
+
+    use super::*;
+
+    fn call(table: &StatementTable, database: &str, sql: &str, micros: u64) -> Arc<Entry> {
+        let entry = table.entry(database, normalize(sql, |_| false));
+        entry.record(Call {
+            took: Duration::from_micros(micros),
+            reads: None,
+            failed: false,
+            user: None,
+        });
+        entry
+    }
+
+    /// A flood of distinct statements and databases evicts neither an expensive statement nor one that is in use.
+    #[test]
+    fn the_table_is_bounded() {
+        let table = StatementTable::default();
+        call(&table, "app", "SELECT expensive", 1000);
+        let _held = call(&table, "app", "SELECT held", 1);
+        for n in 0..5 * RETAINED {
+            call(&table, "flood", &format!("SELECT c{n}"), 2);
+            call(&table, &format!("flood {n}"), "SELECT 1", 2);
+        }
+        let entries: usize = table
+            .state
+            .read()
+            .databases
+            .values()
+            .map(BTreeMap::len)
+            .sum();
+        assert!(entries <= 2 * RETAINED + 1, "{entries}");
+        assert!(table.state.read().databases.len() <= entries);
+        let of = |database: &str| {
+            let top = table.top().into_iter().filter(|it| it.database == database);
+            top.map(|it| it.sql).collect::<Vec<_>>()
+        };
+        assert_eq!(of("app"), ["SELECT expensive", "SELECT held"]);
+        assert_eq!(of("flood").len(), StatementStats::LISTED);
+    }
+}
