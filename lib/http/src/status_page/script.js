@@ -220,7 +220,7 @@ function transactions() {
 function statements() {
   const figure = (value, label, level) => make("div", { class: "number" }, value, make("small", { class: level }, label));
   fill("statements", make("h2", {}, "Statements by total time"),
-    told.statements.length === 0 ? make("p", { class: "soft" }, "No statements have run since the nodes started.")
+    told.statements.length === 0 ? make("p", { class: "soft" }, "No statements recorded.")
       : make("ul", { tabindex: "0", "aria-label": "Statements by total time" }, told.statements.map(it => {
         const mean = total => Math.round(total / Math.max(1, it.calls));
         return make("li", { class: "statement", "data-key": `${it.id}/${it.database}` },
@@ -228,7 +228,7 @@ function statements() {
           figure(make("b", {}, time(it.total_micros)), "total"),
           figure(rounded(many(it.calls, "call"), exact(it.calls)), it.errors > 0 && `${count(it.errors)} failed`, "bad"),
           figure(`${time(mean(it.total_micros))} mean`, `${time(it.max_micros)} max`),
-          figure(make("span", { class: it.scans && "warning" }, it.scans ? "full scan" : "no scan"), `${many(mean(it.rows_read), "row")} read per call`));
+          figure(make("span", { class: it.scans && "warning" }, it.scans ? "full scan" : "no scan"), it.rows_read > 0 && `${many(mean(it.rows_read), "row")} read per call`));
       })));
 }
 
