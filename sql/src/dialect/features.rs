@@ -13,7 +13,7 @@ use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
     subquery_column_names,
 };
-use crate::optimizer::{keep_correlated_subquery, prefer_filter_index};
+use crate::optimizer::{index_order, keep_correlated_subquery, prefer_filter_index};
 use crate::workarounds::queries::{compound_in, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
 
@@ -46,6 +46,8 @@ pub(super) struct Features {
     pub(super) expression_index: bool,
     /// A query that filters, and sorts or groups.
     pub(super) sorted: bool,
+    /// A query with LIMIT that sorts, groups or joins.
+    pub(super) limited: bool,
     /// A result column that may need a name.
     pub(super) unnamed_column: bool,
     /// A table name after IN.
@@ -205,6 +207,7 @@ impl Visitor for Features {
         self.subqueries |= self.has_with;
         self.order_by_names |= order_by_names::may_apply(select);
         self.sorted |= prefer_filter_index::may_apply(select);
+        self.limited |= index_order::may_apply(select);
         for from in from_clause::froms(select) {
             self.forward_reference |= on_forward_reference::may_apply(from, outer)?;
             self.right_join |= properties::has_right(from);

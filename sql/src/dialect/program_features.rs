@@ -24,6 +24,8 @@ pub(super) struct ProgramFeatures {
     pub(super) hash_join: bool,
     /// A function call.
     pub(super) functions: bool,
+    /// A test for duplicates.
+    pub(super) distinct: bool,
 }
 
 impl ProgramFeatures {
@@ -35,6 +37,7 @@ impl ProgramFeatures {
         deferred_counter: true,
         hash_join: true,
         functions: true,
+        distinct: true,
     };
 
     pub(super) fn of(program: &PreparedProgram) -> Self {
@@ -48,6 +51,7 @@ impl ProgramFeatures {
                 Insn::FkIfZero { deferred: true, .. } => found.deferred_counter = true,
                 Insn::HashBuild { .. } => found.hash_join = true,
                 Insn::Function { .. } => found.functions = true,
+                Insn::HashDistinct { .. } => found.distinct = true,
                 _ => {}
             }
         }

@@ -165,6 +165,13 @@ impl Rewrite<'_> {
         }
     }
 
+    /// Returns whether an optimized query may have a LIMIT, as written or pushed into a subquery or an arm.
+    #[inline]
+    pub(super) fn may_stop_early(&self) -> bool {
+        let features = &self.features;
+        (features.limited || features.subqueries || features.compound) && self.optimizes()
+    }
+
     pub(super) fn outlives_schema(&self) -> bool {
         matches!(self.owner, Owner::TemporaryTrigger(_, Validity::AnySchema))
     }
@@ -333,6 +340,7 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
     };
     let scope = Scope::of(schemas.visible());
     work_limit::interruptible(|| rewrite(owner, stmt, &scope, &mut info, trace))?;
+    info.is_optimized = session.optimizes();
     statement_info::report(info);
     Ok((cmd, end))
 }

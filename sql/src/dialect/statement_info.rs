@@ -23,6 +23,8 @@ pub(crate) struct StatementInfo {
     pub(crate) declared: Option<Vec<Option<ColumnOrigin>>>,
     /// The statement inserts into a WITHOUT ROWID table, so the session's last rowid does not change.
     pub(crate) keeps_rowid: bool,
+    /// The session has not switched the optimizer off.
+    pub(crate) is_optimized: bool,
     /// A change that the session applies itself, instead of running the statement.
     pub(crate) triggers: Option<ViewTriggers>,
     /// The schema change that the statement makes.

@@ -7,16 +7,16 @@
 //! [orders joins](join_order) and [materializes](materialize_subqueries) the remaining subqueries once. [`RULES`] lists
 //! these steps.
 //!
-//! [`prefer_filter_index`], [`join_order_for_limit`], [`top_n_sort`] and [`interrupt_points`] need no qualified names,
+//! [`prefer_filter_index`], those for [`index_order`], [`top_n_sort`] and [`interrupt_points`] need no qualified names,
 //! and are separate rules of the pipeline.
 
 pub(crate) mod affinity;
 pub(crate) mod eliminate_left_join;
 pub(crate) mod flatten_subqueries;
 pub(crate) mod in_to_exists;
+pub(crate) mod index_order;
 pub(crate) mod interrupt_points;
 pub(crate) mod join_order;
-pub(crate) mod join_order_for_limit;
 pub(crate) mod keep_correlated_subquery;
 pub(crate) mod materialize_subqueries;
 pub(crate) mod prefer_filter_index;
@@ -42,6 +42,7 @@ use crate::rule::RuleKind::Optimization;
 use crate::rule::{self, Rule, RuleInfo, Snapshot, Stage, Trace};
 use affinity::Tables;
 use flatten_subqueries::Flatten;
+use index_order::join_order_for_limit::JoinOrderForLimit;
 use push_down_predicates::PushDown;
 
 /// The [steps](work_limit) that the optimizer may take: a fixed number, plus a number per term of the statement.
@@ -133,6 +134,21 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         apply: |it| {
             let tables = tables(&mut it.tables, it.stmt, it.scope)?;
             let mut rule = keep_correlated_subquery::KeepCorrelated::new(tables, it.scope.schema);
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
+            Ok(())
+        },
+    },
+    // Before `join_order`, which optimizes the cost of all rows and respects the order that this rule has fixed.
+    Rule {
+        name: "flattened_join_order_for_limit",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let mut rule = JoinOrderForLimit {
+                precedes_join_order: true,
+                done: 0,
+            };
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             Ok(())

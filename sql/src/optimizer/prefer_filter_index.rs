@@ -9,14 +9,14 @@
 //! table. As in SQLite, a unary `+` keeps an index from providing the order. It is added where a column is compared
 //! with a value, an index begins with that column, and no index continues from there with the leading sort column; also
 //! where a join leads from that table to the one that provides the order. The same applies to GROUP BY and PARTITION
-//! BY.
+//! BY. A first table with INDEXED BY or NOT INDEXED is left as it is.
 //!
 //! Before `kind IN (1, 2)`, the `+` makes the engine find the rows by another, more selective condition on the table.
 
 use limbo_core::schema::{Index, Schema};
 use turso_parser::ast::{
     Expr, FunctionTail, GroupBy, JoinConstraint, Literal, OneSelect, Operator, Over, ResultColumn,
-    Select, SortedColumn, UnaryOperator,
+    Select, SelectTable, SortedColumn, UnaryOperator,
 };
 
 use crate::ast::properties::{self, MAIN};
@@ -82,6 +82,7 @@ fn one(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<'_>) ->
         columns: Vec::new(),
         listed: Vec::new(),
         joined: Vec::new(),
+        has_hint: matches!(*from.select, SelectTable::Table(_, _, Some(_))),
         scope: &scope,
     };
     for part in parts {
@@ -172,6 +173,8 @@ struct Compared<'a> {
     listed: Vec<ResolvedColumn<'a>>,
     /// Columns that are compared with columns of the same query.
     joined: Vec<ResolvedColumn<'a>>,
+    /// INDEXED BY or NOT INDEXED fixes the access path of the first table.
+    has_hint: bool,
     scope: &'a Scope<'a>,
 }
 
@@ -285,6 +288,9 @@ impl Compared<'_> {
         let Some(table) = leads.source.table() else {
             return false;
         };
+        if self.has_hint && self.scope.sources.first().is_some_and(|it| leads.is_of(it)) {
+            return false;
+        }
         let is_here = |found: &&ResolvedColumn<'_>| found.is_of(leads.source);
         let mut compared: Vec<&str> = self
             .columns

@@ -133,7 +133,7 @@ fn column(expr: &Expr) -> Option<(Option<&Name>, &Name)> {
 }
 
 /// Whether two expressions are equal apart from their spelling. This holds wherever the engine finds a match.
-fn is_same(one: &Expr, other: &Expr) -> bool {
+pub(crate) fn is_same(one: &Expr, other: &Expr) -> bool {
     let (one, other) = (without_parentheses(one), without_parentheses(other));
     let is_named = |one: &Name, other: &Name| one.as_str().eq_ignore_ascii_case(other.as_str());
     if let (Some((table, name)), Some((other_table, other_name))) = (column(one), column(other)) {

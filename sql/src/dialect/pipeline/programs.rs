@@ -8,8 +8,9 @@ use crate::engine::programs;
 use crate::foreign_keys::{
     action_order, action_transactions, deleted_child, restrict_code, returning,
 };
+use crate::optimizer::index_order::{distinct_by_index, partial_sort};
 use crate::rule::Rule;
-use crate::rule::RuleKind::{Compatibility, ForeignKeys, Workaround};
+use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::without_rowid;
 use crate::workarounds::conflicts::{do_update_aborts, ignored_upsert, resolution_program};
 use crate::workarounds::expression_indexes::hash_join;
@@ -150,6 +151,21 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             let program = Arc::make_mut(&mut it.program);
             triggers::hidden_table_triggers::edit(program, &it.info.kept_triggers)
         },
+    },
+    // These two recognize whole loops, and precede the other edits of queries.
+    Rule {
+        name: "partial_sort",
+        kind: Optimization,
+        applies: |it| it.features.functions && it.any(partial_sort::applies),
+        apply: |it| it.edit(partial_sort::edit),
+    },
+    Rule {
+        name: "distinct_by_index",
+        kind: Optimization,
+        applies: |it| {
+            it.features.distinct && it.info.is_optimized && it.any(distinct_by_index::applies)
+        },
+        apply: |it| it.edit(distinct_by_index::edit),
     },
     Rule {
         name: "expression_index_hash_join",

@@ -24,7 +24,8 @@ use crate::context::settings;
 use crate::dialect::features::Features;
 use crate::dialect::stages::{Owner, Rewrite};
 use crate::optimizer;
-use crate::optimizer::{interrupt_points, join_order_for_limit, prefer_filter_index, top_n_sort};
+use crate::optimizer::index_order::{group_by_rowid, join_order_for_limit, mark_sort_keys};
+use crate::optimizer::{interrupt_points, prefer_filter_index, top_n_sort};
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
 use crate::schema::{autoincrement, without_rowid};
@@ -454,6 +455,13 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.row_values && it.optimizes(),
         apply: |it| optimizer::row_value_conditions::rewrite(it.stmt, it.scope),
     },
+    // Before the optimizer, which orders joins by the terms of GROUP BY.
+    Rule {
+        name: "group_by_rowid",
+        kind: Optimization,
+        applies: |it| it.features.limited && it.features.aggregates.group_by && it.optimizes(),
+        apply: |it| it.visit(group_by_rowid::GroupByRowid),
+    },
     // After the rules that settle what names and expressions mean, because it moves them between queries.
     Rule {
         name: "optimizer",
@@ -480,6 +488,13 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.expression_index,
         apply: |it| json::rewrite(it.stmt, it.scope),
+    },
+    // After the rules that add conditions for indexes. Before `prefer_filter_index`, which respects its choice.
+    Rule {
+        name: "join_order_for_limit",
+        kind: Optimization,
+        applies: |it| it.may_stop_early(),
+        apply: |it| it.visit(join_order_for_limit::JoinOrderForLimit::default()),
     },
     // After the optimizer: a flattened view may have brought the condition.
     Rule {
@@ -630,6 +645,13 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             Ok(())
         },
     },
+    // After the rules that move conditions or change sort keys.
+    Rule {
+        name: "mark_sort_keys",
+        kind: Optimization,
+        applies: |it| it.may_stop_early(),
+        apply: |it| it.visit(mark_sort_keys::MarkSortKeys),
+    },
     // After the rules that add or rename tables.
     Rule {
         name: "trigger_when_tables",
@@ -712,12 +734,6 @@ pub(in crate::dialect) const SESSION: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| matches!(it.stmt, Stmt::CreateIndex { .. }),
         apply: |it| dates_in_definitions::make_indirect(it.stmt),
-    },
-    Rule {
-        name: "join_order_for_limit",
-        kind: Optimization,
-        applies: |it| it.optimizes(),
-        apply: |it| join_order_for_limit::rewrite(it.stmt, it.scope.schema),
     },
     // After the rules that read ORDER BY: it adds a term to ORDER BY, and uses the `+` by which `prefer_filter_index` has ruled out an index.
     Rule {
