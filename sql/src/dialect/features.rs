@@ -13,7 +13,8 @@ use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
     subquery_column_names,
 };
-use crate::optimizer::{index_order, keep_correlated_subquery, prefer_filter_index};
+use crate::optimizer::subqueries::{keep_correlated_subquery, push_down_limit};
+use crate::optimizer::{index_order, prefer_filter_index};
 use crate::workarounds::queries::{compound_in, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
 
@@ -50,6 +51,8 @@ pub(super) struct Features {
     pub(super) limited: bool,
     /// A result column that may need a name.
     pub(super) unnamed_column: bool,
+    /// A subquery after IN.
+    pub(super) in_subquery: bool,
     /// A table name after IN.
     pub(super) in_table: bool,
     /// A result alias together with HAVING or with an expression in ORDER BY.
@@ -152,9 +155,9 @@ impl Features {
         self.compound_in |= compound_in::may_apply(expr);
         self.in_rows |= crate::workarounds::queries::in_rows::may_apply(expr);
         self.in_table |= matches!(expr, Expr::InTable { .. });
-        self.subqueries |= self.in_table
-            || matches!(expr, Expr::InSelect { .. })
-            || keep_correlated_subquery::may_apply(expr);
+        self.in_subquery |= matches!(expr, Expr::InSelect { .. });
+        self.subqueries |=
+            self.in_table || self.in_subquery || keep_correlated_subquery::may_apply(expr);
         self.sorted |= prefer_filter_index::has_part(expr);
         self.has_queries |= matches!(
             expr,
@@ -194,6 +197,10 @@ impl Visitor for Features {
         self.boolean_names |=
             crate::compat::queries::boolean_names::is_listed(select.with.as_ref());
         self.queries += 1;
+        if push_down_limit::may_apply(select) {
+            // Its arms become subqueries.
+            (self.subqueries, self.indirect) = (true, true);
+        }
         self.compound |= !select.body.compounds.is_empty();
         self.compound_limit |= compound_limit::may_apply(select);
         self.union_all_limit |= crate::workarounds::queries::union_all_limit::may_apply(select);

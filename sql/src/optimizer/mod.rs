@@ -3,7 +3,7 @@
 //! The engine materializes a subquery in full before it considers what the outer query needs. SQLite does so only where
 //! it must. The optimizer first [qualifies all names](qualify_names). It then [flattens](flatten_subqueries)
 //! subqueries, [pushes conditions](push_down_predicates) into those that remain, and lets
-//! [`IN (SELECT …)`](in_to_exists) and [correlated aggregates](keep_correlated_subquery) use an index. Finally it
+//! [`IN (SELECT …)`](in_to_exists) use an index. Finally it
 //! [orders joins](join_order) and [materializes](materialize_subqueries) the remaining subqueries once. [`RULES`] lists
 //! these steps.
 //!
@@ -13,18 +13,16 @@
 pub(crate) mod affinity;
 pub(crate) mod eliminate_left_join;
 pub(crate) mod flatten_subqueries;
-pub(crate) mod in_to_exists;
 pub(crate) mod index_order;
 pub(crate) mod interrupt_points;
 pub(crate) mod join_order;
-pub(crate) mod keep_correlated_subquery;
 pub(crate) mod materialize_subqueries;
 pub(crate) mod prefer_filter_index;
-pub(crate) mod push_down_limit;
 pub(crate) mod push_down_predicates;
 pub(crate) mod push_join_into_union;
 pub(crate) mod qualify_names;
 pub(crate) mod row_value_conditions;
+pub(crate) mod subqueries;
 pub(crate) mod subquery_to_lateral;
 pub(crate) mod top_n_sort;
 pub(crate) mod value_ranges;
@@ -44,6 +42,7 @@ use affinity::Tables;
 use flatten_subqueries::Flatten;
 use index_order::join_order_for_limit::JoinOrderForLimit;
 use push_down_predicates::PushDown;
+use subqueries::{in_to_exists, push_down_limit};
 
 /// The [steps](work_limit) that the optimizer may take: a fixed number, plus a number per term of the statement.
 const STEPS: u64 = 2_000_000;
@@ -113,8 +112,7 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
             Ok(())
         },
     },
-    // This rule and the next follow predicate pushdown, because the conditions of a query determine whether they pay
-    // off.
+    // After predicate pushdown, because the conditions of a query determine whether it pays off.
     Rule {
         name: "in_to_exists",
         kind: Optimization,
@@ -122,18 +120,6 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         apply: |it| {
             let tables = tables(&mut it.tables, it.stmt, it.scope)?;
             let mut rule = in_to_exists::InToExists::new(tables, it.scope.schema);
-            visit::statement(it.stmt, it.scope, &mut rule)?;
-            it.changes += rule.done;
-            Ok(())
-        },
-    },
-    Rule {
-        name: "keep_correlated_subquery",
-        kind: Optimization,
-        applies: |it| it.is_qualified,
-        apply: |it| {
-            let tables = tables(&mut it.tables, it.stmt, it.scope)?;
-            let mut rule = keep_correlated_subquery::KeepCorrelated::new(tables, it.scope.schema);
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             Ok(())

@@ -28,8 +28,9 @@ use turso_parser::ast::{
 };
 
 use super::affinity::{self, Kind, Tables, Values};
+use super::subqueries::push_down_limit;
+use super::subquery_to_lateral;
 use super::value_ranges::Ranges;
-use super::{push_down_limit, subquery_to_lateral};
 use crate::ast::from_clause;
 use crate::ast::properties::{self, ExprProperties, nothing};
 use crate::ast::scope::Scope;
@@ -92,7 +93,7 @@ impl Visitor for PushDown<'_> {
         if !select.body.compounds.is_empty() {
             self.known.truncate(around);
         }
-        if is_whole {
+        if is_whole || !select.body.compounds.is_empty() {
             push_down_limit::run(self, select)?;
         }
         Ok(())

@@ -17,6 +17,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use limbo_core::PreparedProgram;
+use limbo_core::schema::Index;
 use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
@@ -29,24 +30,29 @@ use crate::engine::programs::{self, goto, target};
 const INDEX_PREFIX: &str = "ephemeral_index_where_sub_";
 
 /// The lookup of a row in such an index.
-struct Probe {
-    address: usize,
-    cursor_id: usize,
+pub(crate) struct Probe {
+    pub(crate) address: usize,
+    pub(crate) cursor_id: usize,
     /// The registers of the left side.
-    values: Range<usize>,
+    pub(crate) values: Range<usize>,
     /// Where the program continues if the row is found.
-    found: BranchOffset,
+    pub(crate) found: BranchOffset,
     /// The start of the scan for NULL.
-    scan: usize,
+    pub(crate) scan: usize,
     /// Where the program continues if the result is false.
-    absent: BranchOffset,
+    pub(crate) absent: BranchOffset,
 }
 
 pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
     probes(program).next().is_some()
 }
 
-fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
+/// Whether an index holds the rows of a subquery.
+pub(crate) fn holds_rows(index: &Index) -> bool {
+    index.ephemeral && index.name.starts_with(INDEX_PREFIX)
+}
+
+pub(crate) fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
     let instructions = numbered(program);
     instructions.filter_map(|(address, instruction)| {
         let (cursor_id, first, count, found, scan) = match *instruction {
@@ -77,8 +83,7 @@ fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
         else {
             return None;
         };
-        let is_probe = index.ephemeral && index.name.starts_with(INDEX_PREFIX);
-        (is_probe && scanned == cursor_id && count > 0).then_some(Probe {
+        (holds_rows(index) && scanned == cursor_id && count > 0).then_some(Probe {
             address,
             cursor_id,
             values: first..first + count,
@@ -91,11 +96,19 @@ fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
 
 pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
     let probes: Vec<Probe> = probes(program).collect();
+    replace_probes(program, &probes, HashMap::new())
+}
+
+/// `known` has, for the cursor of an index, the register that records whether it is free of NULL. That register is NULL
+/// while it is unknown.
+pub(crate) fn replace_probes(
+    program: &mut PreparedProgram,
+    probes: &[Probe],
+    mut known: HashMap<usize, usize>,
+) -> Result {
     let scans: HashMap<usize, &Probe> = probes.iter().map(|it| (it.scan, it)).collect();
-    // For each index, the register that records whether it is free of NULL. It is NULL while that is unknown.
-    let mut known: HashMap<usize, usize> = HashMap::new();
     let length = program.insns.len();
-    for probe in &probes {
+    for probe in probes {
         let register = || programs::allocate(program, 1);
         let is_complete = *known.entry(probe.cursor_id).or_insert_with(register);
         replace_probe(program, probe, is_complete)?;

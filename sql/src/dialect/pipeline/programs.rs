@@ -9,6 +9,7 @@ use crate::foreign_keys::{
     action_order, action_transactions, deleted_child, restrict_code, returning,
 };
 use crate::optimizer::index_order::{distinct_by_index, partial_sort};
+use crate::optimizer::subqueries::{adjacent_duplicates, in_existing_index};
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::without_rowid;
@@ -152,12 +153,26 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             triggers::hidden_table_triggers::edit(program, &it.info.kept_triggers)
         },
     },
-    // These two recognize whole loops, and precede the other edits of queries.
+    // This rule and `distinct_by_index` recognize whole loops, and precede the other edits of queries.
     Rule {
         name: "partial_sort",
         kind: Optimization,
         applies: |it| it.features.functions && it.any(partial_sort::applies),
         apply: |it| it.edit(partial_sort::edit),
+    },
+    // Before `distinct_by_index` and `in_subquery_nulls`, which change the instructions that it looks for.
+    Rule {
+        name: "in_existing_index",
+        kind: Optimization,
+        applies: |it| {
+            it.features.ephemeral && it.info.is_optimized && it.any(in_existing_index::may_apply)
+        },
+        apply: |it| {
+            let schema = it.connection.current_schema();
+            programs::edit_all(&mut it.program, &mut |program| {
+                in_existing_index::edit(program, &schema)
+            })
+        },
     },
     Rule {
         name: "distinct_by_index",
@@ -184,6 +199,15 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         kind: Compatibility,
         applies: |it| it.features.functions && it.writes(uncorrelated_upsert_subquery::applies),
         apply: |it| it.edit(uncorrelated_upsert_subquery::edit),
+    },
+    // After `in_existing_index`, which removes some of the loops that it would edit.
+    Rule {
+        name: "adjacent_duplicates",
+        kind: Optimization,
+        applies: |it| {
+            it.features.ephemeral && it.info.is_optimized && it.any(adjacent_duplicates::applies)
+        },
+        apply: |it| it.edit(adjacent_duplicates::edit),
     },
     Rule {
         name: "in_subquery_nulls",

@@ -25,6 +25,9 @@ use crate::dialect::features::Features;
 use crate::dialect::stages::{Owner, Rewrite};
 use crate::optimizer;
 use crate::optimizer::index_order::{group_by_rowid, join_order_for_limit, mark_sort_keys};
+use crate::optimizer::subqueries::{
+    keep_correlated_subquery, min_max_seek, prefer_in_subquery, subqueries_of_changes,
+};
 use crate::optimizer::{interrupt_points, prefer_filter_index, top_n_sort};
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
@@ -436,6 +439,18 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.aggregates.has_groups() && it.features.aggregates.subquery,
         apply: |it| it.visit(outer_aggregates::visitor()),
     },
+    // Before `min_max_bare_columns`, which turns bare columns into further aggregates, and before the optimizer.
+    Rule {
+        name: "min_max_seek",
+        kind: Optimization,
+        applies: |it| it.features.min_max && it.optimizes(),
+        apply: |it| {
+            if min_max_seek::rewrite(it.stmt, it.scope)? {
+                it.features = Features::of(it.stmt, it.scope)?;
+            }
+            Ok(())
+        },
+    },
     Rule {
         name: "min_max_bare_columns",
         kind: Compatibility,
@@ -468,6 +483,27 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| it.features.subqueries && it.optimizes(),
         apply: |it| optimizer::rewrite(it.stmt, it.scope, it.measured, it.trace),
+    },
+    Rule {
+        name: "subqueries_of_changes",
+        kind: Optimization,
+        applies: |it| {
+            it.features.subqueries && subqueries_of_changes::may_apply(it.stmt) && it.optimizes()
+        },
+        apply: |it| subqueries_of_changes::rewrite(it.stmt, it.scope, it.measured, it.trace),
+    },
+    // This rule and the next follow the optimizer, which replaces views with their tables.
+    Rule {
+        name: "keep_correlated_subquery",
+        kind: Optimization,
+        applies: |it| it.features.has_queries && it.features.aggregates.aggregate && it.optimizes(),
+        apply: |it| it.visit(keep_correlated_subquery::KeepCorrelated),
+    },
+    Rule {
+        name: "prefer_in_subquery",
+        kind: Optimization,
+        applies: |it| it.features.in_subquery && it.optimizes(),
+        apply: |it| prefer_in_subquery::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which would remove the subqueries that it adds.
     Rule {

@@ -9,5 +9,6 @@ mod instruction_counts;
 mod min_max;
 mod row_values;
 mod rowids;
+mod subquery_plans;
 mod top_n;
 mod views;

@@ -8,19 +8,29 @@
 //! The engine materializes the subquery before it reads the first row. That is efficient if its values are looked up in
 //! the table on the left, but not if another condition leaves only a few rows there. Both sides must have the same
 //! affinity and collation, and the condition must be a conjunct that filters rows, where false and NULL have the same
-//! effect.
+//! effect. A subquery that an index restricts too remains, unless a unique column selects the rows on the left.
 //!
-//! Names must be [qualified](super::qualify_names).
+//! Names must be [qualified](crate::optimizer::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     Expr, JoinConstraint, Literal, OneSelect, Operator, ResultColumn, Select, SelectTable,
 };
 
-use super::affinity::Tables;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Result, Visitor};
+use crate::optimizer::affinity::Tables;
+
+/// What the conditions of a query compare with constants.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Restriction {
+    None,
+    /// The first column of an index.
+    Index,
+    /// A unique column.
+    Key,
+}
 
 /// Rewrites IN to EXISTS.
 pub(crate) struct InToExists<'s> {
@@ -69,35 +79,46 @@ impl InToExists<'_> {
                 properties::parts(on, &mut all);
             }
         }
-        let mut leaves_few = false;
-        for part in &all {
+        match self.restriction(&all)? {
+            Restriction::None => Ok(()),
+            outer => self.conditions(condition, outer),
+        }
+    }
+
+    /// Returns the strongest restriction among conjuncts.
+    fn restriction(&self, conjuncts: &[&Expr]) -> Result<Restriction> {
+        let mut columns: Vec<&Expr> = Vec::new();
+        for part in conjuncts {
             if let Expr::InList {
                 lhs, not: false, ..
             } = part
             {
-                leaves_few |= self.tables.is_indexed(lhs, self.schema);
+                columns.push(lhs);
             }
         }
-        for (left, right) in all.into_iter().filter_map(properties::sides) {
+        for (left, right) in conjuncts.iter().copied().filter_map(properties::sides) {
             for (column, value) in [(left, right), (right, left)] {
-                leaves_few |= self.tables.is_indexed(column, self.schema)
-                    && ExprProperties::at([&mut value.clone()], self.schema)?.is_constant();
+                if ExprProperties::at([&mut value.clone()], self.schema)?.is_constant() {
+                    columns.push(column);
+                }
             }
         }
-        if leaves_few {
-            self.conditions(condition)?;
-        }
-        Ok(())
+        let restrictions = columns.into_iter().map(|column| match () {
+            () if self.tables.is_key(column, self.schema) => Restriction::Key,
+            () if self.tables.is_indexed(column, self.schema) => Restriction::Index,
+            () => Restriction::None,
+        });
+        Ok(restrictions.max().unwrap_or(Restriction::None))
     }
 
-    fn conditions(&mut self, condition: &mut Expr) -> Result {
+    fn conditions(&mut self, condition: &mut Expr, outer: Restriction) -> Result {
         match condition {
             Expr::Binary(left, Operator::And, right) => {
-                self.conditions(left)?;
-                self.conditions(right)
+                self.conditions(left, outer)?;
+                self.conditions(right, outer)
             }
             Expr::Parenthesized(inner) => match inner.as_mut_slice() {
-                [inner] => self.conditions(inner),
+                [inner] => self.conditions(inner, outer),
                 _ => Ok(()),
             },
             Expr::InSelect {
@@ -105,7 +126,7 @@ impl InToExists<'_> {
                 not: false,
                 rhs,
             } => {
-                if let Some(exists) = self.exists(lhs, rhs)? {
+                if let Some(exists) = self.exists(lhs, rhs, outer)? {
                     *condition = exists;
                     self.done += 1;
                 }
@@ -115,7 +136,7 @@ impl InToExists<'_> {
         }
     }
 
-    fn exists(&self, asked: &Expr, query: &mut Select) -> Result<Option<Expr>> {
+    fn exists(&self, asked: &Expr, query: &mut Select, outer: Restriction) -> Result<Option<Expr>> {
         if !properties::is_plain(query, self.schema)? {
             return Ok(None);
         }
@@ -132,6 +153,13 @@ impl InToExists<'_> {
         let [ResultColumn::Expr(column, alias)] = columns.as_mut_slice() else {
             return Ok(None);
         };
+        let mut conjuncts = Vec::new();
+        if let Some(condition) = where_clause.as_deref() {
+            properties::parts(condition, &mut conjuncts);
+        }
+        if outer != Restriction::Key && self.restriction(&conjuncts)? != Restriction::None {
+            return Ok(None);
+        }
         let kind = self.tables.kind(column);
         let is_table = matches!(&*from.select, SelectTable::Table(..));
         if !is_table
