@@ -44,11 +44,11 @@ impl ClientDatabase {
     async fn exec_each(
         &mut self,
         sql: &str,
-        mut params: Vec<Value>,
+        params: Vec<Value>,
         done: &mut usize,
     ) -> Result<Effect, Failure> {
         let sql: Arc<str> = Arc::from(sql);
-        let mut effect = Effect::default();
+        let (mut effect, mut params) = (Effect::default(), params.into_iter());
         while has_statement(sql.get(*done..).unwrap_or_default()) {
             let at = *done;
             let text = Text::Sql {
@@ -59,26 +59,24 @@ impl ClientDatabase {
                 // Small statements never wait, so a long script would otherwise not notice a revocation.
                 consume_budget().await;
             }
-            let rest = sql.get(at..).unwrap_or_default();
-            let mut later = Vec::new();
-            if !params.is_empty() && may_have_tail(rest) {
-                let count = self.parameter_count(rest).await?;
-                later = params.split_off(count.min(params.len()));
-            }
-            (effect, *done) = self
-                .exec(text, std::mem::replace(&mut params, later))
-                .await?;
+            let own = if params.len() > 0 && may_have_tail(sql.get(at..).unwrap_or_default()) {
+                let count = self.parameter_count(Arc::clone(&sql), at).await?;
+                params.by_ref().take(count).collect()
+            } else {
+                std::mem::take(&mut params).collect()
+            };
+            (effect, *done) = self.exec(text, own).await?;
         }
         Ok(effect)
     }
-    /// The number of parameters of the first statement in `text`.
-    async fn parameter_count(&mut self, text: &str) -> Result<usize, Failure> {
-        if Setting::read(text)?.is_some() {
+
+    /// The number of parameters of the statement at the offset `at`.
+    async fn parameter_count(&mut self, sql: Arc<str>, at: usize) -> Result<usize, Failure> {
+        if Setting::read(sql.get(at..).unwrap_or_default())?.is_some() {
             return Ok(0);
         }
-        let sql: Arc<str> = Arc::from(text);
         self.prepare_with_retries(move |session| {
-            let statement = session.sql.prepare(&sql)?;
+            let statement = session.sql.prepare(sql.get(at..).unwrap_or_default())?;
             Ok(statement.map_or(0, |statement| statement.parameter_count()))
         })
         .await
