@@ -52,7 +52,9 @@ pub(super) fn add(editor: &Editor<'_>, column: &ColumnDefinition, text: &str) ->
     }
     for constraint in Constraint::added(editor, &text) {
         let (is_uniform, message) = match constraint {
-            Constraint::NotNull { .. } => (!added.is_generated(), "NOT NULL constraint failed"),
+            // The default is known not to be NULL.
+            Constraint::NotNull { .. } if !added.is_generated() => continue,
+            Constraint::NotNull { .. } => (false, "NOT NULL constraint failed"),
             Constraint::Type { .. } => (!added.is_generated(), "type mismatch on DEFAULT"),
             Constraint::Check { .. } => (false, "CHECK constraint failed"),
         };
