@@ -2,6 +2,7 @@
 
 pub(crate) mod action_order;
 pub(crate) mod action_transactions;
+pub(crate) mod child_index;
 pub(crate) mod conflicting_rows;
 pub(crate) mod defer_pragma;
 pub(crate) mod deferred_violations;

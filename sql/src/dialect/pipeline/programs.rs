@@ -6,7 +6,7 @@ use crate::compat::queries::uncorrelated_upsert_subquery;
 use crate::dialect::stages::Compiled;
 use crate::engine::programs;
 use crate::foreign_keys::{
-    action_order, action_transactions, deleted_child, restrict_code, returning,
+    action_order, action_transactions, child_index, deleted_child, restrict_code, returning,
 };
 use crate::optimizer::index_order::{distinct_by_index, partial_sort};
 use crate::optimizer::subqueries::{adjacent_duplicates, in_existing_index};
@@ -125,6 +125,17 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
                 && triggers::interrupted_actions::may_apply(&it.program)
         },
         apply: |it| programs::edit_all(&mut it.program, &mut triggers::interrupted_actions::edit),
+    },
+    Rule {
+        name: "child_index",
+        kind: Optimization,
+        applies: |it| !it.program.readonly && it.any(child_index::applies),
+        apply: |it| {
+            let schema = it.connection.current_schema();
+            programs::edit_all(&mut it.program, &mut |program| {
+                child_index::edit(program, &schema)
+            })
+        },
     },
     // Before the next rule, which removes the mark of OR IGNORE.
     Rule {
