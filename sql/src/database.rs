@@ -1,5 +1,7 @@
 //! An open database: the engine on top of a page file and a view of the log.
 
+mod statistics;
+
 use std::fmt;
 use std::sync::Arc;
 
@@ -23,6 +25,7 @@ use crate::import_check;
 use crate::schema::sqlite_sequence;
 use crate::session::Session;
 use crate::value::ValueRef;
+use statistics::Statistics;
 
 /// The default size of a connection's page cache in KiB, negated as `PRAGMA cache_size` expects it. Sessions get less
 /// when there are many; see [`Caches`].
@@ -44,6 +47,7 @@ struct Running {
     /// The connection for checkpoints. No client uses it.
     checkpointer: Mutex<Arc<Connection>>,
     understood: Arc<RewrittenSchemas>,
+    statistics: Statistics,
 }
 
 impl fmt::Debug for Database {
@@ -149,9 +153,11 @@ impl Database {
     /// # Errors
     /// Returns [`Error::Closed`] if the database is closed, or the engine's error.
     pub fn connect(self: &Arc<Self>) -> Result<Session, Error> {
-        let connection = connect(self.engine()?).map_err(|error| self.explain(error))?;
+        let running = self.running()?;
+        let connection = running.statistics.connect(&running.engine);
+        let connection = connection.map_err(|error| self.explain(error))?;
         connection.set_foreign_keys_enabled(true);
-        let client = SessionContext::new(connection, Arc::clone(&self.running()?.understood));
+        let client = SessionContext::new(connection, Arc::clone(&running.understood));
         Ok(Session::new(Arc::clone(self), client))
     }
 
@@ -334,9 +340,10 @@ impl Database {
 impl Running {
     fn start(io: &Arc<EngineIo>) -> Result<Self, Error> {
         let engine = open_engine(Arc::clone(io) as Arc<dyn IO>, &io.path)?;
-        let mut connection = connect(&engine)?;
+        let statistics = Statistics::default();
+        let mut connection = statistics.connect(&engine)?;
         if dialect::on_open(&connection)? {
-            connection = connect(&engine)?;
+            connection = statistics.connect(&engine)?;
         }
         let understood = Arc::<RewrittenSchemas>::default();
         understood.add(&connection.current_schema());
@@ -344,6 +351,7 @@ impl Running {
             engine,
             checkpointer: Mutex::new(connection),
             understood,
+            statistics,
         })
     }
 }
@@ -363,10 +371,14 @@ pub(crate) fn open_engine(
     Engine::do_open(io, path, options)
 }
 
+/// Makes a connection that shares the engine's schema, with whatever [statistics] that has.
 pub(crate) fn connect(engine: &Arc<Engine>) -> Result<Arc<Connection>, limbo_core::LimboError> {
-    let connection = engine.connect(ConnectOpts::new())?;
+    let connection = crate::ddl::statistics::skipping(|| engine.connect(ConnectOpts::new()))?;
     connection.wal_auto_actions_disable();
     // Only the PRAGMA resizes the cache; changing the setting alone would have no effect.
     connection.execute(format!("PRAGMA cache_size = {CONNECTION_CACHE_KIB}"))?;
     Ok(connection)
 }
+
+#[cfg(test)]
+mod tests;

@@ -26,7 +26,7 @@ use turso_parser::ast::Stmt;
 use crate::rule::Trace;
 use counters::{LastRowid, TotalChanges};
 use pending_keys::PendingKeys;
-use schema_cache::{LastSchema, RewrittenSchemas, SchemaCache};
+use schema_cache::{ChangedObjects, LastSchema, RewrittenSchemas, SchemaCache};
 use settings::{Change, Settings};
 use temporary::Temporary;
 use top_n_keys::TopNKeys;
@@ -43,6 +43,7 @@ pub(crate) struct SessionContext {
     rewritten: Arc<RewrittenSchemas>,
     /// The last schema that the session has found in `rewritten`.
     last: Mutex<Weak<Schema>>,
+    pub(crate) changed: Mutex<Option<ChangedObjects>>,
     pub(crate) last_rowid: LastRowid,
     pub(crate) temporary: Temporary,
     pub(crate) total_changes: TotalChanges,
@@ -90,6 +91,7 @@ impl SessionContext {
             connection,
             rewritten,
             last: Mutex::default(),
+            changed: Mutex::default(),
             last_rowid: LastRowid::default(),
             temporary: Temporary::default(),
             total_changes: TotalChanges::default(),
@@ -186,6 +188,14 @@ impl SessionContext {
         match self.trace.get() {
             None => self.rewritten.add(schema),
             Some(_) => *self.last.lock() = Arc::downgrade(schema),
+        }
+    }
+
+    /// Empties the caches for the current schema. Their weak references would make the engine copy it for a change.
+    pub(crate) fn clear_schema_caches(&self) {
+        self.deferred.forget();
+        for cache in [&self.mismatches, &self.hazards, &self.features] {
+            cache.forget();
         }
     }
 

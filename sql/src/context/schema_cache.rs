@@ -1,9 +1,11 @@
 //! Caches that are keyed by the identity of a schema version.
 
 use std::any::Any;
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
+use limbo_core::PrepareContext;
 use limbo_core::schema::Schema;
 use parking_lot::Mutex;
 
@@ -27,6 +29,16 @@ impl LastSchema {
     pub(crate) fn forget(&self) {
         *self.0.lock() = Weak::new();
     }
+}
+
+/// The tables and views in which a session's schema differs from one whose stored ASTs are rewritten.
+///
+/// The schema is identified by its version and the engine's context, which changes with each rollback. A weak reference
+/// would make the next change copy the schema.
+pub(crate) struct ChangedObjects {
+    pub(crate) version: u32,
+    pub(crate) context: PrepareContext,
+    pub(crate) names: BTreeSet<String>,
 }
 
 /// Schema state that all sessions of one database share.
@@ -83,5 +95,9 @@ impl SchemaCache {
         let value = Arc::new(compute(schema));
         *cached = (Arc::downgrade(schema), Some(value.clone()));
         value
+    }
+
+    pub(crate) fn forget(&self) {
+        *self.0.lock() = Default::default();
     }
 }

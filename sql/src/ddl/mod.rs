@@ -12,7 +12,8 @@
 pub(crate) mod alter_table;
 mod instead_of;
 pub(crate) mod name_case;
-mod statistics;
+pub(crate) mod new_objects;
+pub(crate) mod statistics;
 mod stored_text;
 
 use std::sync::Arc;
@@ -147,7 +148,10 @@ impl Definition {
         let done = act()?;
         let put = match self {
             Self::Create { .. } => rows(connection, last.0)
-                .and_then(|new| self.put_new(client, &new))
+                .and_then(|new| {
+                    new_objects::load(connection, &new)?;
+                    self.put_new(client, &new)
+                })
                 .and_then(|()| self.put_new(client, &temporary_rows(connection, last.1)?)),
             Self::Drop {
                 kind,

@@ -5,11 +5,12 @@
 //!
 //! DROP TABLE and DROP INDEX delete the rows of their object, which the engine would keep.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, Value};
+use limbo_core::{Connection, LimboError, Value};
 use turso_parser::ast::Stmt;
 
 use super::Result;
@@ -20,6 +21,35 @@ use crate::transaction::Nested;
 
 /// The names that have uppercase letters, by their database and their lowercase form.
 type Names = HashMap<(&'static str, String), String>;
+
+thread_local! {
+    /// The engine is making a connection that must not load the statistics.
+    static IS_SKIPPED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Resets [`IS_SKIPPED`], also when the engine panics.
+struct Reset;
+
+impl Drop for Reset {
+    fn drop(&mut self) {
+        IS_SKIPPED.set(false);
+    }
+}
+
+/// Runs `connect` so that the new connection does not load the statistics, and therefore shares its schema.
+pub(crate) fn skipping<T>(connect: impl FnOnce() -> T) -> T {
+    IS_SKIPPED.set(true);
+    let _reset = Reset;
+    connect()
+}
+
+/// Fails within [`skipping`], where the engine's only statement is its query for the statistics. It ignores the error.
+pub(crate) fn check_not_skipped() -> Result {
+    match IS_SKIPPED.get() {
+        true => Err(LimboError::Interrupt),
+        false => Ok(()),
+    }
+}
 
 /// Runs ANALYZE with `act`.
 pub(super) fn analyze<T>(

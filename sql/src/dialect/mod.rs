@@ -15,6 +15,7 @@
 //! [temporary](crate::context::temporary) objects hide permanent ones. The
 //! [size of the expansion](crate::checks::expansion) is checked before anything is expanded.
 
+pub(crate) mod changed_objects;
 mod features;
 mod inspect;
 mod nested_query;
@@ -174,6 +175,7 @@ impl limbo_core::Dialect for Dialect {
             return parameters;
         }
         let Some(client) = context::client(sql) else {
+            crate::ddl::statistics::check_not_skipped()?;
             let mut parsed = stages::parse(sql, None)?;
             replay::rewrite(parsed.0.as_mut())?;
             return Ok(parsed);

@@ -29,6 +29,8 @@ pub(crate) struct StatementInfo {
     pub(crate) triggers: Option<ViewTriggers>,
     /// The schema change that the statement makes.
     pub(crate) definition: Option<Arc<Definition>>,
+    /// The tables and views that a CREATE or DROP [changes](super::changed_objects).
+    pub(crate) changed: Option<Vec<String>>,
     /// The statement may cause actions of deferred foreign keys.
     pub(crate) has_deferred_actions: bool,
     /// The statement deletes rows from a self-referencing table, or changes their keys.

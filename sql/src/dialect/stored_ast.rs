@@ -18,6 +18,7 @@ use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
 use turso_parser::ast::{Name, QualifiedName, SortedColumn, Stmt};
 
+use super::changed_objects::Affected;
 use super::{stages, table_stage, trigger_bodies};
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::triggers;
@@ -84,8 +85,7 @@ pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
 /// Rewrites the schema through the first connection of a database. Returns whether later connections get a changed
 /// schema.
 pub(crate) fn on_open(connection: &Arc<Connection>) -> Result<bool> {
-    let triggers = |schema: &Schema| rewritten_triggers(schema, None);
-    let is_exchanged = exchange(connection, triggers, rewritten_indexes)?;
+    let is_exchanged = exchange(connection, &Affected::ALL, None)?;
     let tables = table_stage::corrected(&connection.current_schema(), None)?;
     let is_corrected = !tables.is_empty();
     defer_pragma::put_back(connection, tables)?;
@@ -103,9 +103,10 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
         return Ok(());
     }
     drop(schema);
+    let affected = Affected::take(client);
+    client.clear_schema_caches();
     correct_tables(client)?;
-    let triggers = |schema: &Schema| rewritten_triggers(schema, client.trace.get());
-    exchange(&client.connection, triggers, rewritten_indexes)?;
+    exchange(&client.connection, &affected, client.trace.get())?;
     parent_affinity::install(&client.connection)?;
     client.mark_rewritten(&client.connection.current_schema());
     Ok(())
@@ -127,14 +128,15 @@ pub(crate) fn before(client: &SessionContext, stmt: &Stmt) -> Result {
     }
 }
 
-/// Replaces triggers and indexes in a connection's schema. Returns whether any was replaced.
+/// Rewrites the triggers and indexes of the affected tables in a connection's schema. Returns whether any has changed.
 fn exchange(
     connection: &Arc<Connection>,
-    triggers: impl FnOnce(&Schema) -> Vec<(String, Trigger)>,
-    indexes: impl FnOnce(&Schema) -> Vec<Index>,
+    affected: &Affected,
+    trace: Option<&Trace>,
 ) -> Result<bool> {
     let schema = connection.current_schema();
-    let (triggers, indexes) = (triggers(&schema), indexes(&schema));
+    let triggers = rewritten_triggers(&schema, affected, trace);
+    let indexes = rewritten_indexes(&schema, affected);
     // With a second reference, the change would copy the schema.
     drop(schema);
     if triggers.is_empty() && indexes.is_empty() {
@@ -157,11 +159,15 @@ fn exchange(
 }
 
 /// Returns the triggers that need rewriting, with the names under which the engine keeps them.
-fn rewritten_triggers(schema: &Schema, trace: Option<&Trace>) -> Vec<(String, Trigger)> {
+fn rewritten_triggers(
+    schema: &Schema,
+    affected: &Affected,
+    trace: Option<&Trace>,
+) -> Vec<(String, Trigger)> {
     // Internal triggers are written for the engine as it is.
     let declared = schema
         .triggers(MAIN)
-        .filter(|it| !parent_affinity::is_internal(it));
+        .filter(|it| !parent_affinity::is_internal(it) && affected.contains(&it.table_name));
     let triggers = declared.filter_map(|kept| {
         let wanted = trigger_bodies::rewritten(kept, schema, trace)?;
         (!trigger_bodies::is_same(kept, &wanted)).then(|| (kept.name.clone(), wanted))
@@ -169,11 +175,12 @@ fn rewritten_triggers(schema: &Schema, trace: Option<&Trace>) -> Vec<(String, Tr
     triggers.collect()
 }
 
-fn rewritten_indexes(schema: &Schema) -> Vec<Index> {
+fn rewritten_indexes(schema: &Schema, affected: &Affected) -> Vec<Index> {
     let indexes = schema.indexes(MAIN).filter(|index| {
         index.where_clause.is_some() || index.columns.iter().any(|column| column.expr.is_some())
     });
     indexes
+        .filter(|index| affected.contains(&index.table_name))
         .filter_map(|kept| rewritten_index(kept, schema))
         .collect()
 }

@@ -12,9 +12,7 @@ use std::sync::atomic::Ordering;
 
 use limbo_core::alloc::TryClone;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table, Trigger};
-use limbo_core::{
-    Connection, LimboError, MAIN_DB_ID, NamespaceId, PrepareContext, SymbolTable, Value,
-};
+use limbo_core::{Connection, LimboError, MAIN_DB_ID, NamespaceId, PrepareContext, Value};
 use turso_parser::ast::{Name, QualifiedName, Stmt, TriggerTime};
 
 use super::stages::{self, Validity};
@@ -25,6 +23,7 @@ use crate::compat::{instead_of_ddl, instead_of_triggers, view_columns};
 use crate::context::corrections::{Corrections, KeyId, TriggerForm};
 use crate::context::settings;
 use crate::context::temporary::{COPY, Cache, ROOT, Schemas, Temporary, creates, defines};
+use crate::ddl::new_objects;
 use crate::foreign_keys::{defer_pragma, mismatch, parent_affinity};
 use crate::parser::unresolved_view;
 use crate::rule::Trace;
@@ -471,39 +470,16 @@ impl Temporary {
 fn build_schema(rows: &[Vec<Value>]) -> Result<Schema> {
     let mut schema = Schema::with_options(false, &crate::dialect::Dialect)?;
     schema.add_namespace(NamespaceId::new(1), COPY);
-    let symbols = SymbolTable::new();
-    let (mut indexes, mut automatic) = Default::default();
-    let (mut roots, mut index_roots, mut materialized) = Default::default();
-    for row in rows {
-        let [kind, name, table, root, sql] = row.as_slice() else {
-            continue;
-        };
-        let [kind, name, table] = [kind, name, table].map(|it| it.to_text().unwrap_or_default());
-        let loaded = schema.handle_schema_row(
-            kind,
-            name,
-            table,
-            root.as_int().unwrap_or_default(),
-            sql.to_text(),
-            &symbols,
-            &mut indexes,
-            &mut automatic,
-            &mut roots,
-            &mut index_roots,
-            &mut materialized,
-            &|_| None,
-            &crate::dialect::Dialect,
-        );
-        match (loaded, kind, sql.to_text()) {
-            (Err(error), "table", _) => return Err(error),
-            (Err(error), "view", Some(sql)) => {
-                schema.add_view(ROOT, unresolved_view(name, sql).ok_or(error)?)?
+    new_objects::add_rows(&mut schema, rows, |schema, row, error| {
+        let text = |column: usize| row.get(column).and_then(Value::to_text);
+        match (text(0), text(1), text(4)) {
+            (Some("table"), ..) => return Err(error),
+            (Some("view"), Some(name), Some(sql)) => {
+                schema.add_view(ROOT, unresolved_view(name, sql).ok_or(error)?)?;
             }
-            _ => {}
+            _ => log::debug!(error:%; "a temporary index or trigger is unknown to the rewrites"),
         }
-    }
-    if let Err(error) = schema.populate_indices(&symbols, indexes, automatic, false) {
-        log::debug!(error:%; "a temporary index is unknown to the rewrites");
-    }
+        Ok(())
+    })?;
     Ok(schema)
 }

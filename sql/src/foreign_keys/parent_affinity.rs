@@ -115,7 +115,8 @@ pub(crate) fn before_replace(client: &SessionContext, stmt: &Stmt) -> Result {
 fn exchange(connection: &Arc<Connection>, wanted: Vec<Trigger>) -> Result<bool> {
     let schema = connection.current_schema();
     let there = || schema.triggers(MAIN).filter(|trigger| is_internal(trigger));
-    let is_there = |wanted: &Trigger| there().any(|trigger| trigger.sql == wanted.sql);
+    let texts: BTreeSet<&str> = there().map(|trigger| trigger.sql.as_str()).collect();
+    let is_there = |wanted: &Trigger| texts.contains(wanted.sql.as_str());
     if there().count() == wanted.len() && wanted.iter().all(is_there) {
         return Ok(false);
     }

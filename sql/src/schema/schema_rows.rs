@@ -223,7 +223,10 @@ pub(crate) fn begin_temporary_change(connection: &Arc<Connection>) -> Result {
 /// Makes the engine reload the schema. The open transaction must already have written.
 pub(crate) fn reload_schema(connection: &Arc<Connection>) -> Result {
     let version = connection.read_schema_version()?;
-    connection.write_schema_version(version.wrapping_add(1))
+    // The engine does not load statistics in a write transaction.
+    let statistics = connection.current_schema().analyze_stats.clone();
+    connection.write_schema_version(version.wrapping_add(1))?;
+    connection.with_schema_mut(|schema| schema.analyze_stats = statistics)
 }
 
 /// Runs `act` in the open transaction, or in a new one that the statement `begin` starts. If `act` starts with a

@@ -31,7 +31,7 @@ use limbo_core::{Connection, LimboError, StepResult};
 
 use crate::budget::{self, Budget};
 use crate::database::Database;
-use crate::dialect::{self, SessionContext, ViewTriggers};
+use crate::dialect::{self, SessionContext, ViewTriggers, changed_objects};
 use crate::engine::page_caches::Share;
 use crate::engine::write_lock::WriteLock;
 use crate::error::{Error, code};
@@ -461,6 +461,19 @@ impl Session {
     }
 
     fn advance(&self, statement: &mut Statement) -> Result<Step, Error> {
+        if statement.findings.changed.is_none() {
+            return self.advance_engine(statement);
+        }
+        let before = changed_objects::take(&self.client);
+        self.client.clear_schema_caches();
+        let step = self.advance_engine(statement)?;
+        if let (Some(before), Some(names)) = (before, &statement.findings.changed) {
+            changed_objects::record(&self.client, before, names);
+        }
+        Ok(step)
+    }
+
+    fn advance_engine(&self, statement: &mut Statement) -> Result<Step, Error> {
         loop {
             match self.step_engine(statement) {
                 Ok(StepResult::Row) => return Ok(Step::Row),

@@ -10,7 +10,7 @@ use crate::compat::instead_of_ddl;
 use crate::context::temporary;
 use crate::ddl::{Definition, alter_table};
 use crate::dialect::stages::{Analysis, Validity};
-use crate::dialect::{stages, temporary_schema};
+use crate::dialect::{changed_objects, stages, temporary_schema};
 use crate::foreign_keys::{replace_reinsert, self_referencing};
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Check, Compatibility, ForeignKeys, Optimization, Workaround};
@@ -112,6 +112,15 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         apply: |it| {
             let definition = Definition::of(it.stmt, it.parsed, it.target);
             it.info.definition = definition.map(Arc::new);
+            Ok(())
+        },
+    },
+    Rule {
+        name: "changed_objects",
+        kind: Optimization,
+        applies: |it| !patterns::is_dml(it.stmt),
+        apply: |it| {
+            it.info.changed = changed_objects::of(it.stmt, it.target);
             Ok(())
         },
     },

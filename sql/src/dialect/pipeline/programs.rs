@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::compat::queries::uncorrelated_upsert_subquery;
+use crate::ddl::new_objects;
 use crate::dialect::stages::Compiled;
 use crate::engine::programs;
 use crate::foreign_keys::{
@@ -136,6 +137,12 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
                 child_index::edit(program, &schema)
             })
         },
+    },
+    Rule {
+        name: "load_new_objects",
+        kind: Optimization,
+        applies: |it| new_objects::final_load(&it.program, it.info).is_some(),
+        apply: |it| new_objects::edit(Arc::make_mut(&mut it.program), it.info),
     },
     // Before the next rule, which removes the mark of OR IGNORE.
     Rule {

@@ -1,6 +1,7 @@
 //! Schema changes and the contents of `sqlite_schema`.
 
 mod alter_table;
+mod change_cost;
 mod definitions;
 mod emulated_tables;
 mod large_schema;

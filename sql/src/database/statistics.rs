@@ -1,0 +1,54 @@
+//! Sessions share the statistics of ANALYZE.
+//!
+//! The engine loads `sqlite_stat1` for each new connection, which gives that connection its own copy of the schema and
+//! replaces the shared schema with another copy. Connections are therefore made [without](crate::ddl::statistics) that
+//! step. It runs only when the rows or the schema have changed, in a connection that is then discarded.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Arc, Weak};
+
+use limbo_core::schema::Schema;
+use limbo_core::{ConnectOpts, Connection, Database as Engine, LimboError, NamespaceId};
+use parking_lot::Mutex;
+
+/// The last shared schema that received statistics, and the hash of their rows.
+#[derive(Default)]
+pub(super) struct Statistics(Mutex<(Weak<Schema>, u64)>);
+
+impl Statistics {
+    /// Returns a new connection whose schema has the current statistics.
+    pub(super) fn connect(&self, engine: &Arc<Engine>) -> Result<Arc<Connection>, LimboError> {
+        let connection = super::connect(engine)?;
+        let Some(hash) = hash_of_rows(&connection) else {
+            return Ok(connection);
+        };
+        let before = connection.current_schema();
+        let mut loaded = self.0.lock();
+        if loaded.0.as_ptr() == Arc::as_ptr(&before) && loaded.1 == hash {
+            return Ok(connection);
+        }
+        drop(engine.connect(ConnectOpts::new())?);
+        let connection = super::connect(engine)?;
+        let after = connection.current_schema();
+        // The engine ignores a failure to load them, and another session may have changed the schema.
+        if !Arc::ptr_eq(&before, &after) && before.schema_version == after.schema_version {
+            *loaded = (Arc::downgrade(&after), hash);
+        }
+        Ok(connection)
+    }
+}
+
+/// Returns `None` if there are no statistics that the engine could read.
+fn hash_of_rows(connection: &Arc<Connection>) -> Option<u64> {
+    connection
+        .current_schema()
+        .get_btree_table(NamespaceId::ROOT, "sqlite_stat1")?;
+    let mut hasher = DefaultHasher::new();
+    let query = connection.prepare("SELECT tbl, idx, stat FROM sqlite_stat1");
+    let read = query.ok()?.run_with_row_callback(|row| {
+        row.get_values()
+            .for_each(|it| it.to_text().hash(&mut hasher));
+        Ok(())
+    });
+    read.ok().map(|()| hasher.finish())
+}

@@ -1,0 +1,126 @@
+//! The work of a schema change does not depend on unrelated objects, or on the number of rows.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crate::support::{open, play, run};
+
+/// The rule `double_quoted_strings` fires whenever the trigger is rewritten.
+#[test]
+fn only_dependent_triggers_are_rewritten() {
+    let (_directory, _database, mut session) = open();
+    session.trace_rules(&[]).unwrap();
+    for sql in [
+        "CREATE TABLE t1(a)",
+        "CREATE TABLE log(x)",
+        "CREATE TABLE base(b)",
+        "CREATE VIEW v AS SELECT b FROM Base",
+        "CREATE TRIGGER g AFTER INSERT ON t1 BEGIN INSERT INTO log SELECT \"text\" FROM v; END",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    for (script, is_rewritten) in [
+        ("CREATE TABLE t(a)", false),
+        ("CREATE INDEX i ON t(a)", false),
+        (
+            "CREATE TRIGGER h AFTER INSERT ON t BEGIN SELECT 1; END",
+            false,
+        ),
+        (
+            "DROP TRIGGER h|DROP INDEX i|DROP TABLE t|DELETE FROM log",
+            false,
+        ),
+        (
+            "BEGIN|CREATE TABLE t(a)|CREATE VIEW w AS SELECT 1|COMMIT",
+            false,
+        ),
+        ("CREATE INDEX j ON t1(a)", true),
+        ("CREATE INDEX k ON log(x)", true),
+        (
+            "BEGIN|CREATE INDEX l ON BASE(b)|CREATE TABLE u(a)|COMMIT",
+            true,
+        ),
+        ("DROP INDEX l|CREATE TABLE u2(a)", true),
+        ("ALTER TABLE t ADD COLUMN b", true),
+    ] {
+        drop(session.take_fired_rules());
+        for sql in script.split('|') {
+            run(&mut session, sql).unwrap();
+        }
+        let fired = session.take_fired_rules();
+        assert_eq!(
+            fired.contains(&"double_quoted_strings"),
+            is_rewritten,
+            "{script}"
+        );
+    }
+}
+
+/// After the rollback, ALTER TABLE produces the schema version that CREATE TABLE had, with other ASTs.
+#[test]
+fn a_rollback_invalidates_the_list_of_changed_objects() {
+    play(
+        "CREATE TABLE t(a)
+         CREATE TABLE log(x)
+         CREATE TABLE other(a)
+         CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log SELECT 1 WHERE (1, 2) BETWEEN (0, 0) AND (NEW.a, \"b\"); END
+         BEGIN
+         SAVEPOINT s
+         CREATE TABLE u(a)
+         ROLLBACK TO s
+         ALTER TABLE other ADD COLUMN b
+         INSERT INTO t VALUES (1)
+         COMMIT
+         SELECT * FROM log => 1
+         SELECT * FROM u => !no such table",
+    );
+}
+
+/// The session polls for an interrupt every few thousand instructions, also in the statements that it runs itself.
+#[test]
+fn add_column_reads_the_rows_only_for_a_constraint() {
+    let (_directory, _database, mut session) = open();
+    run(&mut session, "CREATE TABLE parent(id INTEGER PRIMARY KEY)").unwrap();
+    run(&mut session, "CREATE TABLE t(a INT) STRICT").unwrap();
+    let polls = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&polls);
+    session.interrupt_when(move || counter.fetch_add(1, Ordering::Relaxed) == u64::MAX);
+    let mut number = 0;
+    let mut costs = |rows: u32| {
+        let fill = format!(
+            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) \
+             INSERT INTO t(a) SELECT i FROM n"
+        );
+        run(&mut session, &fill).unwrap();
+        [
+            "TEXT",
+            "INT NOT NULL DEFAULT -1",
+            "INT DEFAULT FALSE",
+            "INT REFERENCES parent",
+            "INT AS (a + 1) NOT NULL",
+            "INT CHECK (a > 0)",
+        ]
+        .map(|column| {
+            number += 1;
+            let column = column.replace("> 0", &format!("> -{number}"));
+            polls.store(0, Ordering::Relaxed);
+            run(
+                &mut session,
+                &format!("ALTER TABLE t ADD c{number} {column}"),
+            )
+            .unwrap();
+            polls.load(Ordering::Relaxed)
+        })
+    };
+    let (few, many) = (costs(1), costs(10_000));
+    let reads: Vec<bool> = few
+        .iter()
+        .zip(many)
+        .map(|(few, many)| many > few + 2)
+        .collect();
+    assert_eq!(
+        reads,
+        [false, false, false, false, true, true],
+        "{few:?} {many:?}"
+    );
+}
