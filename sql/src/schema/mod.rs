@@ -4,6 +4,7 @@ pub(crate) mod autoincrement;
 pub(crate) mod constant_defaults;
 pub(crate) mod create_table_text;
 pub(crate) mod duplicate_keys;
+pub(crate) mod null_rowid_alias;
 pub(crate) mod schema_rows;
 pub(crate) mod sqlite_sequence;
 pub(crate) mod stored_columns;

@@ -13,7 +13,7 @@ use crate::optimizer::index_order::{distinct_by_index, partial_sort};
 use crate::optimizer::subqueries::{adjacent_duplicates, in_existing_index};
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
-use crate::schema::without_rowid;
+use crate::schema::{null_rowid_alias, without_rowid};
 use crate::workarounds::conflicts::{do_update_aborts, ignored_upsert, resolution_program};
 use crate::workarounds::expression_indexes::hash_join;
 use crate::workarounds::generated_columns::{
@@ -137,6 +137,12 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
                 child_index::edit(program, &schema)
             })
         },
+    },
+    Rule {
+        name: "null_rowid_alias",
+        kind: Optimization,
+        applies: |it| it.program.change_cnt_on && null_rowid_alias::applies(&it.program),
+        apply: |it| null_rowid_alias::edit(Arc::make_mut(&mut it.program)),
     },
     Rule {
         name: "load_new_objects",

@@ -1,4 +1,4 @@
-//! The work of a schema change does not depend on unrelated objects, or on the number of rows.
+//! The work of schema changes and bulk updates: what is rewritten, read and allocated.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -123,4 +123,18 @@ fn add_column_reads_the_rows_only_for_a_constraint() {
         [false, false, false, false, true, true],
         "{few:?} {many:?}"
     );
+}
+
+#[test]
+fn an_update_that_keeps_the_size_of_its_values_splits_no_page() {
+    let (_directory, _database, mut session) = open();
+    let mut say = |sql: &str| run(&mut session, sql).unwrap();
+    say("CREATE TABLE t(id INTEGER PRIMARY KEY, n INT)");
+    say(
+        "WITH RECURSIVE n(i) AS (SELECT 1000 UNION ALL SELECT i + 1 FROM n WHERE i < 4000) INSERT INTO t SELECT i, i FROM n",
+    );
+    let pages = say("PRAGMA page_count");
+    say("UPDATE t SET n = n + 1");
+    assert_eq!(say("PRAGMA page_count"), pages);
+    assert_eq!(say("SELECT count(*) FROM t WHERE n = id + 1"), "3001");
 }
