@@ -355,7 +355,7 @@ fn first_value(connection: &Connection, arguments: &[Value], compile: Compile) -
     let _asking = RunningGuard;
     let _nested = crate::transaction::Nested::part(connection);
     let statement = compile(&client, query.as_str())?.ok_or_else(unknown)?;
-    // A top-N sort in the query must not share its state with the statement or with an earlier call.
+    // The query must not share its state with the statement or with an earlier call.
     client.enter(0, || run(statement, given))
 }
 

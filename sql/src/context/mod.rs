@@ -11,7 +11,6 @@ pub(crate) mod pending_keys;
 pub(crate) mod schema_cache;
 pub(crate) mod settings;
 pub(crate) mod temporary;
-pub(crate) mod top_n_keys;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -29,7 +28,6 @@ use pending_keys::PendingKeys;
 use schema_cache::{ChangedObjects, LastSchema, RewrittenSchemas, SchemaCache};
 use settings::{Change, Settings};
 use temporary::Temporary;
-use top_n_keys::TopNKeys;
 
 pub(crate) type Result<T = ()> = std::result::Result<T, LimboError>;
 
@@ -70,8 +68,6 @@ struct Active {
     client: Arc<SessionContext>,
     /// The address of the statement's text. It is only compared.
     text: usize,
-    /// The state of the top-N sort in the current run.
-    first: TopNKeys,
     /// The subqueries of upserts that the current run has compiled.
     queries: Vec<Arc<PreparedProgram>>,
 }
@@ -162,7 +158,6 @@ impl SessionContext {
         let active = Active {
             client: Arc::clone(self),
             text,
-            first: TopNKeys::default(),
             queries: Vec::new(),
         };
         let _restore = Restore(ACTIVE.replace(Some(active)));
@@ -216,11 +211,6 @@ pub(crate) fn client(text: &str) -> Option<Arc<SessionContext>> {
 /// Returns the session that is active on this thread.
 pub(crate) fn current() -> Option<Arc<SessionContext>> {
     ACTIVE.with_borrow(|active| Some(Arc::clone(&active.as_ref()?.client)))
-}
-
-/// Runs `act` on the top-N state of the running query. The state is empty once the query has returned a row.
-pub(crate) fn with_top_n_keys<T>(act: impl FnOnce(&mut TopNKeys) -> T) -> Option<T> {
-    ACTIVE.with_borrow_mut(|active| Some(act(&mut active.as_mut()?.first)))
 }
 
 /// Runs `act` on the subqueries that the running statement has compiled. The schema does not change while they are kept.

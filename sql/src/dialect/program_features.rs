@@ -26,6 +26,8 @@ pub(super) struct ProgramFeatures {
     pub(super) functions: bool,
     /// A test for duplicates.
     pub(super) distinct: bool,
+    /// A sorter.
+    pub(super) sorter: bool,
 }
 
 impl ProgramFeatures {
@@ -38,6 +40,7 @@ impl ProgramFeatures {
         hash_join: true,
         functions: true,
         distinct: true,
+        sorter: true,
     };
 
     pub(super) fn of(program: &PreparedProgram) -> Self {
@@ -52,6 +55,7 @@ impl ProgramFeatures {
                 Insn::HashBuild { .. } => found.hash_join = true,
                 Insn::Function { .. } => found.functions = true,
                 Insn::HashDistinct { .. } => found.distinct = true,
+                Insn::SorterOpen { .. } => found.sorter = true,
                 _ => {}
             }
         }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use crate::compat::declared_types::ColumnOrigin;
 use crate::compat::instead_of_ddl::ViewTriggers;
-use crate::context::top_n_keys::TopNKeys;
-use crate::context::{self, SessionContext};
+use crate::context::SessionContext;
 use crate::ddl::Definition;
 use crate::foreign_keys::self_referencing::Tree;
 use crate::schema::sqlite_sequence::Counter;
@@ -70,8 +69,7 @@ impl SessionContext {
     }
 }
 
-/// Stores the result of the pipeline for the session, and resets the state of the previous run.
+/// Stores the result of the pipeline for the session.
 pub(super) fn report(info: StatementInfo) {
     REPORTED.set(Some(info));
-    context::with_top_n_keys(|first| *first = TopNKeys::default());
 }

@@ -150,11 +150,7 @@ fn the_first_rows_of_a_join_come_in_the_order_of_an_index() {
             ),
             (
                 "SELECT a.id FROM a JOIN kind AS k ON k.id = a.kind WHERE k.id = ?1 ORDER BY a.id LIMIT 5",
-                "SELECT a.id FROM a JOIN kind AS k ON k.id = a.kind WHERE k.id = ?1 AND ferrolite_in_time (a.id) ORDER BY + a.id, ferrolite_sorted (a.id, 0, 5) LIMIT 5",
-            ),
-            (
-                "SELECT id FROM a ORDER BY price DESC LIMIT ?1 OFFSET 2",
-                "SELECT id FROM a WHERE ferrolite_in_time (price) ORDER BY price DESC, ferrolite_sorted (price, 1, ?1, 2) LIMIT ?1 OFFSET 2",
+                "SELECT a.id FROM a JOIN kind AS k ON k.id = a.kind WHERE k.id = ?1 ORDER BY + a.id LIMIT 5",
             ),
             (
                 "SELECT id FROM a WHERE price = 7 ORDER BY price, id LIMIT 5",

@@ -146,7 +146,7 @@ fn execute_own(
     name: &str,
     arguments: &[Value],
 ) -> Result<Value, LimboError> {
-    if let Some(answer) = top_n::execute(name, arguments) {
+    if let Some(answer) = top_n::execute(connection, name, arguments) {
         return Ok(answer);
     }
     if let Some(answer) = dates::execute(connection, name, arguments) {

@@ -7,7 +7,7 @@
 //! [orders joins](join_order) and [materializes](materialize_subqueries) the remaining subqueries once. [`RULES`] lists
 //! these steps.
 //!
-//! [`prefer_filter_index`], those for [`index_order`], [`top_n_sort`] and [`interrupt_points`] need no qualified names,
+//! [`prefer_filter_index`], those for [`index_order`], [`subquery_per_group`], [`top_n_sort`] and [`interrupt_points`] need no qualified names,
 //! and are separate rules of the pipeline.
 
 pub(crate) mod affinity;
@@ -23,6 +23,7 @@ pub(crate) mod push_join_into_union;
 pub(crate) mod qualify_names;
 pub(crate) mod row_value_conditions;
 pub(crate) mod subqueries;
+pub(crate) mod subquery_per_group;
 pub(crate) mod subquery_to_lateral;
 pub(crate) mod top_n_sort;
 pub(crate) mod value_ranges;

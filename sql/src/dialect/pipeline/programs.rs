@@ -9,8 +9,10 @@ use crate::engine::programs;
 use crate::foreign_keys::{
     action_order, action_transactions, child_index, deleted_child, restrict_code, returning,
 };
+use crate::functions;
 use crate::optimizer::index_order::{distinct_by_index, partial_sort};
 use crate::optimizer::subqueries::{adjacent_duplicates, in_existing_index};
+use crate::optimizer::top_n_sort;
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::{null_rowid_alias, without_rowid};
@@ -260,6 +262,16 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
                 ephemeral_counts::edit(program);
                 Ok(())
             })
+        },
+    },
+    // Last: it moves instructions that other rules recognize by their neighbors.
+    Rule {
+        name: "top_n_sort",
+        kind: Optimization,
+        applies: |it| it.features.sorter && it.info.is_optimized && it.any(top_n_sort::may_apply),
+        apply: |it| {
+            let call = functions::call_template(it.connection)?;
+            programs::edit_all(&mut it.program, &mut |one| top_n_sort::edit(one, call))
         },
     },
 ];

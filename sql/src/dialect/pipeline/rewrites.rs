@@ -28,7 +28,7 @@ use crate::optimizer::index_order::{group_by_rowid, join_order_for_limit, mark_s
 use crate::optimizer::subqueries::{
     keep_correlated_subquery, min_max_seek, prefer_in_subquery, subqueries_of_changes,
 };
-use crate::optimizer::{interrupt_points, prefer_filter_index, top_n_sort};
+use crate::optimizer::{interrupt_points, prefer_filter_index, subquery_per_group};
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
 use crate::schema::{autoincrement, without_rowid};
@@ -602,6 +602,14 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         apply: |it| it.visit(grouped_subquery::visitor()),
     },
     Rule {
+        name: "subquery_per_group",
+        kind: Optimization,
+        applies: |it| {
+            it.features.aggregates.group_by && it.features.aggregates.subquery && it.optimizes()
+        },
+        apply: |it| it.visit(subquery_per_group::SubqueryPerGroup::new()),
+    },
+    Rule {
         name: "ungrouped_bare_columns",
         kind: Workaround,
         applies: |it| it.features.aggregates.aggregate,
@@ -770,13 +778,6 @@ pub(in crate::dialect) const SESSION: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| matches!(it.stmt, Stmt::CreateIndex { .. }),
         apply: |it| dates_in_definitions::make_indirect(it.stmt),
-    },
-    // After the rules that read ORDER BY: it adds a term to ORDER BY, and uses the `+` by which `prefer_filter_index` has ruled out an index.
-    Rule {
-        name: "top_n_sort",
-        kind: Optimization,
-        applies: |it| it.optimizes(),
-        apply: |it| top_n_sort::rewrite(it.stmt, it.scope.schema),
     },
 ];
 

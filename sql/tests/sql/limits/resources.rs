@@ -243,6 +243,40 @@ fn limited(free_bytes: u64) -> Limits {
     limits
 }
 
+/// The table has 2 MB, and the sort buffer 800 KiB.
+#[test]
+fn a_sort_with_a_limit_needs_no_temporary_space() {
+    let (_directory, _database, mut session) = open();
+    for sql in [
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, kind INT, body BLOB)",
+        "INSERT INTO t SELECT value, value % 2, zeroblob(10000) FROM generate_series(1, 200)",
+        "CREATE TABLE kept(id, body)",
+        "CREATE TABLE event(n)",
+        "CREATE TRIGGER keep AFTER INSERT ON event BEGIN
+            INSERT INTO kept SELECT id, body FROM t ORDER BY kind, -id LIMIT 3; END",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    let mut limits = limited(u64::MAX);
+    (limits.temporary_bytes, limits.cache_pages) = (0, Some(200));
+    session.set_limits(limits);
+    assert_eq!(
+        run(&mut session, "SELECT body FROM t ORDER BY kind, -id").err(),
+        Some(Exceeded::Temporary { limit_bytes: 0 }.into())
+    );
+    for sql in [
+        "SELECT body FROM t ORDER BY kind, id LIMIT 10",
+        // Each row sorts before all earlier ones, and twice the limit does not fit.
+        "SELECT body FROM t ORDER BY -id LIMIT 5 OFFSET 45",
+        "SELECT u.body FROM t JOIN t AS u ON u.id = t.id + 1 ORDER BY u.kind, t.id DESC LIMIT 10",
+        "SELECT body FROM t GROUP BY id ORDER BY sum(kind) LIMIT 10",
+        "SELECT (SELECT body FROM t WHERE kind = u.kind ORDER BY -id) FROM t AS u WHERE id < 3",
+        "INSERT INTO event VALUES (1)",
+    ] {
+        assert_eq!(run(&mut session, sql).err(), None, "{sql}");
+    }
+}
+
 #[test]
 fn temporary_space_is_bounded_and_released() {
     let wide = format!("{ENDLESS}, wide AS (SELECT printf('%01000d', x) AS w FROM c)");

@@ -78,6 +78,18 @@ fn the_first_rows_are_those_of_all_rows() {
             "SELECT * FROM both WHERE f <> 2 ORDER BY k, u",
             "SELECT t.id, t.f, u.w FROM t, u WHERE u.t_id = t.id AND t.k > 'a' ORDER BY t.f DESC, t.id, u.rowid",
             "SELECT id, (SELECT w FROM u ORDER BY w, rowid LIMIT 1) FROM t ORDER BY k, id",
+            "SELECT id, k FROM t ORDER BY f",
+            "SELECT id FROM t ORDER BY n DESC NULLS FIRST, k COLLATE NOCASE",
+            "SELECT id FROM t ORDER BY -id",
+            "SELECT id FROM t ORDER BY CASE WHEN f > 1 THEN k ELSE 0 END, 'constant', id DESC",
+            "SELECT DISTINCT k FROM t ORDER BY -id",
+            "SELECT k, count(*) FROM t GROUP BY k ORDER BY 2 DESC",
+            "SELECT k, count(*) + (SELECT count(*) FROM u WHERE w = k) FROM t GROUP BY k ORDER BY -min(id)",
+            "SELECT id, sum(id) OVER (ORDER BY k, id) AS s FROM t ORDER BY s DESC, id",
+            "SELECT t.id, u.w FROM u RIGHT JOIN t ON u.t_id = t.id ORDER BY t.k, t.id, u.rowid",
+            "SELECT t.id, u.w FROM t FULL JOIN u ON u.w = t.id ORDER BY t.k DESC, t.id, u.rowid",
+            "SELECT id, (SELECT max(w) FROM u WHERE t_id = id), (SELECT count(*) FROM u WHERE t_id = id) AS c FROM t ORDER BY c DESC, id",
+            "SELECT t.id, EXISTS (SELECT 1 FROM u WHERE t_id = t.f) FROM t LEFT JOIN u ON u.t_id = t.id ORDER BY u.w DESC, t.id, u.rowid",
             "WITH c AS (SELECT id, f AS k FROM t) SELECT id, k FROM c ORDER BY k, id",
         ] {
             let all = rows(&session, query, &[]);
@@ -133,4 +145,104 @@ fn few_rows_are_sorted_for_a_few() {
         // Sorting a row takes at least five more instructions.
         assert!(sorted < one + 3000 / 2, "{order}: {sorted} and {one}");
     }
+}
+
+/// 1,000 items in a scattered order, and 1,000 notes on 10 of them.
+fn fill_items(session: &mut Session) {
+    for sql in [
+        "CREATE TABLE item(id INTEGER PRIMARY KEY, kind INT, at INT, name TEXT COLLATE NOCASE)",
+        "INSERT INTO item SELECT value, value % 10, value * 7919 % 1009, 'n' || (value * 31 % 997) FROM generate_series(1, 1000)",
+        "CREATE TABLE note(item INT)",
+        "INSERT INTO note SELECT kind FROM item",
+        "CREATE INDEX note_item ON note(item)",
+    ] {
+        run(session, sql).unwrap();
+    }
+}
+
+/// Returns the instructions of a query, after checking that the optimizer does not change its rows.
+fn checked_instructions(session: &mut Session, sql: &str) -> u64 {
+    run(session, "PRAGMA ferrolite_optimizer = OFF").unwrap();
+    let expected = run(session, sql).unwrap();
+    run(session, "PRAGMA ferrolite_optimizer = ON").unwrap();
+    assert_eq!(run(session, sql).unwrap(), expected, "{sql}");
+    let mut statement = session.prepare(sql).unwrap().unwrap();
+    while session.step(&mut statement).unwrap() == Step::Row {}
+    statement.instructions()
+}
+
+/// The subquery takes over 300 instructions, so 300,000 if it runs for each item.
+#[test]
+fn subqueries_run_only_for_rows_that_can_be_in_the_result() {
+    let (_directory, _database, mut session) = open();
+    fill_items(&mut session);
+    let notes = "(SELECT count(*) FROM note WHERE item = i.kind)";
+    for sql in [
+        format!("SELECT id, {notes} FROM item i ORDER BY at LIMIT 3"),
+        format!("SELECT id, {notes} FROM item i ORDER BY kind, name DESC LIMIT 2 OFFSET 1"),
+        format!("SELECT {notes} + 1 FROM item i ORDER BY coalesce(at, 0) NULLS LAST LIMIT 1 + 2"),
+        format!(
+            "SELECT {notes} FROM item i ORDER BY (SELECT at FROM item WHERE id = i.at) DESC LIMIT 3"
+        ),
+        format!(
+            "SELECT {notes} FROM item i LEFT JOIN item j ON j.id = i.at ORDER BY j.name DESC LIMIT 3"
+        ),
+        format!("SELECT (SELECT {notes} FROM item i ORDER BY at DESC)"),
+        format!("SELECT kind, {notes}, count(*) FROM item i GROUP BY kind"),
+        format!("SELECT {notes}, sum(at) AS s FROM item i GROUP BY id ORDER BY s LIMIT 3"),
+    ] {
+        let instructions = checked_instructions(&mut session, &sql);
+        assert!(instructions < 100_000, "{sql}: {instructions}");
+    }
+}
+
+/// Each item joins 100 notes.
+#[test]
+fn a_join_looks_up_nothing_for_a_late_row() {
+    let (_directory, _database, mut session) = open();
+    fill_items(&mut session);
+    for join in ["CROSS JOIN", "LEFT JOIN"] {
+        let sql = format!(
+            "SELECT id, note.rowid FROM item {join} note ON item = kind ORDER BY name DESC, 2 LIMIT 5"
+        );
+        let instructions = checked_instructions(&mut session, &sql);
+        assert!(instructions < 60_000, "{sql}: {instructions}");
+    }
+}
+
+/// An index provides the first key. The rows that tie in it need no subquery, and the scan still ends early.
+#[test]
+fn a_partial_sort_is_bounded_too() {
+    let (_directory, _database, mut session) = open();
+    fill_items(&mut session);
+    run(&mut session, "CREATE INDEX item_kind ON item(kind, at)").unwrap();
+    run(
+        &mut session,
+        "UPDATE item SET kind = -1, at = 2000 WHERE id = 1",
+    )
+    .unwrap();
+    for (sql, most) in [
+        (
+            "SELECT (SELECT count(*) FROM note WHERE item = kind) FROM item ORDER BY kind DESC, name LIMIT 1",
+            15_000,
+        ),
+        (
+            "SELECT id FROM item WHERE kind IN (-1, 2) ORDER BY at DESC LIMIT 3",
+            300,
+        ),
+    ] {
+        let instructions = checked_instructions(&mut session, sql);
+        assert!(instructions < most, "{sql}: {instructions}");
+    }
+}
+
+/// The bound of one run of a subquery does not affect the next.
+#[test]
+fn a_correlated_sort_starts_afresh() {
+    let (_directory, _database, mut session) = open();
+    fill_items(&mut session);
+    checked_instructions(
+        &mut session,
+        "SELECT (SELECT id FROM item WHERE kind = i.kind AND at > 50 * i.id ORDER BY at LIMIT 1 OFFSET 2) FROM item i WHERE id < 12",
+    );
 }

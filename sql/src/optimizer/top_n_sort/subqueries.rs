@@ -1,0 +1,109 @@
+//! Finds the correlated subqueries that only result columns need, so that they can run after the filter.
+//!
+//! The engine evaluates a subquery as soon as its tables have a row, and before the sort keys. Each is an inline subroutine from `BeginSubrtn`
+//! to `Return`, which can also be called.
+
+use limbo_core::vdbe::insn::Insn;
+
+use super::flow::Flow;
+use super::sort::Sort;
+use crate::engine::operands::expression_output;
+
+pub(super) struct Subroutine {
+    /// The address of `BeginSubrtn`.
+    pub(super) begin: usize,
+    /// The address of `Return`.
+    pub(super) end: usize,
+    pub(super) return_register: usize,
+}
+
+/// Returns the subqueries that can be deferred, in the order in which they run.
+pub(super) fn deferrable(flow: &Flow<'_>, sort: &Sort) -> Vec<Subroutine> {
+    let mut found = Vec::new();
+    // The instructions from `first` to the filter have been examined. `entry` is the earliest jump into them.
+    let (mut first, mut entry) = (sort.filter, sort.filter);
+    let mut keeps_later = false;
+    while first > sort.start + 1 {
+        let last = first;
+        let subroutine = ending_at(flow, first - 1);
+        first = match &subroutine {
+            Some(subroutine) => subroutine.begin,
+            None if flow.at(first - 1).is_some_and(keeps_outer_rows) => first - 1,
+            None => break,
+        };
+        entry = flow.jumps.of(first + 1..=last).fold(entry, usize::min);
+        let Some(subroutine) = subroutine else {
+            continue;
+        };
+        if entry >= first
+            && is_only_in_results(flow, sort, &subroutine)
+            && !(keeps_later && may_share_table(flow, &subroutine))
+        {
+            found.push(subroutine);
+        } else {
+            keeps_later = true;
+        }
+    }
+    found.reverse();
+    found
+}
+
+/// Whether an instruction is part of a condition or opens an inner loop. The enclosing loops then stay on the rows that
+/// an earlier subquery refers to, which is not so after an aggregate or a window function.
+fn keeps_outer_rows(instruction: &Insn) -> bool {
+    expression_output(instruction).is_some()
+        || matches!(
+            instruction,
+            Insn::DeferredSeek { .. }
+                | Insn::IdxGE { .. }
+                | Insn::IdxGT { .. }
+                | Insn::IdxLE { .. }
+                | Insn::IdxLT { .. }
+                | Insn::Last { .. }
+                | Insn::MustBeInt { .. }
+                | Insn::Rewind { .. }
+                | Insn::SeekGE { .. }
+                | Insn::SeekGT { .. }
+                | Insn::SeekLE { .. }
+                | Insn::SeekLT { .. }
+                | Insn::SeekRowid { .. }
+        )
+}
+
+fn ending_at(flow: &Flow<'_>, end: usize) -> Option<Subroutine> {
+    let Insn::Return {
+        return_reg,
+        can_fallthrough: true,
+    } = *flow.at(end)?
+    else {
+        return None;
+    };
+    let is_begin = |at: &usize| matches!(flow.at(*at), Some(Insn::BeginSubrtn { dest, .. }) if *dest == return_reg);
+    Some(Subroutine {
+        begin: (0..end).rfind(is_begin)?,
+        end,
+        return_register: return_reg,
+    })
+}
+
+/// Whether the result of a scalar subquery or of EXISTS is read only after the filter. Both start by resetting it.
+fn is_only_in_results(flow: &Flow<'_>, sort: &Sort, subroutine: &Subroutine) -> bool {
+    let reset = |at: usize| match *flow.at(at)? {
+        Insn::Integer { value: 0, dest }
+        | Insn::Null {
+            dest,
+            dest_end: None,
+        } => Some(dest),
+        _ => None,
+    };
+    reset(subroutine.begin + 1).is_some_and(|result| {
+        let mut reads = flow.reads.of(result..=result).peekable();
+        reads.peek().is_some() && reads.all(|at| (sort.filter..sort.insert).contains(&at))
+    })
+}
+
+/// Whether a subquery may materialize a common table expression that a later one reads.
+fn may_share_table(flow: &Flow<'_>, subroutine: &Subroutine) -> bool {
+    let mut addresses = subroutine.begin..subroutine.end;
+    addresses.any(|at| matches!(flow.at(at), Some(Insn::OpenEphemeral { .. })))
+}
