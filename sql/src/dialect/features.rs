@@ -14,7 +14,7 @@ use crate::compat::{
     subquery_column_names,
 };
 use crate::optimizer::subqueries::{keep_correlated_subquery, push_down_limit};
-use crate::optimizer::{index_order, prefer_filter_index};
+use crate::optimizer::{index_order, join_order, prefer_filter_index};
 use crate::workarounds::queries::{compound_in, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
 
@@ -39,6 +39,8 @@ pub(super) struct Features {
     pub(super) min_max: bool,
     /// A subquery in FROM or after IN, a scalar subquery that computes a value, or a WITH.
     pub(super) subqueries: bool,
+    /// A join whose order the engine may choose badly.
+    pub(super) join: bool,
     /// A `*` in a result.
     pub(super) star: bool,
     /// A `||` whose operands may be blobs.
@@ -215,6 +217,7 @@ impl Visitor for Features {
         self.order_by_names |= order_by_names::may_apply(select);
         self.sorted |= prefer_filter_index::may_apply(select);
         self.limited |= index_order::may_apply(select);
+        self.join |= join_order::may_apply(select, outer);
         for from in from_clause::froms(select) {
             self.forward_reference |= on_forward_reference::may_apply(from, outer)?;
             self.right_join |= properties::has_right(from);

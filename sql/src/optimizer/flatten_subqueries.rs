@@ -35,7 +35,8 @@ use crate::ast::from_clause;
 use crate::ast::properties::{self, Clause, ExprProperties, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
-use joins::{left_last, make_inner};
+use joins::left_last;
+pub(super) use joins::make_inner;
 use substitute::{Flattened, substitute, substitute_in_order};
 use uses::{Counted, Uses};
 

@@ -11,26 +11,79 @@
 //! therefore [chosen](cost) here, and CROSS JOIN makes the engine keep it. A subquery
 //! [becomes LATERAL](super::subquery_to_lateral) where that costs less than materializing it.
 //!
+//! In that order, the engine may still scan a covering index instead of searching a range, or search the less selective
+//! of two indexes. INDEXED BY then names the index.
+//!
 //! The right sides of LEFT JOINs come last, in their written order. The choice is left to the engine where it has more
-//! information: after ANALYZE, where no index joins two tables, where an OR or a partial index may avoid a table scan,
-//! and where an index may provide the first rows of an ORDER BY. A client's CROSS JOIN or INDEXED BY is respected.
+//! means: where no index joins two tables and a hash join may, where an OR or a partial index may avoid a table scan,
+//! and where an index may provide the first rows of an ORDER BY. A CROSS JOIN or INDEXED BY is respected.
 //!
 //! Names must be [qualified](super::qualify_names).
 
 mod cost;
+mod keys;
 mod sources;
+pub(crate) mod update_from;
 
 use std::collections::HashSet;
 
-use turso_parser::ast::{Expr, OneSelect, Operator, Select, SelectTable};
+use limbo_core::schema::Schema;
+use turso_parser::ast::{
+    Expr, FromClause, Indexed, Name, OneSelect, Operator, Select, SelectTable, SortedColumn,
+};
 
+use super::flatten_subqueries::make_inner;
 use super::push_down_predicates::PushDown;
 use super::{subquery_to_lateral, top_n_sort};
+use crate::ast::properties::MAIN;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{chains, properties};
+use crate::context::temporary;
 use cost::{Plan, Step};
 use sources::Join;
+
+/// Whether a query has a join that is worth optimizing even without a subquery.
+pub(crate) fn may_apply(select: &mut Select, outer: &Scope<'_>) -> bool {
+    properties::members(select).any(|one| match one {
+        OneSelect::Select {
+            from: Some(from),
+            where_clause,
+            ..
+        } => {
+            let mut joins = from.joins.iter();
+            joins.any(|join| !properties::is_cross(join.operator))
+                && !is_pair_by_key(from, where_clause.as_deref(), outer)
+                && !temporary::hides_tables(outer.schema)
+        }
+        _ => false,
+    })
+}
+
+/// Whether a join has two tables, and a unique key finds the row of one. The engine plans that well.
+fn is_pair_by_key(from: &FromClause, condition: Option<&Expr>, outer: &Scope<'_>) -> bool {
+    let (Some(condition), [_]) = (condition, from.joins.as_slice()) else {
+        return false;
+    };
+    let mut scope = Scope::within(outer);
+    scope.add_from(from);
+    let is_key = |expr: &Expr| {
+        scope.column(expr).is_some_and(|found| {
+            let table = found.source.table().map_or("", |table| table.get_name());
+            let mut indexes = scope.schema.get_indices(MAIN, table);
+            found.is_rowid()
+                || indexes.any(|index| match &*index.columns {
+                    [only] => index.unique && only.name.eq_ignore_ascii_case(found.name()),
+                    _ => false,
+                })
+        })
+    };
+    let is_value = |expr: &Expr| matches!(expr, Expr::Literal(_) | Expr::Variable(_));
+    let mut parts = Vec::new();
+    properties::parts(condition, &mut parts);
+    let mut equalities = parts.into_iter().filter_map(properties::sides);
+    equalities.any(|(a, b)| is_value(b) && is_key(a) || is_value(a) && is_key(b))
+}
 
 /// Orders the tables of joins.
 pub(crate) struct JoinOrder<'s> {
@@ -58,8 +111,10 @@ impl Visitor for JoinOrder<'_> {
 
     /// Top-down: the conditions that are pushed into a subquery determine its first table.
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
-        let sorted = sorted_first(select);
-        properties::members(select).try_for_each(|one| self.one(one, sorted.as_deref()))
+        let is_limited = select.limit.is_some();
+        properties::sorted_members(select).try_for_each(|(one, order_by)| {
+            self.one(one, order_by.map_or(&[], |it| it.as_slice()), is_limited)
+        })
     }
 }
 
@@ -73,13 +128,25 @@ impl<'s> JoinOrder<'s> {
         }
     }
 
-    fn one(&mut self, one: &mut OneSelect, sorted: Option<&str>) -> Result {
-        if !matches!(one, OneSelect::Select { from: Some(from), .. } if !from.joins.is_empty()) {
-            return Ok(());
+    fn one(&mut self, one: &mut OneSelect, order_by: &[SortedColumn], is_limited: bool) -> Result {
+        match one {
+            OneSelect::Select {
+                from: Some(from),
+                where_clause,
+                ..
+            } if !from.joins.is_empty() && !properties::has_right(from) => {
+                make_inner(from, where_clause.as_deref());
+            }
+            _ => return Ok(()),
         }
         let Some(mut join) = Join::of(one, &self.push)? else {
             return Ok(());
         };
+        if let Some((table, column)) = sorted_first(one, order_by) {
+            for source in join.sources.iter_mut().filter(|it| it.name == table) {
+                source.sorted_by = Some(keys::column_name(self.push.tables.table(table), column));
+            }
+        }
         let mut plan = Plan::best(&join);
         // The engine does not reuse the results of a subquery that contains LATERAL across its runs.
         if self.in_expression && plan.is_long() {
@@ -87,15 +154,12 @@ impl<'s> JoinOrder<'s> {
             terms.for_each(|term| term.can_push_down = false);
             plan = Plan::best(&join);
         }
-        let mut several = plan.steps.iter().skip_while(|step| step.is_single);
-        let leads = several.next().map(|step| step.source);
-        let mut inner = join.sources.iter().filter(|source| !source.is_left);
-        let loses_order = sorted.zip(leads).is_some_and(|(sorted, leads)| {
-            leads.name != sorted && inner.any(|source| source.name == sorted)
-        });
-        let may_know_more = plan.lacks_index()
-            || plan.is_long() && join.sources.iter().any(|one| one.has_other_access_paths);
-        if !join.is_free || join.is_empty || loses_order || may_know_more {
+        if !join.is_free
+            || join.is_empty
+            || is_limited && plan.delays_first_rows()
+            || plan.lacks_index()
+            || plan.may_miss_access_path()
+        {
             return Ok(());
         }
         self.follow(&plan, one)
@@ -125,8 +189,12 @@ impl<'s> JoinOrder<'s> {
             steps.position(|step| called.is_some_and(|name| name.as_str() == step.source.name))
         });
         let mut is_once = true;
-        for (table, step) in tables.iter_mut().zip(&plan.steps) {
+        for (table, (step, index)) in tables.iter_mut().zip(plan.hints()) {
             let name = &step.source.name;
+            if let SelectTable::Table(_, _, indexed) = &mut *table.table {
+                *indexed = indexed_by(index, self.push.schema);
+                self.done += usize::from(indexed.is_some());
+            }
             if is_once {
                 self.reached_once.insert(name.clone());
             }
@@ -160,20 +228,21 @@ impl<'s> JoinOrder<'s> {
     }
 }
 
+fn indexed_by(index: Option<&str>, schema: &Schema) -> Option<Indexed> {
+    let index = index.filter(|_| !temporary::hides_tables(schema))?;
+    Some(Indexed::IndexedBy(Name::exact(index.to_owned())))
+}
+
 /// Adds the implied conditions of a table, and keeps the engine from using IN lists that the step does not use: it
 /// would iterate over the whole list for each row.
 fn guide(step: &Step<'_>, conditions: &mut Vec<Expr>) {
     for term in &step.source.terms {
-        if term.is_implied {
+        let is_used = step.by.iter().any(|it| it.condition == term.condition);
+        if term.is_implied && (is_used || term.needs == 0) {
             conditions.push(term.condition.clone());
         }
         let is_list = matches!(term.condition, Expr::InList { .. } | Expr::InSelect { .. });
-        if is_list
-            && !step
-                .by
-                .iter()
-                .any(|asked| asked.condition == term.condition)
-        {
+        if is_list && !is_used {
             for condition in conditions.iter_mut().filter(|one| **one == term.condition) {
                 *condition = properties::not_indexed(term.condition.clone());
             }
@@ -181,15 +250,23 @@ fn guide(step: &Step<'_>, conditions: &mut Vec<Expr>) {
     }
 }
 
-/// Returns the table of the first ORDER BY term of a query with LIMIT.
-fn sorted_first(select: &Select) -> Option<String> {
-    let (OneSelect::Select { columns, .. }, Some(_)) = (&select.body.select, &select.limit) else {
+/// Returns the table and column of the first term of GROUP BY, or else of ORDER BY.
+fn sorted_first<'q>(
+    one: &'q OneSelect,
+    order_by: &'q [SortedColumn],
+) -> Option<(&'q str, &'q str)> {
+    let OneSelect::Select {
+        columns, group_by, ..
+    } = one
+    else {
         return None;
     };
-    match top_n_sort::shown(&select.order_by.first()?.expr, columns)
-        .map(properties::without_collation)?
-    {
-        Expr::Qualified(table, _) => Some(table.as_str().to_owned()),
+    let first = match group_by {
+        Some(group_by) => group_by.exprs.first()?,
+        None => &order_by.first()?.expr,
+    };
+    match properties::without_collation(top_n_sort::shown(first, columns)?) {
+        Expr::Qualified(table, column) => Some((table.as_str(), column.as_str())),
         _ => None,
     }
 }

@@ -481,7 +481,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "optimizer",
         kind: Optimization,
-        applies: |it| it.features.subqueries && it.optimizes(),
+        applies: |it| (it.features.subqueries || it.features.join) && it.optimizes(),
         apply: |it| optimizer::rewrite(it.stmt, it.scope, it.measured, it.trace),
     },
     Rule {
@@ -504,6 +504,13 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| it.features.in_subquery && it.optimizes(),
         apply: |it| prefer_in_subquery::rewrite(it.stmt, it.scope),
+    },
+    // After the rules that flatten the subqueries in FROM.
+    Rule {
+        name: "update_from_indexes",
+        kind: Optimization,
+        applies: |it| optimizer::join_order::update_from::may_apply(it.stmt) && it.optimizes(),
+        apply: |it| optimizer::join_order::update_from::rewrite(it.stmt, it.scope.schema),
     },
     // After the optimizer, which would remove the subqueries that it adds.
     Rule {

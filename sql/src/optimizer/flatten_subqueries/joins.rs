@@ -49,7 +49,7 @@ pub(super) fn left_last(
 }
 
 /// Turns a LEFT JOIN into an inner join if a comparison rejects its unmatched rows anyway, because it is NULL for them.
-pub(super) fn make_inner(from: &mut FromClause, condition: Option<&Expr>) {
+pub(crate) fn make_inner(from: &mut FromClause, condition: Option<&Expr>) {
     let mut compared = HashSet::new();
     add_compared(condition, &mut compared);
     for join in from.joins.iter_mut().rev() {

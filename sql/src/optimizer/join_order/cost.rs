@@ -1,22 +1,33 @@
 //! Cost model for join orders. The unit is one sequentially read row.
 //!
-//! Without statistics the estimates are those that SQLite documents: all tables are equally large, and one value in an
-//! index has ten rows. The search is greedy: each source is tried first, followed by the cheapest remaining source at
-//! each step.
+//! The sizes of tables and the rows per value of an index come from `sqlite_stat1`. Without statistics the estimates are
+//! those that SQLite documents: all tables are equally large, and one value in an index has ten rows. The search extends
+//! the cheapest plans by one source at a time, and keeps the best order of each set of sources.
 
-use super::sources::{Join, Key, Rows, Set, Source, Term, Test};
+use std::rc::Rc;
+
+use super::keys::Key;
+use super::sources::{Join, ONE_VALUE, Rows, Set, Source, Term, Test};
 
 const TABLE_ROWS: f64 = 1e6;
 /// The rows per value of a column that is not unique.
 const EQUAL_ROWS: f64 = 10.0;
+/// The share of those rows that an equality on a further column of the index leaves.
+const FURTHER_COLUMN: f64 = 0.9;
 /// The rows that a LIMIT leaves.
 const LIMITED_ROWS: f64 = 100.0;
-/// The selectivity of a bound on one side, of bounds on both sides, of an equality without an index, and of any other
-/// condition.
+/// The selectivity of a bound on one side of an index column, and of bounds on both sides.
 const ONE_BOUND: f64 = 1.0 / 4.0;
 const TWO_BOUNDS: f64 = 1.0 / 64.0;
-const ONE_VALUE: f64 = 1.0 / 4.0;
-const ANY_CONDITION: f64 = 0.9;
+/// The same for one bound on the first column. It is optimistic: a wide range costs little more than a scan, and a
+/// narrow one saves nearly everything.
+const FIRST_BOUND: f64 = 1.0 / 8.0;
+/// The share of a plan's cost that remains if its rows need no sorting.
+const PRESORTED: f64 = 0.8;
+/// The number of plans that the search keeps after each source. The first is enough for all sets of eight sources.
+const PLANS: usize = 70;
+const PLANS_OF_LARGE_JOIN: usize = 12;
+const LARGE_JOIN: usize = 10;
 /// The cost of a B-tree seek, and of a B-tree insert.
 const SEEK: f64 = 5.0;
 const INSERT: f64 = 25.0;
@@ -49,7 +60,7 @@ impl Estimate {
 
 /// An order of sources.
 pub(super) struct Plan<'j> {
-    pub(super) steps: Vec<Step<'j>>,
+    pub(super) steps: Vec<Rc<Step<'j>>>,
     pub(super) whole: Estimate,
 }
 
@@ -58,6 +69,12 @@ pub(super) struct Step<'j> {
     pub(super) source: &'j Source,
     /// The terms that are looked up in its indexes.
     pub(super) by: Vec<&'j Term>,
+    /// The index to look them up in, if INDEXED BY can safely name it.
+    pub(super) index: Option<&'j str>,
+    /// The engine may choose a worse access path, even in this order of the sources.
+    has_rival: bool,
+    /// The rows can be read in the order of [`Source::sorted_by`].
+    is_sorted: bool,
     /// A unique key finds at most one row.
     pub(super) is_single: bool,
     /// The setup cost before the first row.
@@ -69,14 +86,36 @@ pub(super) struct Step<'j> {
 impl<'j> Plan<'j> {
     /// Returns the cheapest plan. Among equal plans, the one closest to the written order is chosen.
     pub(super) fn best(join: &'j Join) -> Self {
-        let inner = join.sources.iter().filter(|source| !source.is_left);
-        let plans = inner.map(|first| Self::beginning(join, first));
-        let best = plans.min_by(|one, other| one.whole.cost.total_cmp(&other.whole.cost));
-        let mut plan = best.unwrap_or_else(Self::empty);
+        let inner = || join.sources.iter().filter(|source| !source.is_left);
+        let kept = match inner().count() >= LARGE_JOIN {
+            true => PLANS_OF_LARGE_JOIN,
+            false => PLANS,
+        };
+        let mut plans = vec![Self::empty()];
+        for remaining in (0..inner().count()).rev() {
+            let mut longer: Vec<(Set, f64, Self)> = Vec::new();
+            for plan in &plans {
+                let before = plan.sources();
+                for source in inner().filter(|source| source.bit & before == 0) {
+                    let plan = plan.followed_by(plan.step(source, before));
+                    let (set, weight) = (before | source.bit, plan.weight(remaining > 0));
+                    if !longer.iter().any(|it| it.0 == set && it.1 <= weight) {
+                        longer.retain(|it| it.0 != set);
+                        longer.push((set, weight, plan));
+                    }
+                }
+            }
+            if longer.len() > kept {
+                longer.sort_by(|one, other| one.1.total_cmp(&other.1));
+                longer.truncate(kept);
+            }
+            plans = longer.into_iter().map(|(.., plan)| plan).collect();
+        }
+        let mut plan = plans.pop().unwrap_or_else(Self::empty);
         for source in join.sources.iter().filter(|source| source.is_left) {
             let mut step = plan.step(source, plan.sources());
             step.each.rows = step.each.rows.max(1.0);
-            plan.add(step);
+            plan = plan.followed_by(step);
         }
         plan
     }
@@ -86,10 +125,52 @@ impl<'j> Plan<'j> {
         self.whole.cost >= TABLE_ROWS * TWO_BOUNDS
     }
 
+    /// Whether an access path that no term describes may be much better than the plan.
+    pub(super) fn may_miss_access_path(&self) -> bool {
+        self.steps.iter().enumerate().any(|(nth, step)| {
+            let is_start = nth == 0 && !step.by.is_empty();
+            let is_large_part = self.whole.cost >= step.source.whole().rows * TWO_BOUNDS;
+            step.source.has_other_access_paths && is_large_part && !is_start
+        })
+    }
+
+    /// Whether the plan neither provides the order of the result nor starts with an equality. The engine may then find
+    /// the first rows sooner.
+    pub(super) fn delays_first_rows(&self) -> bool {
+        self.leading().is_some_and(|step| {
+            let mut sources = self.steps.iter().map(|step| step.source);
+            !step.is_sorted && !step.has_equality() && sources.any(Source::may_provide_order)
+        })
+    }
+
+    /// Returns each step with the index that the engine must be told to use.
+    pub(super) fn hints(&self) -> impl Iterator<Item = (&Step<'j>, Option<&'j str>)> {
+        self.steps.iter().enumerate().map(|(nth, step)| {
+            // INDEXED BY rules out a hash join with the next table.
+            let next = self.steps.get(nth + 1);
+            let may_hash = next.is_some_and(|it| it.source.is_table() && it.by.is_empty());
+            (&**step, step.index.filter(|_| step.has_rival && !may_hash))
+        })
+    }
+
+    /// Returns the first step that may find several rows.
+    fn leading(&self) -> Option<&Step<'j>> {
+        self.steps
+            .iter()
+            .map(Rc::as_ref)
+            .find(|step| !step.is_single)
+    }
+
+    /// Returns the cost by which plans are compared. If another source follows, each row counts as a seek in it.
+    fn weight(&self, continues: bool) -> f64 {
+        let seeks = if continues { self.whole.rows } else { 0.0 };
+        (self.whole.cost + seeks * SEEK) * self.leading().map_or(1.0, Step::discount)
+    }
+
     /// Whether the plan needs an automatic index on a table of an inner join.
     pub(super) fn lacks_index(&self) -> bool {
         let mut inner = self.steps.iter().filter(|step| !step.source.is_left);
-        inner.any(|step| matches!(step.source.rows, Rows::Table(_)) && step.built > 0.0)
+        inner.any(|step| step.source.is_table() && step.built > 0.0)
     }
 
     fn empty() -> Self {
@@ -99,27 +180,17 @@ impl<'j> Plan<'j> {
         }
     }
 
-    fn beginning(join: &'j Join, first: &'j Source) -> Self {
-        let mut plan = Self::empty();
-        let mut next = Some(plan.step(first, 0));
-        while let Some(step) = next {
-            plan.add(step);
-            let before = plan.sources();
-            let sources = join.sources.iter();
-            let open = sources.filter(|source| !source.is_left && source.bit & before == 0);
-            next = plan.cheapest(open.map(|source| plan.step(source, before)));
-        }
-        plan
-    }
-
     fn sources(&self) -> Set {
         self.steps.iter().fold(0, |all, step| all | step.source.bit)
     }
 
-    fn add(&mut self, step: Step<'j>) {
-        self.whole.cost += step.built + self.whole.rows * step.each.cost;
-        self.whole.rows *= step.each.rows;
-        self.steps.push(step);
+    fn followed_by(&self, step: Step<'j>) -> Self {
+        let whole = Estimate {
+            cost: self.whole.cost + step.built + self.whole.rows * step.each.cost,
+            rows: self.whole.rows * step.each.rows,
+        };
+        let steps = self.steps.iter().cloned().chain([Rc::new(step)]).collect();
+        Self { steps, whole }
     }
 
     /// Returns the cheapest step. Each row that a step produces counts as a seek in the next.
@@ -134,13 +205,13 @@ impl<'j> Plan<'j> {
     fn step(&self, source: &'j Source, before: Set) -> Step<'j> {
         let terms = source.terms.iter();
         let terms: Vec<&Term> = terms.filter(|term| term.needs & !before == 0).collect();
-        let whole = match source.rows {
-            Rows::Table(_) => Estimate::UNKNOWN,
-            Rows::Subquery { whole, .. } => whole,
-        };
+        let whole = source.whole();
         let all = || Step {
             source,
             by: Vec::new(),
+            index: None,
+            has_rival: false,
+            is_sorted: source.may_provide_order(),
             is_single: false,
             built: whole.cost - whole.rows,
             each: Estimate::read(whole.rows),
@@ -154,8 +225,8 @@ impl<'j> Plan<'j> {
             rows,
         };
         let mut ways = vec![all()];
-        let is_equal = |term: &&&Term| term.test == Test::OneOf(1);
-        if terms.iter().filter(is_equal).any(|term| term.needs != 0) {
+        let joins = |term: &&Term| term.test == Test::OneOf(1) && term.needs != 0;
+        if terms.iter().any(|term| joins(term) && !term.is_implied) {
             // Through an automatic index.
             ways.push(Step {
                 built: whole.cost + whole.rows * INSERT,
@@ -164,9 +235,7 @@ impl<'j> Plan<'j> {
             });
         }
         match &source.rows {
-            Rows::Table(keys) => {
-                ways.extend(keys.iter().filter_map(|key| search(source, key, &terms)))
-            }
+            Rows::Table { keys, .. } => ways.extend(self.best_search(source, keys, &terms)),
             // A group may be large, and would be computed again for each row that refers to it.
             Rows::Subquery { is_of_tables, .. } if *is_of_tables || self.is_by_keys() => {
                 let inside = terms.iter().find(|term| term.can_push_down);
@@ -180,16 +249,52 @@ impl<'j> Plan<'j> {
             Rows::Subquery { .. } => {}
         }
         let mut step = self.cheapest(ways.into_iter()).unwrap_or_else(all);
-        let is_asked = |term: &Term| step.by.iter().any(|asked| asked.column == term.column);
-        if terms
-            .iter()
-            .filter(is_equal)
-            .any(|term| term.needs == 0 && !is_asked(term))
-        {
-            step.each.rows *= ONE_VALUE;
+        let is_asked = |column: &String| step.by.iter().any(|term| term.column == *column);
+        let filters = source.filters.iter();
+        let unused = filters.filter(|filter| !filter.column.as_ref().is_some_and(is_asked));
+        let mut share: f64 = unused.map(|filter| filter.selectivity).product();
+        let is_checked = |term: &&Term| joins(term) && !term.is_implied && !is_asked(&term.column);
+        if source.is_table() && step.built == 0.0 && terms.iter().any(is_checked) {
+            share *= ONE_VALUE;
         }
-        step.each.rows *= ANY_CONDITION.powi(source.filters);
+        // A query is expected to find something.
+        let least = match step.by.iter().any(|term| term.needs != 0) {
+            true => 0.0,
+            false => step.each.rows.min(1.0),
+        };
+        step.each.rows = least.max(step.each.rows * share);
         step
+    }
+
+    /// Returns the cheapest lookup in one of a table's keys.
+    fn best_search(
+        &self,
+        source: &'j Source,
+        keys: &'j [Key],
+        terms: &[&'j Term],
+    ) -> Option<Step<'j>> {
+        let searches = keys.iter().filter_map(|key| search(source, key, terms));
+        let mut searches: Vec<Step<'j>> = searches.collect();
+        let weight = |step: &Step<'_>| match self.is_by_keys() {
+            true => step.each.cost * step.discount(),
+            false => step.each.cost,
+        };
+        searches.sort_by(|one, other| weight(one).total_cmp(&weight(other)));
+        let mut others = searches.into_iter();
+        let mut best = others.next()?;
+        let columns = |step: &Step<'j>| step.by.iter().map(|term| &term.column).collect::<Vec<_>>();
+        let (equivalent, worse): (Vec<_>, Vec<_>) =
+            others.partition(|other| columns(other) == columns(&best));
+        // The engine prefers a scan to a range, and with statistics also to a frequent value. Among equivalent indexes
+        // it knows best which one has all the columns that the query reads.
+        let may_scan = !best.has_equality()
+            || source.has_statistics() && !best.is_single && equivalent.is_empty();
+        best.has_rival = may_scan || !worse.is_empty();
+        let is_certain = best.by.iter().all(|term| term.is_searchable);
+        if !is_certain || source.has_other_access_paths {
+            best.index = None;
+        }
+        Some(best)
     }
 
     /// Whether the plan so far certainly produces few rows.
@@ -198,10 +303,31 @@ impl<'j> Plan<'j> {
     }
 }
 
+impl Step<'_> {
+    fn has_equality(&self) -> bool {
+        let mut terms = self.by.iter();
+        terms.any(|term| matches!(term.test, Test::OneOf(_)))
+    }
+
+    fn discount(&self) -> f64 {
+        if self.is_sorted { PRESORTED } else { 1.0 }
+    }
+}
+
+impl Source {
+    /// Estimates reading all rows.
+    fn whole(&self) -> Estimate {
+        match self.rows {
+            Rows::Table { count, .. } => count.map_or(Estimate::UNKNOWN, Estimate::read),
+            Rows::Subquery { whole, .. } => whole,
+        }
+    }
+}
+
 /// Returns the lookup in a key with these terms, if they constrain its leading columns.
-fn search<'j>(source: &'j Source, key: &Key, terms: &[&'j Term]) -> Option<Step<'j>> {
+fn search<'j>(source: &'j Source, key: &'j Key, terms: &[&'j Term]) -> Option<Step<'j>> {
     let mut by = Vec::new();
-    let (mut seeks, mut rows, mut equal) = (1.0, TABLE_ROWS, 0);
+    let (mut seeks, mut rows, mut equal) = (1.0, source.whole().rows, 0);
     for column in &key.columns {
         let about = || terms.iter().copied().filter(|term| term.column == *column);
         let listed = about().filter_map(|term| match term.test {
@@ -211,7 +337,12 @@ fn search<'j>(source: &'j Source, key: &Key, terms: &[&'j Term]) -> Option<Step<
         if let Some((values, term)) = listed.min_by_key(|(values, _)| *values) {
             by.push(term);
             seeks *= f64::from(values);
-            rows = (rows * ANY_CONDITION).min(EQUAL_ROWS);
+            let measured = key.rows_per_value.get(equal).copied();
+            rows = measured.unwrap_or((rows * FURTHER_COLUMN).min(EQUAL_ROWS));
+            if term.is_null_test() {
+                // In many columns, most rows are NULL.
+                rows = rows.max(source.whole().rows * TWO_BOUNDS);
+            }
             equal += 1;
             continue;
         }
@@ -219,6 +350,7 @@ fn search<'j>(source: &'j Source, key: &Key, terms: &[&'j Term]) -> Option<Step<
         rows *= match bounds {
             [Some(_), Some(_)] => TWO_BOUNDS,
             [None, None] => 1.0,
+            _ if equal == 0 => FIRST_BOUND,
             _ => ONE_BOUND,
         };
         by.extend(bounds.into_iter().flatten());
@@ -228,10 +360,14 @@ fn search<'j>(source: &'j Source, key: &Key, terms: &[&'j Term]) -> Option<Step<
     let is_unique =
         key.is_unique && equal == key.columns.len() && !by.iter().any(|term| term.finds_null());
     let rows = seeks * if is_unique { 1.0 } else { rows };
-    let each_row = if key.is_rowid() { 1.0 } else { 2.0 };
+    let each_row = if key.index.is_none() { 1.0 } else { 2.0 };
+    let sorted_by = source.sorted_by.as_deref();
     (!by.is_empty()).then_some(Step {
         source,
         by,
+        index: key.index.as_deref(),
+        has_rival: false,
+        is_sorted: seeks <= 1.0 && sorted_by == Some(key.column(equal)),
         is_single: is_unique && seeks <= 1.0,
         built: 0.0,
         each: Estimate {

@@ -1,30 +1,38 @@
 //! Join graph: the tables of a join with their keys, its subqueries, and the conditions by which the rows of each can
 //! be found.
 
-use limbo_core::schema::{Index, Schema, Table};
+use std::collections::HashSet;
+
+use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, JoinOperator, OneSelect, Operator, Select, SelectTable,
+    Expr, FromClause, JoinConstraint, JoinOperator, Literal, OneSelect, Operator, Select,
+    SelectTable,
 };
 
 use super::cost::{Estimate, Plan};
-use crate::ast::properties::{self, ExprProperties, MAIN};
-use crate::ast::scope::is_rowid;
+use super::keys::{self, Key, column_name};
+use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
+use crate::optimizer::affinity::{self, Tables};
 use crate::optimizer::push_down_predicates::PushDown;
+use crate::optimizer::subquery_to_lateral;
 use crate::optimizer::value_ranges::Ranges;
-use crate::optimizer::{affinity, subquery_to_lateral};
 
 /// A bit set of the sources of a join.
 pub(super) type Set = u32;
 
-/// The canonical name of the rowid, whatever the statement calls it.
-const ROWID: &str = "";
 /// The assumed number of rows of a subquery after IN.
 const LISTED: u32 = 25;
+/// The selectivity of an equality without an index, of a bound or a list, and of any other condition.
+pub(super) const ONE_VALUE: f64 = 0.1;
+const SOME_VALUES: f64 = 0.4;
+const ANY_CONDITION: f64 = 0.9;
+/// The number of equalities between columns that are derived.
+const MAX_IMPLIED: usize = 16;
 
 pub(super) struct Join {
     pub(super) sources: Vec<Source>,
-    /// Whether the order is constrained by neither the client nor statistics.
+    /// Whether the client has left the order and the indexes open.
     pub(super) is_free: bool,
     /// Its conditions are contradictory.
     pub(super) is_empty: bool,
@@ -38,15 +46,22 @@ pub(super) struct Source {
     pub(super) is_left: bool,
     pub(super) rows: Rows,
     pub(super) terms: Vec<Term>,
-    /// The number of conditions that refer to this source only.
-    pub(super) filters: i32,
+    pub(super) filters: Vec<Filter>,
+    /// The column by which the query sorts or groups first, if it belongs to this source.
+    pub(super) sorted_by: Option<String>,
+    /// See [`keys::special_columns`].
+    special_columns: HashSet<String>,
     /// The engine may find its rows in ways that no term describes.
     pub(super) has_other_access_paths: bool,
 }
 
 /// Where the rows of a source come from.
 pub(super) enum Rows {
-    Table(Vec<Key>),
+    Table {
+        keys: Vec<Key>,
+        /// The number of rows according to the statistics.
+        count: Option<f64>,
+    },
     Subquery {
         whole: Estimate,
         /// Running it materializes nothing.
@@ -54,10 +69,11 @@ pub(super) enum Rows {
     },
 }
 
-/// The rowid, or the leading columns of an index.
-pub(super) struct Key {
-    pub(super) columns: Vec<String>,
-    pub(super) is_unique: bool,
+/// A condition that refers to one source only.
+pub(super) struct Filter {
+    /// The column, if the condition is also a [`Term`].
+    pub(super) column: Option<String>,
+    pub(super) selectivity: f64,
 }
 
 /// A condition that compares a column of a source with a value that is known before the source is read.
@@ -69,6 +85,8 @@ pub(super) struct Term {
     pub(super) needs: Set,
     /// It is implied by other conditions, and not written in the query.
     pub(super) is_implied: bool,
+    /// The engine certainly uses it to search an index that INDEXED BY names.
+    pub(super) is_searchable: bool,
     /// Indexes inside the subquery can serve it.
     pub(super) can_push_down: bool,
 }
@@ -82,14 +100,33 @@ pub(super) enum Test {
 }
 
 impl Term {
+    pub(super) fn is_null_test(&self) -> bool {
+        is_null_test(&self.condition)
+    }
+
     pub(super) fn finds_null(&self) -> bool {
         matches!(self.condition, Expr::Binary(_, Operator::Is, _))
     }
 }
 
-impl Key {
-    pub(super) fn is_rowid(&self) -> bool {
-        self.columns == [ROWID]
+impl Source {
+    pub(super) fn is_table(&self) -> bool {
+        matches!(self.rows, Rows::Table { .. })
+    }
+
+    pub(super) fn has_statistics(&self) -> bool {
+        matches!(self.rows, Rows::Table { count: Some(_), .. })
+    }
+
+    /// Whether the source may be read in the order of [`sorted_by`](Self::sorted_by).
+    pub(super) fn may_provide_order(&self) -> bool {
+        let (Some(column), false) = (&self.sorted_by, self.is_left) else {
+            return false;
+        };
+        match &self.rows {
+            Rows::Table { keys, .. } => keys.iter().any(|key| key.column(0) == column),
+            Rows::Subquery { .. } => false,
+        }
     }
 }
 
@@ -151,12 +188,15 @@ impl Join {
         };
         let is_left = properties::is_left(operator);
         self.is_free &= !properties::is_cross(operator);
+        let mut special_columns = HashSet::new();
         let rows = match (table, push.tables.table(&name)) {
             (SelectTable::Table(_, _, indexed), Some(table)) if table.btree().is_some() => {
-                let statistics = &push.schema.analyze_stats;
-                self.is_free &=
-                    indexed.is_none() && statistics.table_stats(MAIN, table.get_name()).is_none();
-                Rows::Table(keys(table, push.schema))
+                self.is_free &= indexed.is_none();
+                special_columns = keys::special_columns(table, push.schema)?;
+                Rows::Table {
+                    keys: keys::of(table, push.schema),
+                    count: keys::row_count(table, push.schema),
+                }
             }
             (
                 SelectTable::Select {
@@ -178,7 +218,9 @@ impl Join {
             is_left,
             rows,
             terms: Vec::new(),
-            filters: 0,
+            filters: Vec::new(),
+            sorted_by: None,
+            special_columns,
             has_other_access_paths: false,
         });
         Ok(true)
@@ -201,6 +243,11 @@ impl Join {
             if !known.contains(condition) {
                 self.add_condition(condition, inner, true, push)?;
             }
+        }
+        let tables = self.sources.iter().filter(|source| source.is_table());
+        let tables = tables.fold(0, |all, source| all | source.bit);
+        for condition in implied_equalities(&known, push.tables) {
+            self.add_terms(&condition, inner & tables, true, push)?;
         }
         for (before, join) in from.joins.iter().enumerate() {
             if let (Some(JoinConstraint::On(on)), true) =
@@ -228,29 +275,48 @@ impl Join {
         push: &PushDown<'_>,
     ) -> Result {
         let about = self.about(condition, push.schema)?;
+        let is_left = |source: &Source| source.is_left && source.bit & about & !chooses != 0;
+        // The engine may turn the LEFT JOIN into an inner join and start with its right side, which comes last here.
+        let restricts_left =
+            chooses & 1 != 0 && self.sources.iter().any(is_left) && !is_null_test(condition);
+        // The engine derives a filter for each table from the branches.
+        let is_shared_choice =
+            about.count_ones() > 1 && matches!(condition, Expr::Binary(_, Operator::Or, _));
+        self.add_terms(condition, chooses, is_implied, push)?;
         for source in &mut self.sources {
+            source.has_other_access_paths |= restricts_left || is_shared_choice;
             if source.bit & about & chooses == 0 {
                 continue;
             }
-            source.filters += i32::from(about == source.bit && !is_implied);
-            // The engine may find it through the right side of a LEFT JOIN, which comes last here.
-            let follows_left = !source.is_left && about & !chooses != 0;
-            let table = push.tables.table(&source.name);
-            source.has_other_access_paths |= follows_left
-                || table.is_some_and(|table| {
-                    let mut indexes = push.schema.get_indices(MAIN, table.get_name());
-                    has_choices(condition, push)
-                        || indexes.any(|index| usable(index, table) < index.columns.len())
+            if about == source.bit {
+                let term = source.terms.last().filter(|it| it.condition == *condition);
+                source.filters.push(Filter {
+                    column: term.map(|term| term.column.clone()),
+                    selectivity: selectivity(condition),
                 });
+            }
+            source.has_other_access_paths |= source.is_table() && has_choices(condition, push)
+                || !source.special_columns.is_empty()
+                    && !keys::columns_in(condition, &source.name, push.schema)?
+                        .is_disjoint(&source.special_columns);
         }
-        for (column, test, values) in comparisons(condition) {
+        Ok(())
+    }
+
+    /// Records the comparisons in a condition as terms of the sources in `chooses`.
+    fn add_terms(
+        &mut self,
+        condition: &Expr,
+        chooses: Set,
+        is_implied: bool,
+        push: &PushDown<'_>,
+    ) -> Result {
+        for (column, test, mut values) in comparisons(condition) {
             let Expr::Qualified(table, name) = column else {
                 continue;
             };
-            let mut needs = 0;
-            for value in &values {
-                needs |= self.about(value, push.schema)?;
-            }
+            let look = ExprProperties::at(&mut values, push.schema)?;
+            let needs = self.named(&look.tables);
             let kind = push.tables.kind(column);
             let is_found = |value: &Expr| affinity::is_found_by(kind, push.tables.kind(value));
             let mut sources = self.sources.iter_mut();
@@ -261,12 +327,20 @@ impl Join {
                     source.has_other_access_paths |= push.tables.is_indexed(column, push.schema);
                     continue;
                 }
+                // INDEXED BY keeps the engine from searching for the values of a list.
+                let is_list = matches!(condition, Expr::InList { .. } | Expr::InSelect { .. });
+                let is_plain = |value: &Expr| {
+                    push.tables.is_like_parameter(value)
+                        || push.tables.is_binary(value) && push.tables.is_binary(column)
+                };
                 source.terms.push(Term {
                     condition: condition.clone(),
                     column: column_name(push.tables.table(&source.name), name.as_str()),
                     test,
                     needs,
                     is_implied,
+                    is_searchable: !(is_list || look.collates || look.volatile || look.queries)
+                        && values.iter().all(is_plain),
                     can_push_down: false,
                 });
             }
@@ -276,10 +350,13 @@ impl Join {
 
     /// Returns the sources that an expression refers to.
     fn about(&self, expr: &Expr, schema: &Schema) -> Result<Set> {
-        let tables = ExprProperties::at([&mut expr.clone()], schema)?.tables;
+        Ok(self.named(&ExprProperties::at([&mut expr.clone()], schema)?.tables))
+    }
+
+    fn named(&self, names: &HashSet<String>) -> Set {
         let sources = self.sources.iter();
-        let named = sources.filter(|source| tables.contains(&source.name));
-        Ok(named.fold(0, |all, source| all | source.bit))
+        let named = sources.filter(|source| names.contains(&source.name));
+        named.fold(0, |all, source| all | source.bit)
     }
 }
 
@@ -339,6 +416,9 @@ fn has_choices(condition: &Expr, push: &PushDown<'_>) -> bool {
     };
     match condition {
         Expr::Binary(left, Operator::Or, right) => may_be_found(left) && may_be_found(right),
+        Expr::FunctionCall { name, args, .. } if is_likelihood(name.as_str()) => {
+            args.first().is_some_and(|inner| may_be_found(inner))
+        }
         Expr::IsNull(column) => is_indexed(column),
         Expr::Like { lhs, rhs, .. } => is_indexed(lhs) && !rhs.to_string().starts_with("'%"),
         _ => comparisons(condition).iter().any(|(side, ..)| match side {
@@ -349,42 +429,62 @@ fn has_choices(condition: &Expr, push: &PushDown<'_>) -> bool {
     }
 }
 
-/// Returns the canonical name of a column.
-fn column_name(table: Option<&Table>, name: &str) -> String {
-    let is_key = table.is_some_and(|table| match table.get_column_by_name(name) {
-        Some((_, column)) => column.is_rowid_alias(),
-        None => is_rowid(name),
-    });
-    if is_key { ROWID } else { name }.to_ascii_lowercase()
+fn is_null_test(condition: &Expr) -> bool {
+    match condition {
+        Expr::Binary(_, Operator::Is, value) => matches!(**value, Expr::Literal(Literal::Null)),
+        condition => matches!(condition, Expr::IsNull(_)),
+    }
 }
 
-/// Returns the number of leading columns of an index that can serve comparisons with the table's columns.
-fn usable(index: &Index, table: &Table) -> usize {
-    let plain = index.columns.iter().take_while(|indexed| {
-        let column = table.get_column_by_name(&indexed.name);
-        index.where_clause.is_none()
-            && indexed.expr.is_none()
-            && column.is_some_and(|(_, column)| column.collation() == indexed.collation)
-    });
-    plain.count()
+fn is_likelihood(function: &str) -> bool {
+    let mut names = ["likely", "unlikely", "likelihood"].into_iter();
+    names.any(|name| name.eq_ignore_ascii_case(function))
 }
 
-fn keys(table: &Table, schema: &Schema) -> Vec<Key> {
-    let indexes = schema.get_indices(MAIN, table.get_name()).map(|index| {
-        let usable = usable(index, table);
-        let columns = index.columns.iter().take(usable);
-        Key {
-            columns: columns
-                .map(|column| column_name(Some(table), &column.name))
-                .collect(),
-            is_unique: index.unique && usable == index.columns.len(),
+/// Estimates the share of rows that meet a condition for which no index is used.
+fn selectivity(condition: &Expr) -> f64 {
+    match condition {
+        Expr::Parenthesized(inner) => inner.iter().map(|it| selectivity(it)).product(),
+        Expr::Binary(left, Operator::And, right) => selectivity(left) * selectivity(right),
+        Expr::Binary(left, Operator::Or, right) => {
+            1.0 - (1.0 - selectivity(left)) * (1.0 - selectivity(right))
         }
+        Expr::Binary(_, Operator::Equals, _) => ONE_VALUE,
+        Expr::Binary(_, Operator::Less | Operator::LessEquals, _)
+        | Expr::Binary(_, Operator::Greater | Operator::GreaterEquals, _) => SOME_VALUES,
+        Expr::InList { not: false, .. } | Expr::InSelect { not: false, .. } => SOME_VALUES,
+        Expr::Between { not: false, .. } | Expr::Like { not: false, .. } => {
+            SOME_VALUES * SOME_VALUES
+        }
+        _ => ANY_CONDITION,
+    }
+}
+
+/// Returns the equalities that follow from two or more others: `a.x = c.x` from `a.x = b.x AND b.x = c.x`.
+fn implied_equalities(known: &[Expr], tables: &Tables) -> Vec<Expr> {
+    let written = known.iter().filter_map(properties::sides);
+    let written = written.filter(|sides| {
+        matches!(sides, (Expr::Qualified(..), Expr::Qualified(..)))
+            && tables.compare_equally(sides.0, sides.1)
     });
-    let rowid = Key {
-        columns: vec![ROWID.to_owned()],
-        is_unique: true,
+    let written: Vec<_> = written.flat_map(|(a, b)| [(a, b), (b, a)]).collect();
+    let mut all: Vec<_> = written.iter().copied().step_by(2).collect();
+    let (count, mut at) = (all.len(), 0);
+    while let Some(&(one, other)) = all.get(at) {
+        at += 1;
+        for (end, middle) in [(one, other), (other, one)] {
+            for &(_, next) in written.iter().filter(|(from, _)| *from == middle) {
+                let is_new = !all.contains(&(end, next)) && !all.contains(&(next, end));
+                if end != next && is_new && all.len() < count + MAX_IMPLIED {
+                    all.push((end, next));
+                }
+            }
+        }
+    }
+    let equality = |(one, other): (&Expr, &Expr)| {
+        Expr::Binary(one.clone().into(), Operator::Equals, other.clone().into())
     };
-    std::iter::once(rowid).chain(indexes).collect()
+    all.into_iter().skip(count).map(equality).collect()
 }
 
 /// Estimates one run of a subquery.

@@ -6,6 +6,7 @@ mod fuzz_rewriter;
 mod having;
 mod index_order;
 mod instruction_counts;
+mod join_order;
 mod min_max;
 mod row_values;
 mod rowids;
