@@ -51,6 +51,8 @@ pub(super) struct Features {
     pub(super) sorted: bool,
     /// A query with LIMIT that sorts, groups or joins.
     pub(super) limited: bool,
+    /// A scalar subquery with ORDER BY and without LIMIT.
+    pub(super) implied_limit: bool,
     /// A result column that may need a name.
     pub(super) unnamed_column: bool,
     /// A subquery after IN.
@@ -161,6 +163,7 @@ impl Features {
         self.subqueries |=
             self.in_table || self.in_subquery || keep_correlated_subquery::may_apply(expr);
         self.sorted |= prefer_filter_index::has_part(expr);
+        self.implied_limit |= index_order::scalar_subquery_limit::may_apply(expr);
         self.has_queries |= matches!(
             expr,
             Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)

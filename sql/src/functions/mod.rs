@@ -51,6 +51,9 @@ pub(crate) const INTERRUPT_POINT: &str = "ferrolite_interrupt_point";
 /// Always true. It [marks the sort keys](crate::optimizer::index_order::mark_sort_keys) of a query.
 pub(crate) const SORT_KEYS: &str = "ferrolite_sort_keys";
 
+/// Always true. It marks the [exit](crate::optimizer::index_order::partial_sort::Exit) of a loop in an edited program.
+pub(crate) const ORDERED_KEYS: &str = "ferrolite_ordered_keys";
+
 /// Added functions that accept any number of arguments.
 const OWN_FUNCTIONS: [&str; 6] = [
     SORT_KEYS,
@@ -156,7 +159,7 @@ fn execute_own(
         foreign_keys::ENFORCED => {
             return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
         }
-        INTERRUPT_POINT | SORT_KEYS => return Ok(Value::from_i64(1)),
+        INTERRUPT_POINT | SORT_KEYS | ORDERED_KEYS => return Ok(Value::from_i64(1)),
         like::FUNCTION => return like::run(arguments),
         total_changes::FUNCTION => return Ok(total_changes::execute(connection)),
         foreign_keys::CHECK_REPLACED => return foreign_keys::look_up(connection),

@@ -11,6 +11,7 @@ pub(crate) mod join_order_for_limit;
 pub(crate) mod mark_sort_keys;
 pub(crate) mod partial_sort;
 mod query;
+pub(crate) mod scalar_subquery_limit;
 mod scan;
 
 pub(crate) use query::may_apply;

@@ -22,6 +22,7 @@ use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::Insn;
 use turso_parser::ast::{Expr, Literal, ResultColumn};
 
+use super::index_order::partial_sort::Exit;
 use crate::ast::scope::aliased_in;
 use crate::ast::visit::Result;
 use crate::engine::programs::instructions;
@@ -41,7 +42,7 @@ pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
         return Ok(());
     }
     // All sorts are analyzed first, because the edit of a subquery's sort adds jumps out of the subquery.
-    let flow = Flow::of(program);
+    let (flow, exits) = (Flow::of(program), Exit::all(program));
     let sorts = (0..program.insns.len()).filter_map(|address| {
         let sort = Sort::ending_at(&flow, address)?;
         let first_key = first_key::find(&flow, &sort);
@@ -49,9 +50,13 @@ pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
     });
     for (deferred, first_key, sort) in sorts.collect::<Vec<_>>() {
         let emitter = Emitter::new(program, &sort);
-        emitter.reset(program)?;
+        let mut exits = exits.iter().filter(|it| it.sorter == sort.sorter.cursor_id);
+        let has_exit = exits.clone().next().is_some();
+        emitter.reset(program, has_exit)?;
         emitter.filter(program, &deferred, call)?;
-        if let Some(key) = first_key {
+        exits.try_for_each(|exit| emitter.end_loop(program, exit))?;
+        // A row that is skipped would not reach the exit.
+        if let Some(key) = first_key.filter(|_| !has_exit) {
             emitter.filter_first_key(program, key)?;
         }
     }

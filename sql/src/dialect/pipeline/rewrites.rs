@@ -24,7 +24,9 @@ use crate::context::settings;
 use crate::dialect::features::Features;
 use crate::dialect::stages::{Owner, Rewrite};
 use crate::optimizer;
-use crate::optimizer::index_order::{group_by_rowid, join_order_for_limit, mark_sort_keys};
+use crate::optimizer::index_order::{
+    group_by_rowid, join_order_for_limit, mark_sort_keys, scalar_subquery_limit,
+};
 use crate::optimizer::subqueries::{
     keep_correlated_subquery, min_max_seek, prefer_in_subquery, subqueries_of_changes,
 };
@@ -469,6 +471,16 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| it.features.row_values && it.optimizes(),
         apply: |it| optimizer::row_value_conditions::rewrite(it.stmt, it.scope),
+    },
+    // Before the rules for queries with LIMIT.
+    Rule {
+        name: "scalar_subquery_limit",
+        kind: Optimization,
+        applies: |it| it.features.implied_limit && it.optimizes(),
+        apply: |it| {
+            it.features.limited = true;
+            it.visit(scalar_subquery_limit::ScalarSubqueryLimit)
+        },
     },
     // Before the optimizer, which orders joins by the terms of GROUP BY.
     Rule {

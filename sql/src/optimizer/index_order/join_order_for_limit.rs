@@ -49,6 +49,9 @@ struct Step {
 
 impl Visitor for JoinOrderForLimit {
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        if query::may_apply(select) {
+            self.done += remove_parentheses(&mut select.body.select);
+        }
         let steps = query::analyse(select, outer, |query| {
             let has_subquery = query.tables.iter().any(|it| it.table.is_none());
             match (query.key_count, self.precedes_join_order) {
@@ -63,6 +66,24 @@ impl Visitor for JoinOrderForLimit {
         }
         Ok(())
     }
+}
+
+/// Removes the parentheses around the first joins of a query, which have no effect. Returns their number.
+fn remove_parentheses(one: &mut OneSelect) -> usize {
+    let OneSelect::Select {
+        from: Some(from), ..
+    } = one
+    else {
+        return 0;
+    };
+    let mut removed = 0;
+    while let SelectTable::Sub(inner, None) = &mut *from.select {
+        let first = inner.select.clone();
+        from.joins.splice(..0, std::mem::take(&mut inner.joins));
+        from.select = first;
+        removed += 1;
+    }
+    removed
 }
 
 fn in_index_order(query: &Query<'_>) -> Option<Vec<Step>> {

@@ -33,38 +33,57 @@ impl Visitor for MarkSortKeys {
 
     fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         if !select.order_by.is_empty()
-            && let Some(arguments) = query::analyse(select, outer, arguments)?
+            && let Some(markers) = query::analyse(select, outer, markers)?
             && let OneSelect::Select { where_clause, .. } = &mut select.body.select
         {
-            let marker = Box::new(functions::expr(SORT_KEYS, arguments));
-            *where_clause = properties::both(where_clause.take(), Some(marker));
+            for marker in markers {
+                *where_clause = properties::both(where_clause.take(), Some(Box::new(marker)));
+            }
         }
         Ok(())
     }
 }
 
-/// Returns the arguments of the marker, if the engine may sort rows that an index returns partly in order.
-fn arguments(query: &Query<'_>) -> Option<Vec<Expr>> {
+/// Returns a marker for the table of the first key, and one for the table of the next keys if that is an inner loop.
+fn markers(query: &Query<'_>) -> Option<Vec<Expr>> {
     let first = query.keys.first().filter(|_| query.groups.is_empty())?;
+    let marker = |count: usize| {
+        let keys = std::iter::once(first).chain(query.keys.iter().take(count.min(MAX_KEYS)));
+        functions::expr(SORT_KEYS, keys.map(|key| key.expr.clone()).collect())
+    };
+    let mut markers = vec![marker(provided(query, 0)?)];
+    let next = query.keys.iter().position(|key| key.table != first.table);
+    if let Some(next) = next.filter(|next| query.is_fixed && *next < MAX_KEYS)
+        && query.keys.get(next)?.table > first.table
+        && let Some(count) = provided(query, next)
+    {
+        markers.push(marker(next + count));
+    }
+    Some(markers)
+}
+
+/// Returns how many keys from the one at `start` an index may provide, if the engine may sort the rows nevertheless.
+fn provided(query: &Query<'_>, start: usize) -> Option<usize> {
+    let keys = query.keys.get(start..)?;
+    let first = keys.first()?;
     let table = query.tables.get(first.table).filter(|it| !it.is_left)?;
     let is_outermost = query.tables.len() == 1 || query.is_fixed && first.table == 0;
     let paths = query.paths(first.table, &table.filters, |term| {
         term.needs == 0 || !is_outermost
     });
     let narrowest = paths.iter().map(|it| it.fraction).fold(1.0, f64::min);
-    let mut keys = 0;
+    let mut count = None;
     for path in paths.iter().filter(|path| !path.is_unique) {
-        match path.order(&query.keys, query.key_count) {
+        match path.order(keys, query.key_count - start) {
             Some(order) if order.is_complete && is_outermost && path.fraction <= narrowest => {
                 return None;
             }
             Some(order) if order.is_complete && is_outermost => {}
-            Some(order) if path.equal > 0 || !first.has_plus => keys = keys.max(order.keys),
+            Some(order) if path.equal > 0 || start == 0 && !first.has_plus => {
+                count = count.max(Some(order.keys));
+            }
             Some(_) | None => {}
         }
     }
-    let keys = query.keys.iter().take(keys.min(MAX_KEYS));
-    let arguments = std::iter::once(first).chain(keys);
-    let arguments: Vec<_> = arguments.map(|key| key.expr.clone()).collect();
-    (arguments.len() > 1).then_some(arguments)
+    count
 }

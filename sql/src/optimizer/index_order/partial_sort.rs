@@ -7,42 +7,40 @@
 //! ```
 //!
 //! The engine either needs no sort, or sorts all rows. Here the loop over the index runs in the direction of the sort
-//! keys, and in two passes if NULLs sort at the other end. Once one run of the loop has sorted LIMIT + OFFSET rows, the
-//! keys of the last of them are a bound: any run ends at its first row beyond that bound. The loop may be an inner loop,
-//! which runs once for each value of an IN list or each row of another table.
+//! keys, and in two passes if NULLs sort at the other end. It [ends](Exit) at its first row beyond the bound of the
+//! [top-N sort](crate::optimizer::top_n_sort). The loop may be an inner loop, which runs once for each value of an IN
+//! list or each row of another table.
 //!
 //! The rule replaces the call that [`mark_sort_keys`](super::mark_sort_keys) has added. It takes the index, its
 //! collations and the range from the program, and so does not depend on the plan that the engine was expected to choose.
 
+use std::ops::Range;
+
 use limbo_core::types::KeyInfo;
-use limbo_core::vdbe::insn::Insn;
+use limbo_core::vdbe::insn::{Insn, SorterOpenData};
 use limbo_core::{Func, PreparedProgram};
 use turso_parser::ast::{NullsOrder, SortOrder};
 
-use super::scan::{self, Load, Scan, copy};
+use super::scan::{self, Load, Scan};
 use crate::ast::visit::Result;
 use crate::engine::programs::{self, address, at, goto, instructions, target};
-use crate::functions::SORT_KEYS;
+use crate::functions::{ORDERED_KEYS, SORT_KEYS};
 
-/// A call of the marker.
+/// A call of a marker, which the test of its result follows.
 struct Marker {
     address: usize,
-    /// The register of the first argument, which is not a key.
-    arguments: usize,
-    count: usize,
-    result: usize,
+    arguments: Range<usize>,
+    /// The address to which the test jumps.
+    otherwise: usize,
 }
 
-/// The sorter that the rows of a loop are added to.
-struct Sort {
-    /// The address of `SorterOpen`.
-    open: usize,
-    /// The address of the instruction that builds the record of a row.
-    insert: usize,
-    keys: Vec<KeyInfo>,
-    /// The registers of LIMIT and OFFSET.
-    limit: usize,
-    offset: Option<usize>,
+/// A point at which a loop has the leading sort keys of a row, and after which it returns no row with earlier ones.
+///
+/// The top-N sort is the last edit of a program. Until then, the point is a call of [`ORDERED_KEYS`].
+pub(crate) struct Exit {
+    marker: Marker,
+    /// The cursor of the sorter.
+    pub(crate) sorter: usize,
 }
 
 /// How a loop must run to return its rows in order.
@@ -54,109 +52,117 @@ struct Order {
     split: Option<bool>,
 }
 
-fn markers(program: &PreparedProgram) -> impl Iterator<Item = Marker> {
-    let all = instructions(program).enumerate();
-    all.filter_map(|(address, instruction)| match instruction {
-        Insn::Function {
-            func,
-            start_reg,
-            dest,
-            ..
-        } if matches!(&func.func, Func::Dialect(name) if name == SORT_KEYS) => Some(Marker {
-            address,
-            arguments: *start_reg,
-            count: func.arg_count,
-            result: *dest,
-        }),
-        _ => None,
-    })
+fn markers(program: &PreparedProgram, function: &str) -> impl Iterator<Item = Marker> {
+    let pairs = instructions(program).zip(instructions(program).skip(1));
+    pairs
+        .enumerate()
+        .filter_map(move |(call, pair)| match pair {
+            (
+                Insn::Function {
+                    func,
+                    start_reg,
+                    dest,
+                    ..
+                },
+                Insn::IfNot { reg, target_pc, .. },
+            ) if reg == dest && matches!(&func.func, Func::Dialect(name) if name == function) => {
+                Some(Marker {
+                    address: call,
+                    arguments: *start_reg..start_reg + func.arg_count,
+                    otherwise: address(*target_pc)?,
+                })
+            }
+            _ => None,
+        })
 }
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
-    markers(program).next().is_some()
+    markers(program, SORT_KEYS).next().is_some()
 }
 
 pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
-    let plans = markers(program).filter_map(|marker| {
-        let registers = marker.arguments..marker.arguments + marker.count;
-        let (loads, first) = scan::loads(program, marker.address, registers)?;
-        let test = at(program, marker.address + 1);
-        matches!(test, Some(Insn::IfNot { reg, .. }) if *reg == marker.result).then_some(())?;
-        Some((plan(program, &marker, loads.get(1..)?), marker, first))
+    let plans = markers(program, SORT_KEYS).filter_map(|marker| {
+        let (loads, first) = scan::loads(program, marker.address, marker.arguments.clone())?;
+        Some((
+            plan(program, marker.address, loads.get(1..)?),
+            marker,
+            first,
+        ))
     });
+    let mut edited = Vec::new();
     for (plan, marker, first) in plans.collect::<Vec<_>>() {
-        match plan {
-            Some((scan, sort, order)) => end_early(program, &marker, &scan, &sort, &order)?,
-            None => drop(programs::replace(program, first, goto(marker.address + 2))?),
+        let Some((scan, order)) = plan.filter(|(scan, _)| !edited.contains(&scan.step)) else {
+            programs::replace(program, first, goto(marker.address + 2))?;
+            continue;
+        };
+        edited.push(scan.step);
+        let call = program.insns.iter_mut().skip(marker.address).take(2);
+        for (instruction, _) in call {
+            match instruction {
+                Insn::Function {
+                    func, start_reg, ..
+                } => {
+                    (func.func, func.arg_count) =
+                        (Func::Dialect(ORDERED_KEYS.to_owned()), order.keys);
+                    *start_reg += 1;
+                }
+                Insn::IfNot { target_pc, .. } => *target_pc = target(scan.exit),
+                _ => {}
+            }
         }
+        scan.redirect(program, order.is_forward, order.split)?;
     }
     Ok(())
 }
 
-fn plan(program: &PreparedProgram, marker: &Marker, keys: &[Load]) -> Option<(Scan, Sort, Order)> {
-    let scan = Scan::around(program, keys.first()?.cursor, marker.address)?;
-    // A hash join may put rows aside, and enters the body with them after the loop.
-    let mut body = instructions(program).take(scan.step).skip(scan.top);
-    if body.any(|it| matches!(it, Insn::HashProbe { .. })) {
-        return None;
-    }
-    let sort = (marker.address..scan.step).find_map(|insert| sort(program, &scan, insert))?;
-    let order = order(&scan, keys, &sort.keys)?;
-    Some((scan, sort, order))
-}
-
-/// Returns the sort with LIMIT, if the instruction at `insert` builds a record for a sorter that outlives the loop.
-fn sort(program: &PreparedProgram, scan: &Scan, insert: usize) -> Option<Sort> {
-    let (
-        Insn::MakeRecord { .. },
-        Insn::SorterInsert {
-            cursor_id: sorter, ..
-        },
-    ) = (at(program, insert)?, at(program, insert + 1)?)
-    else {
-        return None;
-    };
-    let all = || instructions(program).enumerate();
-    let (open, keys) = (0..insert)
-        .rev()
-        .find_map(|open| match at(program, open)? {
-            Insn::SorterOpen { data } if data.cursor_id == *sorter => {
-                Some((open, &data.order_collations_nulls))
-            }
-            _ => None,
-        })?;
-    let (output, next) = all().skip(insert).find_map(|(next, it)| match it {
-        Insn::SorterNext {
-            cursor_id,
-            pc_if_next,
-        } if cursor_id == sorter => Some((address(*pc_if_next)?, next)),
-        _ => None,
-    })?;
-    (open < scan.open && next > scan.step).then_some(())?;
-    let Insn::DecrJumpZero { reg: limit, .. } = at(program, next - 1)? else {
-        return None;
-    };
-    let offset = all().take(next).skip(output).find_map(|(_, it)| match it {
-        Insn::IfPos { reg, .. } => Some(*reg),
-        _ => None,
-    });
-    let keys = keys
-        .iter()
-        .map(|&(sort_order, collation, nulls_order)| KeyInfo {
-            sort_order,
-            collation,
-            nulls_order,
-        });
-    Some(Sort {
-        open,
-        insert,
-        keys: keys.collect(),
-        limit: *limit,
-        offset,
+/// Returns the innermost loop that provides some of the keys of the marker at an address.
+fn plan(program: &PreparedProgram, marker: usize, keys: &[Load]) -> Option<(Scan, Order)> {
+    let (sorter, rows) = sorter(program, marker)?;
+    keys.iter().rev().find_map(|key| {
+        let scan = Scan::around(program, key.cursor, marker)?;
+        // A hash join may put rows aside, and enters the body with them after the loop.
+        let mut body = instructions(program).take(scan.step).skip(scan.top);
+        let is_plain = !body.any(|it| matches!(it, Insn::HashProbe { .. }));
+        (is_plain && rows.start < scan.open && rows.end < scan.step).then_some(())?;
+        let order = order(program, &scan, keys, &key_info(sorter))?;
+        Some((scan, order))
     })
 }
 
-fn order(scan: &Scan, loads: &[Load], keys: &[KeyInfo]) -> Option<Order> {
+/// Returns the innermost sorter that is opened before an address and filled after it, and the addresses of both.
+fn sorter(program: &PreparedProgram, inside: usize) -> Option<(&SorterOpenData, Range<usize>)> {
+    let mut later = instructions(program).enumerate().skip(inside);
+    later.find_map(|(insert, instruction)| {
+        let Insn::SorterInsert { cursor_id, .. } = instruction else {
+            return None;
+        };
+        let (data, open) = (0..insert)
+            .rev()
+            .find_map(|open| match at(program, open)? {
+                Insn::SorterOpen { data } if data.cursor_id == *cursor_id => Some((&**data, open)),
+                _ => None,
+            })?;
+        (open < inside).then_some((data, open..insert))
+    })
+}
+
+/// Returns how a sorter compares each of its keys.
+pub(crate) fn key_info(sorter: &SorterOpenData) -> Vec<KeyInfo> {
+    let keys = sorter.order_collations_nulls.iter();
+    let keys = keys.map(|&(sort_order, collation, nulls_order)| KeyInfo {
+        sort_order,
+        collation,
+        nulls_order,
+    });
+    keys.collect()
+}
+
+fn order(
+    program: &PreparedProgram,
+    scan: &Scan,
+    loads: &[Load],
+    keys: &[KeyInfo],
+) -> Option<Order> {
     let columns = scan.index.as_ref().map_or(&[][..], |it| &it.columns);
     let fixed = scan.fixed_columns();
     let mut order = Order {
@@ -166,6 +172,10 @@ fn order(scan: &Scan, loads: &[Load], keys: &[KeyInfo]) -> Option<Order> {
     };
     let mut next = fixed;
     for (load, key) in loads.iter().zip(keys) {
+        if load.cursor != scan.cursor && !scan.moves(program, load.cursor) {
+            order.keys += 1;
+            continue;
+        }
         // The rowid follows the columns of an index.
         let position = load.column.unwrap_or(columns.len());
         let column = columns.get(position);
@@ -194,69 +204,52 @@ fn order(scan: &Scan, loads: &[Load], keys: &[KeyInfo]) -> Option<Order> {
     (order.keys > 0).then_some(order)
 }
 
-fn end_early(
-    program: &mut PreparedProgram,
-    marker: &Marker,
-    scan: &Scan,
-    sort: &Sort,
-    order: &Order,
-) -> Result {
-    let keys = marker.arguments + 1;
-    // `Compare` requires one more register than it compares.
-    let bound = programs::allocate(program, order.keys + 1);
-    let [has_bound, wanted, zero] = [(); 3].map(|()| programs::allocate(program, 1));
-    let integer = |value, dest| Insn::Integer { value, dest };
+impl Exit {
+    pub(crate) fn all(program: &PreparedProgram) -> Vec<Self> {
+        let exits = markers(program, ORDERED_KEYS).filter_map(|marker| {
+            let sorter = sorter(program, marker.address)?.0.cursor_id;
+            Some(Self { marker, sorter })
+        });
+        exits.collect()
+    }
 
-    // The query may run more than once.
-    programs::insert_before(
-        program,
-        sort.open,
-        [integer(0, has_bound), integer(0, zero)],
-    )?;
-    let count = Insn::OffsetLimit {
-        limit_reg: sort.limit,
-        combined_reg: wanted,
-        offset_reg: sort.offset.unwrap_or(zero),
-    };
-    scan.redirect(program, order.is_forward, order.split, vec![count])?;
-
-    let start = program.insns.len();
-    let record = [
-        Insn::DecrJumpZero {
-            reg: wanted,
-            target_pc: target(start + 2),
-        },
-        goto(start + 4),
-        copy(keys, bound, order.keys),
-        integer(1, has_bound),
-    ];
-    programs::insert_before(program, sort.insert, record)?;
-
-    // A row that equals the bound matters only if there are further sort keys.
-    let (stay, leave) = (target(marker.address + 2), target(scan.exit));
-    let is_complete = order.keys == sort.keys.len();
-    let test = Insn::IfNot {
-        reg: has_bound,
-        target_pc: stay,
-        jump_if_null: true,
-    };
-    programs::replace(program, marker.address, test)?;
-    programs::replace(program, marker.address + 1, goto(program.insns.len()))?;
-    programs::append(
-        program,
-        [
-            Insn::Compare {
-                start_reg_a: keys,
-                start_reg_b: bound,
-                count: order.keys,
-                key_info: sort.keys.iter().take(order.keys).copied().collect(),
-            },
-            Insn::Jump {
-                target_pc_lt: stay,
-                target_pc_eq: if is_complete { leave } else { stay },
-                target_pc_gt: leave,
-            },
-        ],
-    );
-    Ok(())
+    /// Ends the loop at a row beyond the keys in the registers from `bound`, provided that `has_bound` is true.
+    pub(crate) fn edit(
+        &self,
+        program: &mut PreparedProgram,
+        sorter: &SorterOpenData,
+        has_bound: usize,
+        bound: usize,
+    ) -> Result {
+        let Marker {
+            address,
+            arguments,
+            otherwise,
+        } = &self.marker;
+        let (stay, leave) = (target(address + 2), target(*otherwise));
+        let mut key_info = key_info(sorter);
+        // A row that equals the bound matters only if there are further sort keys.
+        let is_complete = arguments.len() == key_info.len();
+        key_info.truncate(arguments.len());
+        let test = Insn::If {
+            reg: has_bound,
+            target_pc: target(program.insns.len()),
+            jump_if_null: false,
+        };
+        programs::replace(program, *address, test)?;
+        programs::replace(program, address + 1, Insn::Noop)?;
+        let compare = Insn::Compare {
+            start_reg_a: arguments.start,
+            start_reg_b: bound,
+            count: key_info.len(),
+            key_info,
+        };
+        let jump = Insn::Jump {
+            target_pc_lt: stay,
+            target_pc_eq: if is_complete { leave } else { stay },
+            target_pc_gt: leave,
+        };
+        programs::append(program, [compare, jump]);
+        Ok(())
+    }
 }

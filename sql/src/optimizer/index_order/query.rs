@@ -6,8 +6,8 @@ use limbo_core::schema::{Column, Schema, Table};
 use limbo_core::vdbe::CollationSeq;
 use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{
-    Expr, FromClause, Indexed, JoinConstraint, JoinOperator, JoinType, Literal, NullsOrder,
-    OneSelect, Operator, ResultColumn, Select, SelectTable, SortOrder, UnaryOperator,
+    Expr, FromClause, Indexed, JoinConstraint, JoinOperator, JoinType, LikeOperator, Literal,
+    NullsOrder, OneSelect, Operator, ResultColumn, Select, SelectTable, SortOrder, UnaryOperator,
 };
 
 use crate::ast::patterns;
@@ -136,10 +136,11 @@ pub(crate) fn may_apply(select: &Select) -> bool {
     else {
         return false;
     };
+    let is_join = !from.joins.is_empty() || matches!(*from.select, SelectTable::Sub(..));
     let is_negative = matches!(*limit.expr, Expr::Unary(UnaryOperator::Negative, _));
     !is_negative
         && select.body.compounds.is_empty()
-        && (!select.order_by.is_empty() || group_by.is_some() || !from.joins.is_empty())
+        && (!select.order_by.is_empty() || group_by.is_some() || is_join)
 }
 
 /// Returns what `decide` concludes about a query, if the query can stop early.
@@ -244,7 +245,14 @@ impl<'a> Query<'a> {
             let descends = term.order == Some(SortOrder::Desc);
             self.key(&term.expr, descends, term.nulls)
         });
-        let mut keys: Vec<Key<'a>> = sorted.collect();
+        let mut keys: Vec<Key<'a>> = Vec::new();
+        for key in sorted {
+            // The engine omits a repeated key, which changes the positions of the later ones.
+            if keys.iter().any(|earlier| earlier.is(&key)) {
+                break;
+            }
+            keys.push(key);
+        }
         self.key_count = select.order_by.len();
         if let OneSelect::Select {
             group_by: Some(group_by),
@@ -406,7 +414,10 @@ impl<'a> Query<'a> {
         }
         let explicit = sides.iter().find_map(|side| explicit_collation(side));
         let mut columns = sides.iter().filter_map(|side| self.scope.column(side));
-        let collation = explicit.or_else(|| columns.find_map(|it| collation_of(&it)));
+        let collation = comparison
+            .collation
+            .or(explicit)
+            .or_else(|| columns.find_map(|it| collation_of(&it)));
         let term = Term {
             operand,
             test: comparison.test,
@@ -514,6 +525,8 @@ struct Comparison<'a> {
     value: Option<&'a Expr>,
     /// The value is written first.
     is_swapped: bool,
+    /// The collation, if the operands do not determine it.
+    collation: Option<CollationSeq>,
 }
 
 fn comparisons(condition: &Expr) -> Vec<Comparison<'_>> {
@@ -522,6 +535,7 @@ fn comparisons(condition: &Expr) -> Vec<Comparison<'_>> {
         test,
         value,
         is_swapped: false,
+        collation: None,
     };
     match condition {
         Expr::IsNull(operand) => vec![of(&**operand, Test::Null, None)],
@@ -560,10 +574,39 @@ fn comparisons(condition: &Expr) -> Vec<Comparison<'_>> {
             let value = values.find(|it| !patterns::is_literal_or_parameter(it));
             vec![of(lhs, Test::List(count), value)]
         }
+        // A later rule adds the range of the prefix.
+        Expr::Like {
+            lhs,
+            not: false,
+            op: op @ (LikeOperator::Like | LikeOperator::Glob),
+            rhs,
+            ..
+        } if may_have_prefix(rhs) => {
+            let collation = Some(match op {
+                LikeOperator::Like => CollationSeq::NoCase,
+                _ => CollationSeq::Binary,
+            });
+            let bound = |test| Comparison {
+                collation,
+                ..of(lhs, test, None)
+            };
+            vec![bound(Test::Above), bound(Test::Below)]
+        }
         Expr::InSelect {
             lhs, not: false, ..
         } => vec![of(lhs, Test::List(LISTED), None)],
         _ => Vec::new(),
+    }
+}
+
+/// Whether a pattern may begin with something other than a wildcard.
+fn may_have_prefix(pattern: &Expr) -> bool {
+    match unwrapped(pattern) {
+        Expr::Literal(Literal::String(quoted)) => !quoted
+            .trim_start_matches('\'')
+            .starts_with(['%', '_', '*', '?', '[']),
+        Expr::Binary(first, Operator::Concat, _) => may_have_prefix(first),
+        pattern => matches!(pattern, Expr::Variable(_)),
     }
 }
 

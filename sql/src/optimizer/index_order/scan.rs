@@ -96,7 +96,7 @@ pub(super) fn loads(
 }
 
 /// Returns a copy of `count` registers, of which there must be at least one.
-pub(super) fn copy(src_reg: usize, dst_reg: usize, count: usize) -> Insn {
+fn copy(src_reg: usize, dst_reg: usize, count: usize) -> Insn {
     Insn::Copy {
         src_reg,
         dst_reg,
@@ -232,6 +232,30 @@ impl Scan {
         start.count.min(end.count - usize::from(is_overwritten))
     }
 
+    /// Whether another cursor may be on different rows during one run of the loop.
+    pub(super) fn moves(&self, program: &PreparedProgram, cursor: usize) -> bool {
+        let is_stored = match program.cursor_ref.get(cursor) {
+            Some((_, CursorType::BTreeIndex(index))) => !index.ephemeral,
+            other => matches!(other, Some((_, CursorType::BTreeTable(_)))),
+        };
+        let mut body = programs::instructions(program)
+            .take(self.step)
+            .skip(self.top);
+        !is_stored
+            || body.any(|instruction| match instruction {
+                Insn::DeferredSeek {
+                    table_cursor_id: cursor_id,
+                    ..
+                }
+                | Insn::NotExists {
+                    cursor: cursor_id, ..
+                }
+                | Insn::NullRow { cursor_id }
+                | Insn::SeekRowid { cursor_id, .. } => *cursor_id == cursor,
+                other => opening(other, cursor).is_some(),
+            })
+    }
+
     /// Whether the first column that is not fixed has a bound, which excludes NULL.
     pub(super) fn has_range(&self) -> bool {
         let mut bounds = [self.start, self.end].into_iter().flatten();
@@ -239,20 +263,18 @@ impl Scan {
     }
 
     /// Makes the loop run in a direction. With `split`, it begins at the NULLs of the first column that is not fixed, or
-    /// after them if `split` is false, and visits the skipped rows last. `prologue` runs before each run of the loop.
+    /// after them if `split` is false, and visits the skipped rows last.
     pub(super) fn redirect(
         &self,
         program: &mut PreparedProgram,
         is_forward: bool,
         split: Option<bool>,
-        prologue: Vec<Insn>,
     ) -> Result {
         if is_forward == self.is_forward && split.is_none() {
-            return programs::insert_before(program, self.open, prologue);
+            return Ok(());
         }
         // The original seek remains: it ends the loop if the range is empty.
         let open = programs::replace(program, self.open, goto(program.insns.len()))?;
-        programs::append(program, prologue);
         programs::append(program, [open]);
         let start = self.start.map(|start| self.save(program, start));
         if self.end.is_some() {

@@ -1,7 +1,6 @@
 //! Generates the instructions that bound a sort.
 
 use limbo_core::schema::PseudoCursorType;
-use limbo_core::types::KeyInfo;
 use limbo_core::vdbe::affinity::Affinity;
 use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::{CmpInsFlags, Insn, SorterOpenData};
@@ -15,6 +14,7 @@ use crate::ast::visit::Result;
 use crate::engine::instructions::add_cursor;
 use crate::engine::programs::{self, allocate, goto, target};
 use crate::functions::top_n::BATCH;
+use crate::optimizer::index_order::partial_sort::{Exit, key_info};
 
 /// The first rows are sorted without any test, so that a small sort costs almost nothing more.
 const UNTESTED_ROWS: i64 = 16;
@@ -50,16 +50,22 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    /// Resets the state whenever the query starts. A subquery may run many times.
-    pub(super) fn reset(&self, program: &mut PreparedProgram) -> Result {
+    /// Resets the state whenever the query starts. A subquery may run many times. If a loop `has_exit`, the bound is
+    /// needed as early as possible.
+    pub(super) fn reset(&self, program: &mut PreparedProgram, has_exit: bool) -> Result {
         let reset = [
-            integer(UNTESTED_ROWS, self.untested),
+            integer(if has_exit { 0 } else { UNTESTED_ROWS }, self.untested),
             Insn::Null {
                 dest: self.countdown,
                 dest_end: Some(self.first_bound),
             },
         ];
         programs::insert_before(program, self.sort.start, reset)
+    }
+
+    /// Ends a loop that returns rows in the order of the leading keys, once they sort after the bound's.
+    pub(super) fn end_loop(&self, program: &mut PreparedProgram, exit: &Exit) -> Result {
+        exit.edit(program, &self.sort.sorter, self.has_bound, self.bound)
     }
 
     /// Skips a row of the first key's table if that key sorts after the bound's. NULL on either side skips nothing.
@@ -254,17 +260,11 @@ impl<'a> Emitter<'a> {
 
     /// Compares the keys of the row with the bound, as the sorter does.
     fn compare(&self) -> Insn {
-        let keys = self.sort.sorter.order_collations_nulls.iter();
-        let keys = keys.map(|&(sort_order, collation, nulls_order)| KeyInfo {
-            sort_order,
-            collation,
-            nulls_order,
-        });
         Insn::Compare {
             start_reg_a: self.sort.keys.start,
             start_reg_b: self.bound,
             count: self.sort.keys.len(),
-            key_info: keys.collect(),
+            key_info: key_info(&self.sort.sorter),
         }
     }
 }

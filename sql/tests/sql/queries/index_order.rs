@@ -79,6 +79,9 @@ const JOINS: &str = "
     SELECT p.id FROM post p JOIN person a ON a.id = author ORDER BY name, p.id DESC LIMIT 10
     SELECT p.id FROM person a JOIN post p ON a.id = author WHERE state = 's1' AND active ORDER BY made LIMIT 10
     SELECT p.id, voter FROM post p LEFT JOIN vote ON post = p.id WHERE p.id < 900 ORDER BY p.id DESC, voter LIMIT 10
+    SELECT p.id FROM (person a JOIN post p ON a.id = author) JOIN vote ON post = p.id WHERE active ORDER BY made, voter LIMIT 10
+    SELECT (SELECT p.id FROM person a JOIN post p ON a.id = author WHERE active ORDER BY made DESC)
+    SELECT p.id, voter FROM post p JOIN vote ON post = p.id ORDER BY p.id, p.id, voter DESC LIMIT 3
     SELECT * FROM feed ORDER BY made DESC LIMIT 10
     SELECT count(*) FROM (SELECT title, name FROM post JOIN person a ON a.id = author WHERE active LIMIT 10)
     SELECT p.id FROM post p JOIN person a ON a.id = author WHERE a.id = 7 ORDER BY made LIMIT 10
@@ -110,6 +113,18 @@ fn a_partial_order_ends_the_scan() {
         SELECT id FROM post WHERE state IN ('s0', 's2') ORDER BY made DESC LIMIT 10
         SELECT id FROM post WHERE state IN ('s0', 's2') ORDER BY state DESC, made LIMIT 10
         SELECT (SELECT id FROM post WHERE author > a.id ORDER BY author, made DESC LIMIT 1) FROM person a WHERE id < 4",
+    );
+}
+
+/// Each value of the outer loop has many rows in the inner loop.
+#[test]
+fn an_inner_loop_ends_at_the_bound() {
+    check(
+        "CREATE TABLE state(name TEXT PRIMARY KEY, label TEXT UNIQUE)
+        INSERT INTO state VALUES ('s0', 'open'), ('s1', 'done'), ('s2', 'late')
+        CREATE INDEX post_author_made ON post(author, made)",
+        "SELECT id FROM post JOIN state ON state = name ORDER BY label, made DESC LIMIT 10
+        SELECT id FROM post WHERE author IN (SELECT id FROM person WHERE id < 31) ORDER BY made LIMIT 1",
     );
 }
 
