@@ -8,7 +8,7 @@
 //!
 //! An index can then provide the first rows of each arm. ORDER BY and LIMIT may also belong to a query that reads the
 //! compound query without filtering it. UNION, INTERSECT and EXCEPT return their rows sorted by all columns, so these
-//! break ties, and LIMIT needs no ORDER BY. The columns that are compared must have the same collation in all arms.
+//! break ties, and LIMIT needs no ORDER BY. An arm whose columns have another collation remains unlimited.
 //!
 //! The right side of INTERSECT or EXCEPT cannot be limited. If an index finds its rows, it becomes a condition on each
 //! arm to its left:
@@ -23,8 +23,8 @@
 use limbo_core::schema::{IndexColumn, Schema};
 use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{
-    As, CompoundOperator, CompoundSelect, Distinctness, Expr, Limit, Name, OneSelect, Operator,
-    ResultColumn, Select, SelectTable, SortedColumn, UnaryOperator,
+    As, CompoundOperator, CompoundSelect, Distinctness, Expr, Limit, Literal, Name, OneSelect,
+    Operator, ResultColumn, Select, SelectTable, SortedColumn, UnaryOperator,
 };
 
 use super::build::{first_row, limit, number, subquery};
@@ -262,7 +262,13 @@ impl PushLimit<'_> {
         // The arms up to the last operator that removes duplicates form a set.
         let is_set = |arm: &CompoundSelect| arm.operator != CompoundOperator::UnionAll;
         let in_set = arms.iter().rposition(is_set).map_or(0, |last| last + 1);
-        if keys.is_empty() && in_set == 0 || !self.are_comparable(&mut arms, keys, in_set > 0)? {
+        if keys.is_empty() && in_set == 0 {
+            return Ok(false);
+        }
+        let Some(movable) = self.movable(&mut arms, keys, in_set > 0)? else {
+            return Ok(false);
+        };
+        if !movable.contains(&true) || movable.contains(&false) && arms.iter().any(is_filter) {
             return Ok(false);
         }
         let OneSelect::Select { columns, .. } = &compound.body.select else {
@@ -272,11 +278,11 @@ impl PushLimit<'_> {
         let Some(names) = names.collect::<Option<Vec<Name>>>() else {
             return Ok(false);
         };
-        // The side with a condition probably has fewer rows.
+        // The side with an equality probably has fewer rows.
         if let [left, right, ..] = arms.as_mut_slice()
             && right.operator == CompoundOperator::Intersect
-            && !is_filtered(&left.select)
-            && is_filtered(&right.select)
+            && !has_equality(&left.select)
+            && has_equality(&right.select)
             && self.can_probe(&mut left.select, &right.select)?
         {
             std::mem::swap(&mut left.select, &mut right.select);
@@ -298,7 +304,9 @@ impl PushLimit<'_> {
             let is_in_set = nth < in_set;
             let has_table = matches!(arm.select, OneSelect::Select { from: Some(_), .. });
             let is_sorted = is_in_set || !keys.is_empty();
-            let select = if condition.is_some() || has_table && is_sorted {
+            let select = if condition.is_some()
+                || has_table && is_sorted && movable.get(nth) == Some(&true)
+            {
                 let sorted = self.sorted(arm.select.clone(), keys, is_in_set);
                 first_rows(sorted, condition, rows, &alias, &names)
             } else {
@@ -315,17 +323,18 @@ impl PushLimit<'_> {
         Ok(true)
     }
 
-    /// Whether each arm sorts its rows as the whole query does, and can move into a subquery.
-    fn are_comparable(
+    /// Returns for each arm whether it sorts its rows as the whole query does, and can move into a subquery. Returns
+    /// `None` if the query must remain as it is.
+    fn movable(
         &self,
         arms: &mut [CompoundSelect],
         keys: &[Key],
         compares_all: bool,
-    ) -> Result<bool> {
-        let mut first = None;
+    ) -> Result<Option<Vec<bool>>> {
+        let mut results: Vec<Vec<&Expr>> = Vec::new();
         for arm in arms {
             let OneSelect::Select { columns, from, .. } = &mut arm.select else {
-                return Ok(false);
+                return Ok(None);
             };
             // The reference of a recursive common table expression to itself must not be nested.
             let mut reads_cte = false;
@@ -337,33 +346,59 @@ impl PushLimit<'_> {
                 });
             }
             let found = ExprProperties::at(properties::shown(columns), self.schema)?;
-            let is_compared = |at: usize| compares_all || keys.iter().any(|(key, _)| *key == at);
-            let collations = properties::shown(columns).enumerate();
-            let collations = collations.map(|(at, expr)| match is_compared(at) {
-                true => self.collation(expr),
-                false => Some(String::new()),
-            });
-            let Some(collations) = collations.collect::<Option<Vec<String>>>() else {
-                return Ok(false);
+            if reads_cte || found.collates || found.volatile {
+                return Ok(None);
+            }
+            results.push(
+                columns
+                    .iter()
+                    .filter_map(column)
+                    .map(row_values::unwrapped)
+                    .collect(),
+            );
+        }
+        let width = results.first().map_or(0, Vec::len);
+        if results.iter().any(|it| it.len() != width) || keys.iter().any(|(at, _)| *at >= width) {
+            return Ok(None);
+        }
+        let mut movable = vec![true; results.len()];
+        for at in 0..width {
+            let values: Vec<&Expr> = results
+                .iter()
+                .filter_map(|it| it.get(at).copied())
+                .collect();
+            if values.iter().any(|it| has_affinity(it)) {
+                for (is_movable, value) in movable.iter_mut().zip(&values) {
+                    *is_movable &= with_type_of(value, Expr::default()).is_some();
+                }
+            }
+            let terms = keys.iter().filter(|(key, _)| *key == at);
+            let terms: Vec<&Expr> = terms.map(|(_, term)| &*term.expr).collect();
+            if terms.is_empty() && !compares_all {
+                continue;
+            }
+            let collations: Vec<_> = values.iter().map(|it| self.collation(it)).collect();
+            let Some(Some(first)) = collations.first() else {
+                return Ok(None);
             };
             // Another collation in ORDER BY would separate rows that count as duplicates.
-            let is_valid = |(at, term): &Key| {
-                collations.get(*at).is_some_and(|collation| {
-                    !compares_all
-                        || !matches!(*term.expr, Expr::Collate(..))
-                        || collation.eq_ignore_ascii_case("BINARY")
-                })
-            };
-            if reads_cte
-                || found.collates
-                || found.volatile
-                || !keys.iter().all(is_valid)
-                || *first.get_or_insert_with(|| collations.clone()) != collations
-            {
-                return Ok(false);
+            let is_overridden = terms.iter().any(|it| matches!(it, Expr::Collate(..)));
+            if compares_all && is_overridden && first != "BINARY" {
+                return Ok(None);
+            }
+            // The first arm that has a column other than the rowid determines the collation.
+            let is_determined = values
+                .first()
+                .is_some_and(|it| matches!(it, Expr::Qualified(..)) && !self.is_rowid(it));
+            for (is_movable, collation) in movable.iter_mut().zip(&collations) {
+                let is_same = collation.as_ref() == Some(first);
+                if !is_same && !is_determined {
+                    return Ok(None);
+                }
+                *is_movable &= is_same;
             }
         }
-        Ok(true)
+        Ok(Some(movable))
     }
 
     /// Returns the collation of an expression without COLLATE.
@@ -504,14 +539,49 @@ fn is_filter(arm: &CompoundSelect) -> bool {
     )
 }
 
-fn is_filtered(arm: &OneSelect) -> bool {
+fn has_equality(arm: &OneSelect) -> bool {
+    let mut terms = Vec::new();
+    if let OneSelect::Select {
+        where_clause: Some(condition),
+        ..
+    } = arm
+    {
+        properties::parts(condition, &mut terms);
+    }
+    terms
+        .into_iter()
+        .any(|term| properties::sides(term).is_some())
+}
+
+fn has_affinity(expr: &Expr) -> bool {
     matches!(
-        arm,
-        OneSelect::Select {
-            where_clause: Some(_),
-            ..
-        }
+        expr,
+        Expr::Qualified(..) | Expr::Cast { .. } | Expr::Subquery(_) | Expr::MergedColumn(_)
     )
+}
+
+/// Returns an expression that has the value of `column`, which a subquery defines as `expr`, and the type of `expr`. The
+/// affinity of a compound query depends on such types, for example on a sum never being a string.
+fn with_type_of(expr: &Expr, column: Expr) -> Option<Expr> {
+    let column = Box::new(column);
+    match row_values::unwrapped(expr) {
+        constant if is_literal_or_parameter(constant) => Some(constant.clone()),
+        Expr::Cast { type_name, .. } => {
+            let name = type_name.as_ref().map_or("", |it| it.name.as_str());
+            (Affinity::of_written_type(name) != Affinity::Real).then_some(*column)
+        }
+        Expr::FunctionCall { .. }
+        | Expr::FunctionCallStar { .. }
+        | Expr::Binary(_, Operator::ArrowRight | Operator::ArrowRightShift, _) => Some(*column),
+        Expr::Binary(_, Operator::Concat, _) => {
+            let empty = Box::new(Expr::Literal(Literal::String("''".to_owned())));
+            Some(Expr::Binary(column, Operator::Concat, empty))
+        }
+        Expr::Binary(..) | Expr::Unary(UnaryOperator::Negative, _) => {
+            Some(Expr::Binary(column, Operator::Multiply, number(1)))
+        }
+        other => has_affinity(other).then_some(*column),
+    }
 }
 
 #[allow(clippy::unnecessary_box_returns)]
@@ -561,9 +631,17 @@ fn first_rows(
     alias: &Name,
     names: &[Name],
 ) -> OneSelect {
+    let values: Vec<Expr> = match &sorted.body.select {
+        OneSelect::Select { columns, .. } => columns.iter().filter_map(column).cloned().collect(),
+        OneSelect::Values(_) => Vec::new(),
+    };
     let read = |query: Select, alias: &Name, name: &dyn Fn(usize, &Name) -> Name, where_clause| {
         let columns = names.iter().enumerate().map(|(at, shown)| {
             let column = Expr::Qualified(alias.clone(), inner_name(at));
+            let typed = values
+                .get(at)
+                .and_then(|it| with_type_of(it, column.clone()));
+            let column = typed.unwrap_or(column);
             ResultColumn::Expr(Box::new(column), Some(As::As(name(at, shown))))
         });
         OneSelect::Select {
