@@ -57,7 +57,7 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         kind: Optimization,
         applies: |_| true,
         apply: |it| {
-            qualify_names::name(it.stmt, it.scope.schema)?;
+            qualify_names::name(it.stmt, it.scope)?;
             it.is_qualified = true;
             Ok(())
         },

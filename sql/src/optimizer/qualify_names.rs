@@ -50,10 +50,12 @@ pub(crate) fn ambiguous<T>() -> Result<T> {
     Err(LimboError::InternalError(String::new()))
 }
 
-/// Gives the tables of a statement unique names, and qualifies its columns.
-pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
+/// Gives the tables of a statement unique names, and qualifies its columns. In a trigger, `scope` has NEW and OLD.
+pub(crate) fn name(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let schema = scope.schema;
     let mut names = Names {
         schema,
+        rows: scope,
         taken: HashSet::new(),
         copies: 0,
     };
@@ -80,6 +82,8 @@ pub(crate) fn name(stmt: &mut Stmt, schema: &Schema) -> Result {
 
 struct Names<'s> {
     schema: &'s Schema,
+    /// NEW and OLD, in a trigger.
+    rows: &'s Scope<'s>,
     /// The table names that the statement already uses, in lower case.
     taken: HashSet<String>,
     copies: usize,
@@ -94,6 +98,16 @@ enum ColumnNaming<'a> {
 }
 
 impl Names<'_> {
+    /// Whether an expression is a column of NEW or OLD, which the rules treat like one of an enclosing query. They look
+    /// for collations only in the statement's own tables, so the column must have none.
+    fn is_trigger_column(&self, expr: &Expr) -> bool {
+        self.rows.column(expr).is_some_and(|found| {
+            let table = found.source.table();
+            let column = table.and_then(|table| table.get_column_by_name(found.name()));
+            column.is_some_and(|(_, column)| !column.has_explicit_collation())
+        })
+    }
+
     /// Returns a name that no other table has.
     fn unique(&mut self, wanted: &Name) -> Name {
         let small = wanted.as_str().to_ascii_lowercase();
@@ -421,6 +435,9 @@ impl Visitor for Resolve<'_, '_, '_> {
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
         let is_main = |schema: &Name| schema.as_str().eq_ignore_ascii_case("main");
+        if self.names.is_trigger_column(expr) {
+            return Ok(Descend::No);
+        }
         *expr = match expr {
             Expr::Id(column) | Expr::Name(column) => meaning(self.frame, None, column)?,
             Expr::Qualified(table, column) => meaning(self.frame, Some(table), column)?,

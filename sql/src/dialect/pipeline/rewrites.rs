@@ -522,7 +522,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "update_from_indexes",
         kind: Optimization,
         applies: |it| optimizer::join_order::update_from::may_apply(it.stmt) && it.optimizes(),
-        apply: |it| optimizer::join_order::update_from::rewrite(it.stmt, it.scope.schema),
+        apply: |it| optimizer::join_order::update_from::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which would remove the subqueries that it adds.
     Rule {

@@ -18,6 +18,7 @@ use super::cost::{Plan, Step};
 use super::indexed_by;
 use super::sources::{Join, Source};
 use crate::ast::properties;
+use crate::ast::scope::Scope;
 use crate::ast::visit::Result;
 use crate::optimizer::affinity::Tables;
 use crate::optimizer::push_down_predicates::PushDown;
@@ -27,7 +28,8 @@ pub(crate) fn may_apply(stmt: &Stmt) -> bool {
     matches!(stmt, Stmt::Update(Update { from: Some(_), .. }))
 }
 
-pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let schema = scope.schema;
     let Stmt::Update(update) = stmt else {
         return Ok(());
     };
@@ -35,7 +37,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
         return Ok(());
     };
     // The engine reports what is wrong with a name.
-    if qualify_names::name(&mut query, schema).is_err() {
+    if qualify_names::name(&mut query, scope).is_err() {
         return Ok(());
     }
     let indexes = indexes(&mut query, schema)?;

@@ -104,6 +104,28 @@ fn update_from_uses_indexes() {
     );
 }
 
+#[test]
+fn a_join_in_a_trigger_starts_at_a_column_of_the_new_row() {
+    let (_directory, _database, mut session) = open();
+    let trigger = [
+        "CREATE TABLE asked(owner INT)",
+        "CREATE TABLE found(book INT)",
+        "CREATE TRIGGER find AFTER INSERT ON asked BEGIN
+            INSERT INTO found SELECT b.id FROM book b JOIN loan l ON l.book = b.id JOIN note USING (book, reader)
+                WHERE b.owner = NEW.owner;
+        END",
+    ];
+    for sql in SCHEMA.lines().chain(trigger) {
+        run(&mut session, sql).unwrap();
+    }
+    let insert = "INSERT INTO asked VALUES (3)";
+    let (_, instructions) = measure(&mut session, insert);
+    assert!(instructions <= FEW, "{instructions} instructions");
+    run(&mut session, insert).unwrap();
+    let found = run(&mut session, "SELECT book FROM found ORDER BY 1");
+    assert_eq!(found.unwrap(), "2 302 602 902");
+}
+
 /// The indexes of a permanent table are not named for a temporary one that hides it.
 #[test]
 fn a_hidden_table_keeps_its_own_indexes() {
