@@ -71,6 +71,8 @@ pub(super) struct Features {
     pub(super) case_affinity: bool,
     /// A row value, or a subquery that may have several columns.
     pub(super) row_values: bool,
+    /// Conditions that an index may serve after a rewrite.
+    pub(super) conditions: crate::optimizer::conditions::Usage,
     /// A compound query.
     pub(super) compound: bool,
     /// A compound query whose LIMIT or OFFSET is an expression.
@@ -153,6 +155,7 @@ impl Features {
         self.blob_concat |= blob_concat::may_apply(expr);
         self.min_max |= patterns::extreme(expr).is_some();
         self.case_affinity |= patterns::case_converts_base(expr);
+        self.conditions.add(expr);
         self.row_values |= crate::ast::row_values::may_be_row(expr);
         self.unnamed_column |= expression_column_names::may_apply(expr);
         self.subquery_affinity |= subquery_affinity::may_compare(expr);

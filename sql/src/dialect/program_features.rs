@@ -5,6 +5,7 @@ use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 
 use crate::ast::tables::has_rowid;
+use crate::engine::instructions::index_of;
 use crate::engine::programs;
 
 /// What a program, or one that it calls, may contain. Only `false` is conclusive.
@@ -22,6 +23,10 @@ pub(super) struct ProgramFeatures {
     pub(super) deferred_counter: bool,
     /// A hash join.
     pub(super) hash_join: bool,
+    /// A loop over an index.
+    pub(super) index_loop: bool,
+    /// A loop over a set of rowids.
+    pub(super) rowid_set: bool,
     /// A function call.
     pub(super) functions: bool,
     /// A test for duplicates.
@@ -38,6 +43,8 @@ impl ProgramFeatures {
         ephemeral: true,
         deferred_counter: true,
         hash_join: true,
+        index_loop: true,
+        rowid_set: true,
         functions: true,
         distinct: true,
         sorter: true,
@@ -53,6 +60,10 @@ impl ProgramFeatures {
                 }
                 Insn::FkIfZero { deferred: true, .. } => found.deferred_counter = true,
                 Insn::HashBuild { .. } => found.hash_join = true,
+                Insn::Next { cursor_id, .. } | Insn::Prev { cursor_id, .. } => {
+                    found.index_loop |= index_of(program, *cursor_id).is_some();
+                }
+                Insn::RowSetRead { .. } => found.rowid_set = true,
                 Insn::Function { .. } => found.functions = true,
                 Insn::HashDistinct { .. } => found.distinct = true,
                 Insn::SorterOpen { .. } => found.sorter = true,

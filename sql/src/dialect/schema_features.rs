@@ -12,6 +12,7 @@ use crate::ast::tables::has_rowid;
 use crate::context::SessionContext;
 use crate::context::temporary::Schemas;
 use crate::foreign_keys::deferred_violations;
+use crate::optimizer::conditions::partial_index_condition::excludes_null;
 
 /// The objects that a schema may contain. Only `false` is conclusive.
 #[derive(Debug, Clone, Copy)]
@@ -22,6 +23,8 @@ pub(super) struct SchemaFeatures {
     pub(super) without_rowid: bool,
     pub(super) autoincrement: bool,
     pub(super) expression_indexes: bool,
+    /// A partial index whose condition has IS NOT NULL.
+    pub(super) not_null_indexes: bool,
     /// A PRIMARY KEY or UNIQUE constraint with `ON CONFLICT REPLACE`.
     pub(super) replace_constraints: bool,
     /// A foreign key that refers to its own table.
@@ -39,6 +42,7 @@ impl SchemaFeatures {
         without_rowid: true,
         autoincrement: true,
         expression_indexes: true,
+        not_null_indexes: true,
         replace_constraints: true,
         self_references: true,
         actions: true,
@@ -84,6 +88,7 @@ impl SchemaFeatures {
             without_rowid: any_table(&|table| !has_rowid(table)),
             autoincrement: any_table(&|table| table.has_autoincrement),
             expression_indexes: keys.any(|key| key.expr.is_some()),
+            not_null_indexes: schema.indexes(MAIN).any(|index| excludes_null(index)),
             replace_constraints: any_table(&|table| table.rowid_alias_conflict_clause == replace)
                 || schema
                     .indexes(MAIN)

@@ -1,10 +1,10 @@
 //! Explicit affinity conversions. `ferrolite_as_number(x)` and `ferrolite_as_text(x)` convert a value as a comparison
-//! with a numeric or a text column does. No rewrite calls them any more; they remain because releases have listed them.
+//! with a numeric or a text column does.
 
 use limbo_core::{LimboError, Value};
 
-pub(super) const NUMBER: &str = "ferrolite_as_number";
-pub(super) const TEXT: &str = "ferrolite_as_text";
+pub(crate) const NUMBER: &str = "ferrolite_as_number";
+pub(crate) const TEXT: &str = "ferrolite_as_text";
 
 pub(super) fn as_number(value: &Value) -> Result<Value, LimboError> {
     match value {

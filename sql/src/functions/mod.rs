@@ -9,7 +9,7 @@
 //! The added functions are those that rewrites call, which begin with `ferrolite_`, and those that SQLite has and the
 //! engine lacks. A client can call all of them, with any arguments.
 
-mod affinity;
+pub(crate) mod affinity;
 mod arguments;
 mod bytecode;
 mod compile_options;
@@ -23,6 +23,7 @@ pub(crate) mod last_insert_rowid;
 pub(crate) mod like;
 mod min_max_row;
 mod pattern;
+pub(crate) mod pattern_bound;
 pub(crate) mod percentile;
 pub(crate) mod printf;
 mod search;
@@ -65,7 +66,7 @@ const OWN_FUNCTIONS: [&str; 6] = [
 ];
 
 /// Added functions with their numbers of arguments.
-const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 10] = [
+const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 12] = [
     (affinity::NUMBER, 1..=1),
     (affinity::TEXT, 1..=1),
     (min_max_row::MAX, 2..=3),
@@ -73,6 +74,8 @@ const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 10] = [
     (min_max_row::BESIDE, 1..=1),
     (concat::JOINED, 1..=1),
     (compile_options::USED, 1..=1),
+    (pattern_bound::START, 2..=3),
+    (pattern_bound::END, 2..=3),
     (search::MATCH, 2..=2),
     (top_n::FILTER, 1..=1),
     (top_n::RECORD, 3..=4),
@@ -198,6 +201,7 @@ fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
         min_max_row::MIN => Some(Ok(min_max_row::pack(Extreme::Min, arguments))),
         min_max_row::BESIDE => Some(Ok(min_max_row::unpack(first))),
         concat::JOINED => Some(Ok(concat::as_text(first))),
+        pattern_bound::START | pattern_bound::END => Some(Ok(pattern_bound::run(name, arguments))),
         search::MATCH => Some(Err(search::match_error())),
         compile_options::USED => Some(Ok(compile_options::is_used(first))),
         _ => None,

@@ -65,6 +65,15 @@ impl Pattern {
         Self(pieces.collect())
     }
 
+    /// Returns the characters that every match begins with, in lower case if case is ignored.
+    pub(super) fn prefix(&self) -> impl Iterator<Item = char> {
+        self.0.iter().map_while(|piece| match piece {
+            Piece::Exactly(c) => Some(*c),
+            Piece::EitherCase(c) => Some(c.to_ascii_lowercase()),
+            _ => None,
+        })
+    }
+
     pub(crate) fn matches(&self, text: &str) -> Result<bool> {
         // Where to continue after a mismatch: the piece after the last wildcard, and the text after what the wildcard covers.
         let mut retry = None;

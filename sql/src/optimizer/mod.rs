@@ -11,6 +11,7 @@
 //! and are separate rules of the pipeline.
 
 pub(crate) mod affinity;
+pub(crate) mod conditions;
 pub(crate) mod eliminate_left_join;
 pub(crate) mod flatten_subqueries;
 pub(crate) mod index_order;
@@ -21,7 +22,6 @@ pub(crate) mod prefer_filter_index;
 pub(crate) mod push_down_predicates;
 pub(crate) mod push_join_into_union;
 pub(crate) mod qualify_names;
-pub(crate) mod row_value_conditions;
 pub(crate) mod subqueries;
 pub(crate) mod subquery_per_group;
 pub(crate) mod subquery_to_lateral;

@@ -39,7 +39,7 @@ pub(super) fn is_in_key(expr: &Expr, table: &str, schema: &Schema) -> bool {
     keys_of(table, schema).any(|key| contains(key, expr))
 }
 
-fn keys_of<'s>(table: &str, schema: &'s Schema) -> impl Iterator<Item = &'s Expr> {
+pub(crate) fn keys_of<'s>(table: &str, schema: &'s Schema) -> impl Iterator<Item = &'s Expr> {
     let indexes = schema.get_indices(MAIN, table);
     let columns = indexes.flat_map(|index| &index.columns);
     columns
@@ -218,7 +218,7 @@ fn operands(expr: &Expr) -> Vec<&Expr> {
 }
 
 /// Returns the comparison that is true where the given one is false.
-fn negated(operator: Operator) -> Option<Operator> {
+pub(crate) fn negated(operator: Operator) -> Option<Operator> {
     Some(match operator {
         Operator::Equals => Operator::NotEquals,
         Operator::NotEquals => Operator::Equals,

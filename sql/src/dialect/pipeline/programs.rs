@@ -10,6 +10,7 @@ use crate::foreign_keys::{
     action_order, action_transactions, child_index, deleted_child, restrict_code, returning,
 };
 use crate::functions;
+use crate::optimizer::conditions::{seek_past_rejected_rows, stream_or_branches};
 use crate::optimizer::index_order::{distinct_by_index, partial_sort};
 use crate::optimizer::subqueries::{adjacent_duplicates, in_existing_index};
 use crate::optimizer::top_n_sort;
@@ -234,6 +235,36 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             it.features.ephemeral && it.info.is_optimized && it.any(adjacent_duplicates::applies)
         },
         apply: |it| it.edit(adjacent_duplicates::edit),
+    },
+    Rule {
+        name: "stream_or_branches",
+        kind: Optimization,
+        applies: |it| {
+            it.features.rowid_set
+                && it.info.is_optimized
+                && stream_or_branches::applies(&it.program)
+        },
+        apply: |it| stream_or_branches::edit(Arc::make_mut(&mut it.program)),
+    },
+    // After the rules that reverse a loop or change its start. Before the next rule, which moves the lookups that it reads.
+    Rule {
+        name: "seek_past_rejected_rows",
+        kind: Optimization,
+        applies: |it| {
+            it.features.index_loop && it.info.is_optimized && {
+                let schema = it.connection.current_schema();
+                programs::any(&it.program, &|program| {
+                    seek_past_rejected_rows::applies(program, &schema)
+                })
+            }
+        },
+        apply: |it| {
+            let schema = it.connection.current_schema();
+            programs::edit_all(&mut it.program, &mut |program| {
+                seek_past_rejected_rows::edit(program, &schema);
+                Ok(())
+            })
+        },
     },
     Rule {
         name: "in_subquery_nulls",

@@ -23,9 +23,14 @@ use crate::compat::{
 use crate::context::settings;
 use crate::dialect::features::Features;
 use crate::dialect::stages::{Owner, Rewrite};
+use crate::functions::Case;
 use crate::optimizer;
 use crate::optimizer::index_order::{
     group_by_rowid, join_order_for_limit, mark_sort_keys, scalar_subquery_limit,
+};
+use crate::optimizer::conditions::{
+    keyset_bound, long_in_list, normalize_conditions, or_to_in, partial_index_condition,
+    pattern_range, prefer_range_index, row_value_conditions, skip_scan,
 };
 use crate::optimizer::subqueries::{
     keep_correlated_subquery, min_max_seek, prefer_in_subquery, subqueries_of_changes,
@@ -470,7 +475,14 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "row_value_conditions",
         kind: Optimization,
         applies: |it| it.features.row_values && it.optimizes(),
-        apply: |it| optimizer::row_value_conditions::rewrite(it.stmt, it.scope),
+        apply: |it| row_value_conditions::rewrite(it.stmt, it.scope),
+    },
+    // Before the optimizer, which recognizes only the usual spellings.
+    Rule {
+        name: "normalize_conditions",
+        kind: Optimization,
+        applies: |it| it.features.conditions.spelling && it.optimizes(),
+        apply: |it| normalize_conditions::rewrite(it.stmt, it.scope),
     },
     // Before the rules for queries with LIMIT.
     Rule {
@@ -517,6 +529,35 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.in_subquery && it.optimizes(),
         apply: |it| prefer_in_subquery::rewrite(it.stmt, it.scope),
     },
+    // This rule and the next two follow the optimizer, which brings conditions to the tables whose indexes they need.
+    Rule {
+        name: "keyset_bound",
+        kind: Optimization,
+        applies: |it| it.features.conditions.or && it.optimizes(),
+        apply: |it| keyset_bound::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "pattern_range",
+        kind: Optimization,
+        applies: |it| it.features.conditions.pattern && it.optimizes(),
+        apply: |it| {
+            let case = match it.is_on(settings::CASE_SENSITIVE_LIKE) {
+                true => Case::Sensitive,
+                false => Case::Ignored,
+            };
+            pattern_range::rewrite(it.stmt, it.scope, case)
+        },
+    },
+    Rule {
+        name: "partial_index_condition",
+        kind: Optimization,
+        applies: |it| {
+            it.schema_has.not_null_indexes
+                && it.optimizes()
+                && it.features.conditions.searches(it.stmt, it.scope.schema)
+        },
+        apply: |it| partial_index_condition::rewrite(it.stmt, it.scope),
+    },
     // After the rules that flatten the subqueries in FROM.
     Rule {
         name: "update_from_indexes",
@@ -557,6 +598,52 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| it.optimizes() && (it.features.sorted || it.features.subqueries),
         apply: |it| it.visit(prefer_filter_index::PreferFilterIndex),
+    },
+    // After `prefer_filter_index`, which would keep the new list from being searched.
+    Rule {
+        name: "or_to_in",
+        kind: Optimization,
+        applies: |it| it.features.conditions.or && it.optimizes(),
+        apply: |it| or_to_in::rewrite(it.stmt, it.scope),
+    },
+    // This rule and the next follow those that add ranges. A command of a trigger cannot have INDEXED BY.
+    Rule {
+        name: "prefer_range_index",
+        kind: Optimization,
+        applies: |it| {
+            (it.features.conditions.range || it.features.conditions.pattern)
+                && matches!(
+                    it.owner,
+                    Owner::Session {
+                        optimizes: true,
+                        ..
+                    }
+                )
+        },
+        apply: |it| prefer_range_index::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "skip_scan",
+        kind: Optimization,
+        applies: |it| {
+            !it.scope.schema.analyze_stats.tables.is_empty()
+                && matches!(
+                    it.owner,
+                    Owner::Session {
+                        optimizes: true,
+                        ..
+                    }
+                )
+                && it.features.conditions.searches(it.stmt, it.scope.schema)
+        },
+        apply: |it| skip_scan::rewrite(it.stmt, it.scope),
+    },
+    // The subqueries that it adds refer to no table, so the rules for subqueries need not see them.
+    Rule {
+        name: "long_in_list",
+        kind: Optimization,
+        applies: |it| it.features.conditions.long_list && !it.features.right_join && it.optimizes(),
+        apply: |it| long_in_list::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which pushes conditions on the unconverted column into the arms. Before the next three
     // rules: the queries that they move into FROM keep their values.

@@ -4,6 +4,7 @@ mod compat;
 mod conditions;
 mod fuzz_rewriter;
 mod having;
+mod index_conditions;
 mod index_order;
 mod instruction_counts;
 mod join_order;

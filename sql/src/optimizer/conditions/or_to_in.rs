@@ -1,0 +1,73 @@
+//! Equalities on one indexed column that OR combines become IN.
+//!
+//! ```sql
+//! … WHERE (sensor = 1 OR 2 = sensor OR sensor IN (3, 4)) AND at > 500
+//! … WHERE sensor IN (1, 2, 3, 4) AND at > 500
+//! ```
+//!
+//! The engine may search the index once for each disjunct and collect the rowids, which uses no condition on the next
+//! column of the index.
+
+use turso_parser::ast::{Expr, Operator, Stmt};
+
+use super::{disjuncts, each_filter, is_value, keys_on, own_column, replace_terms};
+use crate::ast::row_values::unwrapped;
+use crate::ast::scope::Scope;
+use crate::ast::visit::Result;
+use crate::workarounds::expression_indexes::is_same;
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    each_filter(stmt, scope, &mut |terms, scope| {
+        replace_terms(
+            terms,
+            scope,
+            |term| Ok(list(term, scope).map(|it| vec![it])),
+        )
+    })
+}
+
+fn list(condition: &Expr, scope: &Scope<'_>) -> Option<Expr> {
+    if !matches!(condition, Expr::Binary(_, Operator::Or, _)) {
+        return None;
+    }
+    let terms = disjuncts(condition);
+    let (operand, _) = equality(terms.first()?)?;
+    let column = own_column(operand, scope)?;
+    if keys_on(&column, scope.schema).is_empty() {
+        return None;
+    }
+    let mut rhs = Vec::new();
+    for term in &terms {
+        let (other, values) = equality(term)?;
+        let other_column = own_column(other, scope)?;
+        if !is_same(operand, other) || !std::ptr::eq(column.source, other_column.source) {
+            return None;
+        }
+        rhs.extend_from_slice(values);
+    }
+    Some(Expr::InList {
+        lhs: Box::new(operand.clone()),
+        not: false,
+        rhs,
+    })
+}
+
+/// Returns the operand that a condition requires to be one of several values, and those values.
+fn equality(condition: &Expr) -> Option<(&Expr, &[Box<Expr>])> {
+    let (operand, values) = match unwrapped(condition) {
+        Expr::Binary(left, Operator::Equals, right) if is_value(left) => {
+            (right, std::slice::from_ref(left))
+        }
+        Expr::Binary(left, Operator::Equals, right) => (left, std::slice::from_ref(right)),
+        Expr::InList {
+            lhs,
+            not: false,
+            rhs,
+        } => (lhs, rhs.as_slice()),
+        _ => return None,
+    };
+    values
+        .iter()
+        .all(|it| is_value(it))
+        .then(|| (unwrapped(operand), values))
+}
