@@ -7,6 +7,7 @@
 //!
 //! A condition accepts the same rows after each rewrite. Its value may change between NULL and false.
 
+pub(crate) mod expression_in_subquery;
 pub(crate) mod keyset_bound;
 pub(crate) mod long_in_list;
 pub(crate) mod normalize_conditions;

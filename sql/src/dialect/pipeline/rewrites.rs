@@ -29,8 +29,8 @@ use crate::optimizer::index_order::{
     group_by_rowid, join_order_for_limit, mark_sort_keys, scalar_subquery_limit,
 };
 use crate::optimizer::conditions::{
-    keyset_bound, long_in_list, normalize_conditions, or_to_in, partial_index_condition,
-    pattern_range, prefer_range_index, row_value_conditions, skip_scan,
+    expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, or_to_in,
+    partial_index_condition, pattern_range, prefer_range_index, row_value_conditions, skip_scan,
 };
 use crate::optimizer::subqueries::{
     keep_correlated_subquery, min_max_seek, prefer_in_subquery, subqueries_of_changes,
@@ -606,7 +606,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.conditions.or && it.optimizes(),
         apply: |it| or_to_in::rewrite(it.stmt, it.scope),
     },
-    // This rule and the next follow those that add ranges. A command of a trigger cannot have INDEXED BY.
+    // This rule and the next two follow those that add ranges. A command of a trigger cannot have INDEXED BY.
     Rule {
         name: "prefer_range_index",
         kind: Optimization,
@@ -637,6 +637,22 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
                 && it.features.conditions.searches(it.stmt, it.scope.schema)
         },
         apply: |it| skip_scan::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "expression_in_subquery",
+        kind: Optimization,
+        applies: |it| {
+            it.features.expression_index
+                && it.features.in_subquery
+                && matches!(
+                    it.owner,
+                    Owner::Session {
+                        optimizes: true,
+                        ..
+                    }
+                )
+        },
+        apply: |it| expression_in_subquery::rewrite(it.stmt, it.scope),
     },
     // The subqueries that it adds refer to no table, so the rules for subqueries need not see them.
     Rule {

@@ -6,38 +6,66 @@
 //! ```
 //!
 //! The engine may search the index once for each disjunct and collect the rowids, which uses no condition on the next
-//! column of the index.
+//! column of the index. Conjuncts that all disjuncts have in common are factored out first.
 
 use turso_parser::ast::{Expr, Operator, Stmt};
 
-use super::{disjuncts, each_filter, is_value, keys_on, own_column, replace_terms};
+use super::{
+    conjuncts, disjuncts, each_filter, is_copyable, is_value, keys_on, own_column, replace_terms,
+};
 use crate::ast::row_values::unwrapped;
 use crate::ast::scope::Scope;
 use crate::ast::visit::Result;
 use crate::workarounds::expression_indexes::is_same;
 
+/// Longer disjuncts are not compared with each other.
+const MAX_CONJUNCTS: usize = 16;
+
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     each_filter(stmt, scope, &mut |terms, scope| {
-        replace_terms(
-            terms,
-            scope,
-            |term| Ok(list(term, scope).map(|it| vec![it])),
-        )
+        replace_terms(terms, scope, |term| replacement(term, scope))
     })
 }
 
-fn list(condition: &Expr, scope: &Scope<'_>) -> Option<Expr> {
+fn replacement(condition: &Expr, scope: &Scope<'_>) -> Result<Option<Vec<Expr>>> {
     if !matches!(condition, Expr::Binary(_, Operator::Or, _)) {
-        return None;
+        return Ok(None);
     }
-    let terms = disjuncts(condition);
+    let written = disjuncts(condition);
+    let terms: Vec<Vec<&Expr>> = written.iter().map(conjuncts).collect();
+    let mut common = terms.first().cloned().unwrap_or_default();
+    if common.len() > MAX_CONJUNCTS {
+        return Ok(None);
+    }
+    common.retain(|conjunct| terms.iter().all(|term| term.contains(conjunct)));
+    for conjunct in &common {
+        if !is_copyable(conjunct, scope.schema)? {
+            return Ok(None);
+        }
+    }
+    let rest = terms.iter().map(|term| {
+        let mut own = term.iter().copied().filter(|it| !common.contains(it));
+        own.next().filter(|_| own.next().is_none())
+    });
+    let list = rest
+        .collect::<Option<Vec<&Expr>>>()
+        .and_then(|rest| list(&rest, scope));
+    Ok(list.map(|list| {
+        std::iter::once(list)
+            .chain(common.into_iter().cloned())
+            .collect()
+    }))
+}
+
+/// Returns the IN that is equivalent to the disjunction of these conditions.
+fn list(terms: &[&Expr], scope: &Scope<'_>) -> Option<Expr> {
     let (operand, _) = equality(terms.first()?)?;
     let column = own_column(operand, scope)?;
     if keys_on(&column, scope.schema).is_empty() {
         return None;
     }
     let mut rhs = Vec::new();
-    for term in &terms {
+    for term in terms {
         let (other, values) = equality(term)?;
         let other_column = own_column(other, scope)?;
         if !is_same(operand, other) || !std::ptr::eq(column.source, other_column.source) {

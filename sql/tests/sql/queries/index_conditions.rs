@@ -5,7 +5,8 @@ use ferrolite_sql::{Session, Step, ValueRef};
 
 use crate::support::{open, run};
 
-const RULES: [&str; 11] = [
+const RULES: [&str; 12] = [
+    "expression_in_subquery",
     "keyset_bound",
     "long_in_list",
     "normalize_conditions",
@@ -159,6 +160,7 @@ fn other_spellings_of_a_comparison_use_the_index() {
         SELECT note FROM t WHERE NOT (code <> 'c_7')
         SELECT note FROM t WHERE unlikely(gone = 500)
         SELECT note FROM t WHERE upper(code) IN ('C_7', 'C_8')
+        SELECT note FROM t WHERE upper(code) IN (SELECT upper(value) FROM json_each(json_array('c_7', 'c_8')))
         SELECT note FROM t WHERE (kind, at) IS (1, NULL)
         SELECT note FROM t WHERE token = 't7'",
         &[],
