@@ -31,8 +31,9 @@ use crate::ast::patterns::is_literal_or_parameter;
 use crate::ast::properties::{self, ExprProperties, MAIN, bracketed};
 use crate::ast::row_values::unwrapped;
 use crate::ast::scope::{ResolvedColumn, Scope};
-use crate::ast::visit::{self, Result, Visitor};
+use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{chains, work_limit};
+use crate::functions::Case;
 use crate::workarounds::expression_indexes::is_same;
 
 /// A larger operand is not copied.
@@ -88,6 +89,29 @@ impl Usage {
     pub(crate) fn searches(&self, stmt: &Stmt, schema: &Schema) -> bool {
         self.comparisons > 1 || self.comparisons == 1 && is_rowid_lookup(stmt, schema).is_none()
     }
+}
+
+impl Visitor for Usage {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        self.add(expr);
+        Ok(Descend::Yes)
+    }
+}
+
+/// Adds the ranges that keysets and patterns imply, for the choice of a join order. Their rules skip those that have one
+/// when they run again. A range in NOCASE order is valid however LIKE compares letters.
+pub(super) fn add_ranges(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let mut usage = Usage::default();
+    visit::statement(stmt, scope, &mut usage)?;
+    if usage.or {
+        keyset_bound::rewrite(stmt, scope)?;
+    }
+    if usage.pattern {
+        pattern_range::rewrite(stmt, scope, Case::Ignored)?;
+    }
+    Ok(())
 }
 
 /// Returns `Some` if the WHERE of a statement on a single table is an equality on the alias of its rowid.

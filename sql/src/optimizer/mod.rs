@@ -126,6 +126,13 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
             Ok(())
         },
     },
+    // After the rules that bring conditions to their tables, and before those that order joins.
+    Rule {
+        name: "ranges_for_join_order",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| conditions::add_ranges(it.stmt, it.scope),
+    },
     // Before `join_order`, which optimizes the cost of all rows and respects the order that this rule has fixed.
     Rule {
         name: "flattened_join_order_for_limit",

@@ -25,12 +25,12 @@ use crate::dialect::features::Features;
 use crate::dialect::stages::{Owner, Rewrite};
 use crate::functions::Case;
 use crate::optimizer;
-use crate::optimizer::index_order::{
-    group_by_rowid, join_order_for_limit, mark_sort_keys, scalar_subquery_limit,
-};
 use crate::optimizer::conditions::{
     expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, or_to_in,
     partial_index_condition, pattern_range, prefer_range_index, row_value_conditions, skip_scan,
+};
+use crate::optimizer::index_order::{
+    group_by_rowid, join_order_for_limit, mark_sort_keys, scalar_subquery_limit,
 };
 use crate::optimizer::subqueries::{
     keep_correlated_subquery, min_max_seek, prefer_in_subquery, subqueries_of_changes,

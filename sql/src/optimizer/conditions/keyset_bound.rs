@@ -19,6 +19,7 @@ use super::{
     own_column, replace_terms,
 };
 use crate::ast::patterns::is_column;
+use crate::ast::properties::nothing;
 use crate::ast::row_values::unwrapped;
 use crate::ast::scope::Scope;
 use crate::ast::visit::Result;
@@ -100,7 +101,7 @@ fn bounded(
         return Ok(None);
     }
     let terms = disjuncts(condition);
-    if terms.len() > MAX_DISJUNCTS {
+    if terms.len() > MAX_DISJUNCTS || terms.first() == Some(&nothing()) {
         return Ok(None);
     }
     let plain = terms.iter().enumerate();

@@ -32,10 +32,18 @@ use crate::workarounds::expression_indexes::is_same;
 /// `case` is how LIKE compares letters.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, case: Case) -> Result {
     each_filter(stmt, scope, &mut |terms, scope| {
+        let is_inequality =
+            |term: &&Expr| matches!(term, Expr::Binary(_, Operator::GreaterEquals, _));
+        let starts: Vec<Expr> = terms.iter().filter(is_inequality).cloned().collect();
+        let is_new = |range: &Range<'_>| {
+            !starts.contains(&range.bound(Operator::GreaterEquals, &range.start))
+        };
         replace_terms(terms, scope, |term| {
             Ok(match term {
                 Expr::Binary(_, Operator::Or, _) => disjunction(term, scope, case),
-                _ => Range::of(term, scope, case).map(|range| range.conjuncts(term)),
+                _ => Range::of(term, scope, case)
+                    .filter(is_new)
+                    .map(|range| range.conjuncts(term)),
             })
         })
     })

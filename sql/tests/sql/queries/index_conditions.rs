@@ -5,7 +5,7 @@ use ferrolite_sql::{Session, Step, ValueRef};
 
 use crate::support::{open, run};
 
-const RULES: [&str; 12] = [
+const RULES: [&str; 13] = [
     "expression_in_subquery",
     "keyset_bound",
     "long_in_list",
@@ -14,6 +14,7 @@ const RULES: [&str; 12] = [
     "partial_index_condition",
     "pattern_range",
     "prefer_range_index",
+    "ranges_for_join_order",
     "row_value_conditions",
     "seek_past_rejected_rows",
     "skip_scan",
@@ -94,6 +95,7 @@ fn a_prefix_finds_strings_and_blobs() {
         SELECT note FROM t WHERE code GLOB 'c_123*' OR name LIKE 'name2999%'
         SELECT note FROM t WHERE upper(code) GLOB 'C_123*'
         SELECT note FROM t WHERE name LIKE 'name123%' ORDER BY id LIMIT 20
+        SELECT other.note FROM t AS other JOIN t ON t.id = other.id WHERE t.name LIKE 'name123%'
         DELETE FROM t WHERE code GLOB 'c_123[0-4]' RETURNING id",
         &[],
     );
