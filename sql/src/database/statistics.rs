@@ -22,9 +22,16 @@ impl Statistics {
         let Some(hash) = hash_of_rows(&connection) else {
             return Ok(connection);
         };
-        let before = connection.current_schema();
         let mut loaded = self.0.lock();
-        if loaded.0.as_ptr() == Arc::as_ptr(&before) && loaded.1 == hash {
+        let is_loaded =
+            |schema: &Arc<Schema>| loaded.0.as_ptr() == Arc::as_ptr(schema) && loaded.1 == hash;
+        if is_loaded(&connection.current_schema()) {
+            return Ok(connection);
+        }
+        // Another session may have loaded them while this one waited for the lock.
+        let connection = super::connect(engine)?;
+        let before = connection.current_schema();
+        if is_loaded(&before) {
             return Ok(connection);
         }
         drop(engine.connect(ConnectOpts::new())?);

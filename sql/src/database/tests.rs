@@ -1,7 +1,7 @@
 //! Tests of when the engine's schema is copied.
 #![allow(clippy::unwrap_used)]
 
-use std::sync::Arc;
+use std::sync::{Arc, Barrier};
 
 use ferrolite_pager::PageFile;
 use ferrolite_wal::view::{NoPages, WalView};
@@ -58,6 +58,32 @@ fn sessions_share_the_current_statistics() {
     }
     run(&mut writer, &["ANALYZE", "ALTER TABLE t ADD COLUMN b"]);
     assert_eq!(rows(&writer), Some(3));
+}
+
+#[test]
+fn concurrent_sessions_load_the_statistics_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let database = open(&directory);
+    let mut writer = database.connect().unwrap();
+    run(
+        &mut writer,
+        &[
+            "CREATE TABLE t(a UNIQUE)",
+            "INSERT INTO t VALUES (1)",
+            "ANALYZE",
+        ],
+    );
+    let barrier = Barrier::new(8);
+    let schemas = std::thread::scope(|scope| {
+        let connect = || {
+            barrier.wait();
+            database.connect().unwrap().connection().current_schema()
+        };
+        [(); 8]
+            .map(|()| scope.spawn(connect))
+            .map(|it| it.join().unwrap())
+    });
+    assert!(schemas.iter().all(|it| Arc::ptr_eq(it, &schemas[0])));
 }
 
 /// A copy of the schema has its own copy of each table.
