@@ -96,10 +96,6 @@ impl<'a> Emitter<'a> {
         call: &Insn,
     ) -> Result {
         let filter = self.sort.filter;
-        if let Some(counter) = &self.sort.counter {
-            let make = programs::replace(program, counter.end, Insn::Noop)?;
-            programs::replace(program, self.sort.insert - 1, make)?;
-        }
         for subroutine in deferred {
             programs::replace(program, subroutine.begin, goto(subroutine.end + 1))?;
         }
@@ -119,16 +115,10 @@ impl<'a> Emitter<'a> {
         let truncate = self.truncate(program, admit, call);
         let test = self.test_row(program, admit, truncate);
         let entry = self.find_bound(program, admit, test);
-        let first = match &self.sort.counter {
-            Some(counter) => {
-                programs::replace(program, counter.end, goto(entry))?;
-                goto(counter.start)
-            }
-            None => Insn::IfPos {
-                reg: self.untested,
-                target_pc: target(admit),
-                decrement_by: 1,
-            },
+        let first = Insn::IfPos {
+            reg: self.untested,
+            target_pc: target(admit),
+            decrement_by: 1,
         };
         programs::replace(program, filter, first)?;
         programs::replace(program, filter + 1, goto(entry)).map(drop)

@@ -17,9 +17,6 @@ pub(super) struct FirstKey {
 }
 
 pub(super) fn find(flow: &Flow<'_>, sort: &Sort) -> Option<FirstKey> {
-    if sort.counter.is_some() {
-        return None;
-    }
     let key = sort.keys.start;
     let mut writes = flow.writes.of(key..=key);
     let loaded = writes.next()?;

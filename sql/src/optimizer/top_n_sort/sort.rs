@@ -34,9 +34,6 @@ pub(super) struct Sort {
     pub(super) insert: usize,
     /// The address of `SorterNext`.
     pub(super) end: usize,
-    /// The instructions with which a [partial sort](crate::optimizer::index_order::partial_sort) counts each row. They
-    /// have been appended, and are followed by the `MakeRecord`. They must also see the rows that are skipped.
-    pub(super) counter: Option<Range<usize>>,
 }
 
 /// Returns the register of the limit and the cursor, if two instructions end the output loop of a sort with LIMIT.
@@ -64,12 +61,11 @@ impl Sort {
             return None;
         };
         let make = insert.checked_sub(1)?;
-        let counter = row_counter(flow, make);
         let Insn::MakeRecord {
             start_reg,
             affinity_str: None,
             ..
-        } = *flow.at(counter.as_ref().map_or(make, |it| it.end))?
+        } = *flow.at(make)?
         else {
             return None;
         };
@@ -93,15 +89,8 @@ impl Sort {
             start,
             insert,
             end: next,
-            counter,
         })
     }
-}
-
-fn row_counter(flow: &Flow<'_>, make: usize) -> Option<Range<usize>> {
-    let first = jump_targets(flow.at(make)?).next()?;
-    let moved = flow.jumps.of(make + 1..=make + 1).next()?.checked_sub(1)?;
-    matches!(flow.at(first)?, Insn::DecrJumpZero { .. }).then_some(first..moved)
 }
 
 fn is_negative_constant(flow: &Flow<'_>, register: usize) -> bool {
