@@ -152,8 +152,8 @@ impl<'a> SingleTable<'a> {
                         _ => continue,
                     };
                     vec![
-                        (left, vec![right], lower, upper),
-                        (right, vec![left], upper, lower),
+                        (left, vec![&**right], lower, upper),
+                        (right, vec![&**left], upper, lower),
                     ]
                 }
                 Expr::Between {
@@ -161,7 +161,7 @@ impl<'a> SingleTable<'a> {
                     not: false,
                     start,
                     end,
-                } => vec![(lhs, vec![start, end], true, true)],
+                } => vec![(lhs, vec![&**start, &**end], true, true)],
                 Expr::InList {
                     lhs, not: false, ..
                 }
@@ -225,11 +225,7 @@ impl<'a> SingleTable<'a> {
     }
 
     /// Returns the collation by which a column is compared with values, if a search can use them.
-    fn collation(
-        &self,
-        column: &ResolvedColumn<'_>,
-        values: &[&Box<Expr>],
-    ) -> Result<Option<String>> {
+    fn collation(&self, column: &ResolvedColumn<'_>, values: &[&Expr]) -> Result<Option<String>> {
         let (Some(table), Some(affinity)) = (column.source.table(), column.affinity()) else {
             return Ok(None);
         };
@@ -237,7 +233,7 @@ impl<'a> SingleTable<'a> {
         let mut collation = declared.map(|it| it.collation().name()).unwrap_or_default();
         for value in values {
             let is_numeric = self.scope.affinity(value).is_none_or(|it| it.is_numeric());
-            if is_numeric && !affinity.is_numeric() || !self.columns_of([&***value])?.is_empty() {
+            if is_numeric && !affinity.is_numeric() || !self.columns_of([*value])?.is_empty() {
                 return Ok(None);
             }
             if let Expr::Collate(_, name) = unwrapped(value) {
