@@ -53,6 +53,7 @@ pub(crate) fn may_apply(select: &mut Select, outer: &Scope<'_>) -> bool {
         } => {
             let mut joins = from.joins.iter();
             joins.any(|join| !properties::is_cross(join.operator))
+                && !properties::has_right(from)
                 && !is_pair_by_key(from, where_clause.as_deref(), outer)
                 && !temporary::hides_tables(outer.schema)
         }
