@@ -13,6 +13,7 @@ use turso_parser::ast::{OneSelect, Select, SortedColumn};
 
 use super::top_n_sort::shown;
 use crate::ast::aggregates::contents::{Contents, Shape};
+use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Result, Visitor};
 use crate::compat::aggregates::split::{Split, Stage};
@@ -54,6 +55,10 @@ fn choose(
     order_by: &mut [SortedColumn],
     _: &Scope<'_>,
 ) -> Result<Option<Stage>> {
+    // A column that FULL JOIN merges would get another name.
+    if matches!(one, OneSelect::Select { from: Some(from), .. } if properties::has_right(from)) {
+        return Ok(None);
+    }
     let shape = Shape::of(one, order_by)?;
     Ok((shape.is_grouped && shape.all.subquery).then_some(Stage::Groups))
 }

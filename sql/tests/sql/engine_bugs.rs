@@ -82,7 +82,8 @@ fn entry(name: &str, script: &str) -> String {
     }
     writeln!(text, "-- with the rule: {}", example.with_rule).unwrap();
     writeln!(text, "-- without:       {}\n```", example.without_rule).unwrap();
-    text
+    // Tools treat a file with a NUL character as binary.
+    text.replace('\0', "\\0")
 }
 
 #[test]
