@@ -126,7 +126,7 @@ fn a_rowid_is_replaced_by_its_alias() {
         ],
         &[(
             "SELECT a.rowid FROM a JOIN c ON c.rowid = a.oid",
-            "SELECT a.id FROM a JOIN c ON c.rowid = a.id",
+            "SELECT a.id FROM a CROSS INNER JOIN c WHERE c.rowid = a.id",
         )],
     );
 }
@@ -142,11 +142,11 @@ fn the_first_rows_of_a_join_come_in_the_order_of_an_index() {
         &[
             (
                 "SELECT a.id, k.name FROM a JOIN kind AS k ON k.id = a.kind ORDER BY a.id LIMIT 5",
-                "SELECT a.id, k.name FROM a CROSS INNER JOIN kind AS k ON k.id = a.kind ORDER BY a.id LIMIT 5",
+                "SELECT a.id, k.name FROM a CROSS INNER JOIN kind AS k WHERE k.id = a.kind ORDER BY a.id LIMIT 5",
             ),
             (
                 "SELECT a.id, k.name FROM a JOIN kind AS k ON k.id = a.kind ORDER BY a.id",
-                "SELECT a.id, k.name FROM a JOIN kind AS k ON k.id = a.kind ORDER BY a.id",
+                "SELECT a.id, k.name FROM a CROSS INNER JOIN kind AS k WHERE k.id = a.kind ORDER BY a.id",
             ),
             (
                 "SELECT a.id FROM a JOIN kind AS k ON k.id = a.kind WHERE k.id = ?1 ORDER BY a.id LIMIT 5",

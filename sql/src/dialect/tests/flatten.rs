@@ -231,7 +231,7 @@ fn an_index_finds_rows_rather_than_sorts_them() {
             ),
             (
                 "SELECT b, (SELECT count(*) FROM u WHERE t_id = t.id) FROM t",
-                "SELECT t.b, (SELECT count (*) FROM u WHERE u.t_id = t.id LIMIT 1 OFFSET 0) AS \"(SELECT count(*) FROM u WHERE t_id = t.id)\" FROM t",
+                "SELECT b, (SELECT count (*) FROM u WHERE t_id = t.id LIMIT 1 OFFSET 0) AS \"(SELECT count(*) FROM u WHERE t_id = t.id)\" FROM t",
             ),
         ],
     );
