@@ -165,6 +165,12 @@ impl Rewrite<'_> {
         }
     }
 
+    /// Like [`optimizes`](Self::optimizes), but false for a command of a trigger or a definition.
+    #[inline]
+    pub(super) fn optimizes_client_statement(&self) -> bool {
+        matches!(self.owner, Owner::Session { .. }) && self.optimizes()
+    }
+
     /// Returns whether an optimized query may have a LIMIT, as written or pushed into a subquery or an arm.
     #[inline]
     pub(super) fn may_stop_early(&self) -> bool {

@@ -77,6 +77,11 @@ pub(crate) fn is_called(program: &PreparedProgram) -> bool {
     program.is_subprogram || program.trigger.is_some()
 }
 
+/// Builds the instruction that stores an integer in a register.
+pub(crate) fn integer(value: i64, dest: usize) -> Insn {
+    Insn::Integer { value, dest }
+}
+
 /// Builds the instruction that fails with one of SQLite's result codes.
 pub(crate) fn halt(code: u32, description: String) -> Insn {
     Insn::Halt {

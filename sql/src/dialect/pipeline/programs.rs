@@ -128,7 +128,7 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             (it.features.calls || it.program.is_subprogram)
                 && triggers::interrupted_actions::may_apply(&it.program)
         },
-        apply: |it| programs::edit_all(&mut it.program, &mut triggers::interrupted_actions::edit),
+        apply: |it| it.edit(triggers::interrupted_actions::edit),
     },
     Rule {
         name: "child_index",
@@ -270,19 +270,19 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         name: "in_subquery_nulls",
         kind: Workaround,
         applies: |it| it.features.ephemeral && it.any(in_subquery_nulls::may_apply),
-        apply: |it| programs::edit_all(&mut it.program, &mut in_subquery_nulls::edit),
+        apply: |it| it.edit(in_subquery_nulls::edit),
     },
     Rule {
         name: "recursive_cte_cursor",
         kind: Workaround,
         applies: |it| it.features.ephemeral && it.any(recursive_cte_cursor::may_apply),
-        apply: |it| programs::edit_all(&mut it.program, &mut recursive_cte_cursor::edit),
+        apply: |it| it.edit(recursive_cte_cursor::edit),
     },
     Rule {
         name: "when_hash_join",
         kind: Workaround,
         applies: |it| it.features.hash_join && it.writes(triggers::when_hash_join::may_apply),
-        apply: |it| programs::edit_all(&mut it.program, &mut triggers::when_hash_join::edit),
+        apply: |it| it.edit(triggers::when_hash_join::edit),
     },
     Rule {
         name: "ephemeral_counts",

@@ -612,13 +612,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| {
             (it.features.conditions.range || it.features.conditions.pattern)
-                && matches!(
-                    it.owner,
-                    Owner::Session {
-                        optimizes: true,
-                        ..
-                    }
-                )
+                && it.optimizes_client_statement()
         },
         apply: |it| prefer_range_index::rewrite(it.stmt, it.scope),
     },
@@ -627,13 +621,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| {
             !it.scope.schema.analyze_stats.tables.is_empty()
-                && matches!(
-                    it.owner,
-                    Owner::Session {
-                        optimizes: true,
-                        ..
-                    }
-                )
+                && it.optimizes_client_statement()
                 && it.features.conditions.searches(it.stmt, it.scope.schema)
         },
         apply: |it| skip_scan::rewrite(it.stmt, it.scope),
@@ -644,13 +632,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| {
             it.features.expression_index
                 && it.features.in_subquery
-                && matches!(
-                    it.owner,
-                    Owner::Session {
-                        optimizes: true,
-                        ..
-                    }
-                )
+                && it.optimizes_client_statement()
         },
         apply: |it| expression_in_subquery::rewrite(it.stmt, it.scope),
     },

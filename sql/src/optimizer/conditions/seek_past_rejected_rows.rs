@@ -23,7 +23,7 @@ use limbo_core::schema::Schema;
 use limbo_core::vdbe::affinity::Affinity;
 use limbo_core::vdbe::insn::{CmpInsFlags, Insn};
 
-use crate::engine::instructions::at_mut;
+use crate::engine::instructions::{at_mut, integer};
 use crate::engine::programs::{self, allocate, append, goto, target};
 use rejections::{Boundary, IndexLoop, Rejection};
 
@@ -65,10 +65,6 @@ pub(crate) fn edit(program: &mut PreparedProgram, schema: &Schema) {
         append(program, initial_values);
         append(program, [Insn::Goto { target_pc }]);
     }
-}
-
-fn integer(value: i64, dest: usize) -> Insn {
-    Insn::Integer { value, dest }
 }
 
 fn copy(src_reg: usize, dst_reg: usize) -> Insn {

@@ -11,7 +11,7 @@ use super::first_key::FirstKey;
 use super::sort::Sort;
 use super::subqueries::Subroutine;
 use crate::ast::visit::Result;
-use crate::engine::instructions::add_cursor;
+use crate::engine::instructions::{add_cursor, integer};
 use crate::engine::programs::{self, allocate, goto, target};
 use crate::functions::top_n::BATCH;
 use crate::optimizer::index_order::partial_sort::{Exit, key_info};
@@ -265,10 +265,6 @@ fn copy(src_reg: usize, dst_reg: usize, count: usize) -> Insn {
         dst_reg,
         extra_amount: count - 1,
     }
-}
-
-fn integer(value: i64, dest: usize) -> Insn {
-    Insn::Integer { value, dest }
 }
 
 fn count_down(reg: usize, at_zero: usize) -> Insn {

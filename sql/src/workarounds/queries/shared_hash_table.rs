@@ -9,7 +9,7 @@
 //! nothing. The compiled program is edited to call the build as a subroutine, which does its work only once.
 //!
 //! If the build reads an intermediate result, each copy has its own build of the same table, and they discard or extend
-//! each other's rows. Such a table is built anew for every run of the join.
+//! each other's rows. Such a table is rebuilt for every run of the join.
 
 use std::collections::{HashMap, HashSet};
 
