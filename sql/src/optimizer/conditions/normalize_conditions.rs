@@ -92,7 +92,7 @@ fn simplified(condition: &Expr, scope: &Scope<'_>) -> Option<Expr> {
             _ => None,
         },
         Expr::Binary(left, operator, right) if operator.is_comparison() => {
-            comparison(left, *operator, right)
+            comparison(left, *operator, right, scope)
         }
         Expr::InList {
             lhs,
@@ -118,9 +118,11 @@ fn simplified(condition: &Expr, scope: &Scope<'_>) -> Option<Expr> {
 }
 
 /// Removes the parentheses around a column, or moves its COLLATE to the value that it is compared with.
-fn comparison(left: &Expr, operator: Operator, right: &Expr) -> Option<Expr> {
+fn comparison(left: &Expr, operator: Operator, right: &Expr, scope: &Scope<'_>) -> Option<Expr> {
+    // Another name may be a result alias, whose own COLLATE would take precedence over the value's.
+    let is_own = |name: &Expr| scope.column(name).is_some_and(|found| found.depth == 0);
     let bare = |operand: &Expr, other: &Expr| match unwrapped(operand) {
-        Expr::Collate(column, collation) if is_column(unwrapped(column)) && is_value(other) => {
+        Expr::Collate(column, collation) if is_own(unwrapped(column)) && is_value(other) => {
             let collated = collate(other.clone(), collation.as_str());
             // `IS TRUE` and `IS NULL` are not comparisons with a value.
             let is_test = matches!(operator, Operator::Is | Operator::IsNot);
