@@ -23,8 +23,8 @@ pub(crate) mod stream_or_branches;
 
 use limbo_core::schema::{Index, IndexColumn, Schema};
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, Name, OneSelect, Operator, Select, SelectTable, Stmt,
-    UnaryOperator, Update,
+    Expr, FromClause, JoinConstraint, Literal, Name, OneSelect, Operator, Select, SelectTable,
+    Stmt, UnaryOperator, Update,
 };
 
 use crate::ast::patterns::is_literal_or_parameter;
@@ -33,11 +33,13 @@ use crate::ast::row_values::unwrapped;
 use crate::ast::scope::{ResolvedColumn, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{chains, work_limit};
-use crate::functions::Case;
+use crate::functions::{self, Case};
 use crate::workarounds::expression_indexes::is_same;
 
 /// A larger operand is not copied.
 const MAX_COPIED_TERMS: usize = 100;
+/// The characters that begin a wildcard of LIKE or GLOB.
+const WILDCARDS: [char; 5] = ['%', '_', '*', '?', '['];
 
 /// The constructs in a statement that these rules look for.
 #[derive(Debug, Default, Clone, Copy)]
@@ -246,9 +248,42 @@ fn conjuncts(condition: &Expr) -> Vec<&Expr> {
     found
 }
 
-/// Returns the disjuncts of a condition.
-fn disjuncts(condition: &Expr) -> Vec<Expr> {
-    chains::terms(condition.clone(), Operator::Or)
+/// Returns the disjuncts of a condition, without their parentheses.
+pub(super) fn disjuncts(condition: &Expr) -> Vec<&Expr> {
+    let (mut rest, mut found) = (vec![condition], Vec::new());
+    while let Some(next) = rest.pop() {
+        match unwrapped(next) {
+            Expr::Binary(left, Operator::Or, right) => rest.extend([&**right, &**left]),
+            term => found.push(term),
+        }
+    }
+    found
+}
+
+/// Whether a pattern is a concatenation of parameters and strings that does not begin with a written wildcard.
+pub(super) fn may_have_prefix(pattern: &Expr) -> bool {
+    let is_given = |part: &Expr| matches!(part, Expr::Variable(_)) || string(part).is_some();
+    let mut first = unwrapped(pattern);
+    while let Expr::Binary(left, Operator::Concat, right) = first
+        && is_given(unwrapped(right))
+    {
+        first = unwrapped(left);
+    }
+    match first {
+        Expr::FunctionCall { name, args, .. } if name.as_str() == functions::JOINED => {
+            args.iter().all(|joined| may_have_prefix(joined))
+        }
+        _ => is_given(first) && !string(first).is_some_and(|it| it.starts_with(WILDCARDS)),
+    }
+}
+
+/// Returns the value of a string literal.
+fn string(expr: &Expr) -> Option<String> {
+    let Expr::Literal(Literal::String(quoted)) = unwrapped(expr) else {
+        return None;
+    };
+    let text = quoted.strip_prefix('\'')?.strip_suffix('\'')?;
+    Some(text.replace("''", "'"))
 }
 
 /// Replaces each conjunct by the conjuncts that `replacement` returns for it, if any. A conjunct of the WHERE of a

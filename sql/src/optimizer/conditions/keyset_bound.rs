@@ -101,7 +101,7 @@ fn bounded(
         return Ok(None);
     }
     let terms = disjuncts(condition);
-    if terms.len() > MAX_DISJUNCTS || terms.first() == Some(&nothing()) {
+    if terms.len() > MAX_DISJUNCTS || terms.first() == Some(&&nothing()) {
         return Ok(None);
     }
     let plain = terms.iter().enumerate();
@@ -114,7 +114,7 @@ fn bounded(
             // The plain inequality accepts most rows.
             let mut terms = terms.clone();
             let plain = terms.remove(at);
-            let filter = filtering_or(std::iter::once(plain).chain(terms));
+            let filter = filtering_or(std::iter::once(plain).chain(terms).cloned());
             return Ok(Some(implied.into_iter().chain(filter).collect()));
         }
     }
@@ -127,7 +127,7 @@ fn is_same_kind(one: &Bound<'_>, other: &Bound<'_>) -> bool {
 }
 
 /// Returns the bound that all disjuncts imply for the key of `first`.
-fn implied(first: &Bound<'_>, terms: &[Expr], scope: &Scope<'_>) -> Result<Option<Expr>> {
+fn implied(first: &Bound<'_>, terms: &[&Expr], scope: &Scope<'_>) -> Result<Option<Expr>> {
     let all = terms.iter().map(|term| {
         let mut found = conjuncts(term).into_iter().flat_map(bounds);
         found.find(|it| first.is_like(it))

@@ -56,7 +56,10 @@ fn normalized(condition: &Expr, scope: &Scope<'_>) -> Result<Option<Expr>> {
             let terms = conjuncts(condition).into_iter().cloned();
             (Operator::And, terms.collect())
         }
-        Expr::Binary(_, Operator::Or, _) => (Operator::Or, disjuncts(condition)),
+        Expr::Binary(_, Operator::Or, _) => {
+            let terms = disjuncts(condition).into_iter().cloned();
+            (Operator::Or, terms.collect())
+        }
         _ => {
             let Some(simpler) = simplified(condition, scope) else {
                 return Ok(None);

@@ -32,7 +32,7 @@ fn replacement(condition: &Expr, scope: &Scope<'_>) -> Result<Option<Vec<Expr>>>
         return Ok(None);
     }
     let written = disjuncts(condition);
-    let terms: Vec<Vec<&Expr>> = written.iter().map(conjuncts).collect();
+    let terms: Vec<Vec<&Expr>> = written.into_iter().map(conjuncts).collect();
     let mut common = terms.first().cloned().unwrap_or_default();
     if common.len() > MAX_CONJUNCTS {
         return Ok(None);

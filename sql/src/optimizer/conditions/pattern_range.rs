@@ -17,7 +17,8 @@ use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{Expr, LikeOperator, Literal, Operator, Stmt};
 
 use super::{
-    collate, compare, disjuncts, each_filter, filtering_or, keys_on, own_column, replace_terms,
+    collate, compare, disjuncts, each_filter, filtering_or, keys_on, may_have_prefix, own_column,
+    replace_terms, string,
 };
 use crate::ast::chains::chain;
 use crate::ast::patterns::is_column;
@@ -54,9 +55,9 @@ fn disjunction(condition: &Expr, scope: &Scope<'_>, case: Case) -> Option<Vec<Ex
     let count = written.len();
     let mut terms = Vec::new();
     for term in written {
-        match Range::of(&term, scope, case) {
-            Some(range) => terms.extend(range.disjuncts(&term)),
-            None => terms.push(term),
+        match Range::of(term, scope, case) {
+            Some(range) => terms.extend(range.disjuncts(term)),
+            None => terms.push(term.clone()),
         }
     }
     let is_changed = terms.len() > count;
@@ -185,32 +186,6 @@ impl<'e> Range<'e> {
         });
         terms.into_iter().flatten()
     }
-}
-
-/// Whether a pattern is a concatenation of parameters and strings that does not begin with a written wildcard.
-fn may_have_prefix(pattern: &Expr) -> bool {
-    let is_given = |part: &Expr| matches!(part, Expr::Variable(_)) || string(part).is_some();
-    let mut first = unwrapped(pattern);
-    while let Expr::Binary(left, Operator::Concat, right) = first
-        && is_given(unwrapped(right))
-    {
-        first = unwrapped(left);
-    }
-    match first {
-        Expr::FunctionCall { name, args, .. } if name.as_str() == functions::JOINED => {
-            args.iter().all(|joined| may_have_prefix(joined))
-        }
-        _ => is_given(first) && !string(first).is_some_and(|it| it.starts_with(['%', '_', '*'])),
-    }
-}
-
-/// Returns the value of a string literal.
-fn string(expr: &Expr) -> Option<String> {
-    let Expr::Literal(Literal::String(quoted)) = unwrapped(expr) else {
-        return None;
-    };
-    let text = quoted.strip_prefix('\'')?.strip_suffix('\'')?;
-    Some(text.replace("''", "'"))
 }
 
 fn literal(text: &str) -> Expr {

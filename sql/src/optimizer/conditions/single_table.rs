@@ -207,13 +207,13 @@ impl<'a> SingleTable<'a> {
                 let terms = super::disjuncts(term);
                 let mut is_searched = true;
                 for disjunct in &terms {
-                    let used = self.columns_of([disjunct])?;
+                    let used = self.columns_of([*disjunct])?;
                     let mut first_keys = self.indexes().filter_map(|it| it.columns.first());
                     is_searched &= used.contains(&None)
                         || first_keys
                             .any(|it| it.expr.is_some() || used.contains(&Some(it.pos_in_table)));
                 }
-                return Ok(is_searched && terms.first() != Some(&properties::nothing()));
+                return Ok(is_searched && terms.first() != Some(&&properties::nothing()));
             }
             Expr::Binary(left, _, right) => vec![left, right],
             Expr::Between { lhs, .. } => vec![lhs],
