@@ -7,6 +7,17 @@ use super::client::{ask, post};
 use super::{alone, three};
 use crate::support::eventually;
 
+/// The findings of an overview, except those that depend on the disk of the machine that runs the test.
+fn findings(overview: &Value) -> Vec<Value> {
+    let is_about_disk = |finding: &Value| {
+        let text = finding["text"].as_str().unwrap();
+        text.contains("is low on disk space") || text.contains("has high disk sync latency")
+    };
+    let mut findings = overview["findings"].as_array().unwrap().clone();
+    findings.retain(|finding| !is_about_disk(finding));
+    findings
+}
+
 /// Any node reports the state of all nodes, and work is counted on the node that did it.
 #[tokio::test(flavor = "multi_thread")]
 async fn all_nodes_are_reported() {
@@ -28,7 +39,7 @@ async fn all_nodes_are_reported() {
     })
     .await;
     assert_eq!(
-        told["findings"],
+        json!(findings(&told)),
         json!([{ "level": "good", "text": "3 of 3 nodes up, leader is node 1, tolerates 1 failure", "advice": "" }])
     );
     assert_eq!(told["databases"][0]["name"], "default");
@@ -140,7 +151,7 @@ async fn statements_that_block_writers_are_shown() {
         let writers = writers
             .map(|writer| tokio::spawn(async move { writer.execute(INSERT, params![]).await }));
         let overview = eventually("three writers wait", async || shown(3).await).await;
-        let (finding, report) = (&overview["findings"][0], &overview["nodes"][0]["report"]);
+        let (finding, report) = (&findings(&overview)[0], &overview["nodes"][0]["report"]);
         assert_eq!(finding["level"], "warning");
         assert_eq!(finding["text"], "A transaction is blocking 3 writers");
         assert_eq!(report["transactions"][0]["sql"], COUNT);
