@@ -1,5 +1,9 @@
 //! Unit tests of the node.
 #![allow(clippy::unwrap_used)]
+
+pub(super) mod slow_disk;
+mod write_path;
+
 use std::sync::Arc;
 use std::time::Duration;
 

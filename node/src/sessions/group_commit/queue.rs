@@ -122,6 +122,8 @@ struct Queue {
     running: bool,
     /// The shared session, while no runner is active.
     session: Option<Box<GroupCommitSession>>,
+    /// [`Runner::in_flight`], while no runner is active.
+    in_flight: VecDeque<(u64, u64)>,
 }
 
 /// A handle to a queued write. Dropping it removes the write from the queue.
@@ -206,7 +208,7 @@ fn join(
             database: Arc::clone(database),
             shared: Arc::clone(&shared),
             session: queue.session.take(),
-            in_flight: VecDeque::new(),
+            in_flight: std::mem::take(&mut queue.in_flight),
             gathered: 0,
             done: false,
         };
@@ -320,6 +322,7 @@ impl Runner {
                 if queue.waiting.is_empty() {
                     queue.running = false;
                     queue.session = self.session.take();
+                    queue.in_flight = std::mem::take(&mut self.in_flight);
                     self.done = true;
                     return;
                 }

@@ -1,0 +1,67 @@
+//! Tests of the write path: which task or thread does the work, and what continues while a disk stalls.
+
+use std::sync::Arc;
+
+use ferrolite_wire::Value;
+use tempfile::TempDir;
+
+use super::slow_disk::{Gate, slow};
+use super::{session, sum};
+use crate::node::{Node, NodeBuilder};
+
+const SCHEMA: &str = "CREATE TABLE t(n)";
+const INSERT: &str = "INSERT INTO t VALUES (1)";
+
+fn builder(id: u64, directory: &TempDir) -> NodeBuilder {
+    Node::builder(id, "127.0.0.1:0", directory.path().join(id.to_string()))
+}
+
+/// Starts a node whose syncs pass `gate`.
+async fn launch(builder: NodeBuilder, gate: &Arc<Gate>) -> Node {
+    let gate = Arc::clone(gate);
+    let launch = move || builder.launch_in(|path| slow(path, gate)).unwrap();
+    tokio::task::spawn_blocking(launch).await.unwrap()
+}
+
+/// Starts a cluster of one node, and waits until it serves.
+async fn bootstrap(builder: NodeBuilder, gate: &Arc<Gate>) -> Node {
+    let node = launch(builder.bootstrap(), gate).await;
+    node.until(|status| status.serves).await.unwrap();
+    node
+}
+
+/// The limit of two transactions in flight also holds if the queue runs empty between the writes.
+#[tokio::test]
+async fn staggered_writes_accumulate_behind_two_transactions() {
+    let (directory, gate) = (tempfile::tempdir().unwrap(), Gate::new("ferrolite-log"));
+    let node = bootstrap(builder(1, &directory), &gate).await;
+    let mut reader = session(&node, "main", SCHEMA).await;
+    let database = Arc::clone(&reader.session().unwrap().database);
+    let mut writers = Vec::new();
+    for _ in 0..6 {
+        writers.push(session(&node, "main", INSERT).await);
+    }
+    let before = database.observable();
+
+    gate.close();
+    let mut writes = Vec::new();
+    for mut writer in writers {
+        writes.push(tokio::spawn(async move {
+            writer.exec_text(INSERT, Vec::new()).await.unwrap();
+        }));
+        // All tasks of the write run on this thread.
+        for _ in 0..10 {
+            tokio::task::yield_now().await;
+        }
+    }
+    assert_eq!(database.observable(), before + 2);
+    assert!(!writes.iter().any(tokio::task::JoinHandle::is_finished));
+
+    gate.open();
+    for write in writes {
+        write.await.unwrap();
+    }
+    assert_eq!(database.observable(), before + 3);
+    assert_eq!(sum(&mut reader).await, Value::Integer(12));
+    node.stop().await;
+}
