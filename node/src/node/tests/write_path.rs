@@ -1,6 +1,8 @@
 //! Tests of the write path: which task or thread does the work, and what continues while a disk stalls.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 
 use ferrolite_wire::Value;
 use tempfile::TempDir;
@@ -63,5 +65,61 @@ async fn staggered_writes_accumulate_behind_two_transactions() {
     }
     assert_eq!(database.observable(), before + 3);
     assert_eq!(sum(&mut reader).await, Value::Integer(12));
+    node.stop().await;
+}
+
+/// A lone write is submitted in the first poll of its client's task, and waits for its commit there.
+#[tokio::test]
+async fn a_lone_write_spawns_no_task() {
+    let (directory, gate) = (tempfile::tempdir().unwrap(), Gate::new("ferrolite-log"));
+    let node = bootstrap(builder(1, &directory), &gate).await;
+    let mut reader = session(&node, "main", SCHEMA).await;
+    let database = Arc::clone(&reader.session().unwrap().database);
+    let mut writer = session(&node, "main", INSERT).await;
+    let before = database.observable();
+
+    gate.close();
+    let mut write = pin!(writer.exec_text(INSERT, Vec::new()));
+    let mut context = Context::from_waker(Waker::noop());
+    assert!(write.as_mut().poll(&mut context).is_pending());
+    assert_eq!(database.observable(), before + 1);
+    assert_eq!(
+        tokio::runtime::Handle::current()
+            .metrics()
+            .num_alive_tasks(),
+        0
+    );
+    gate.wait_for_sync();
+    assert!(write.as_mut().poll(&mut context).is_pending());
+
+    gate.open();
+    write.await.unwrap();
+    assert_eq!(sum(&mut reader).await, Value::Integer(2));
+    node.stop().await;
+}
+
+/// The client that started the runner disconnects while the runner waits for the write lock. The write behind it runs.
+#[tokio::test]
+async fn a_disconnect_strands_no_other_write() {
+    let (directory, gate) = (tempfile::tempdir().unwrap(), Gate::new("ferrolite-log"));
+    let node = bootstrap(builder(1, &directory), &gate).await;
+    let mut holder = session(&node, "main", SCHEMA).await;
+    let mut first = session(&node, "main", INSERT).await;
+    let mut second = session(&node, "main", INSERT).await;
+    holder
+        .exec_text("BEGIN IMMEDIATE", Vec::new())
+        .await
+        .unwrap();
+
+    let mut context = Context::from_waker(Waker::noop());
+    let mut abandoned = Box::pin(first.exec_text(INSERT, Vec::new()));
+    let mut write = pin!(second.exec_text(INSERT, Vec::new()));
+    assert!(abandoned.as_mut().poll(&mut context).is_pending());
+    assert!(write.as_mut().poll(&mut context).is_pending());
+    drop(abandoned);
+
+    holder.exec_text("COMMIT", Vec::new()).await.unwrap();
+    write.await.unwrap();
+    assert_eq!(sum(&mut holder).await, Value::Integer(3));
     node.stop().await;
 }

@@ -19,6 +19,13 @@
 //! The change feed reports the user of each transaction. In a captured database a transaction therefore has the writes
 //! of one user only, and the transactions of several waiting users follow each other without a pause.
 //!
+//! # Tasks
+//!
+//! Each hand-off between tasks can wake another thread, which costs more than a small write. The write that finds no
+//! [`Runner`] therefore starts one in its client's task, and the runner is spawned only if it has to wait or more writes
+//! arrive. A write that is alone in its batch also waits for its commit in the client's task. No write depends on the task
+//! of another client, which may be dropped at any time.
+//!
 //! # Exceptions
 //!
 //! | Write | Handling |
@@ -28,8 +35,10 @@
 //! | Its failure ends the transaction, or the commit fails | Gets that error if it ran alone. Otherwise the writes of the transaction are returned to their own sessions |
 
 use std::collections::VecDeque;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Waker};
 use std::time::Duration;
 
 use ferrolite_sql::Error;
@@ -57,7 +66,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(3600);
 pub(crate) struct Write {
     number: u64,
     pub(in crate::sessions) request: WriteRequest,
-    answer: oneshot::Sender<WriteOutcome>,
+    answer: oneshot::Sender<Answer>,
 }
 
 /// A statement and its parameters.
@@ -95,6 +104,27 @@ pub(crate) enum WriteOutcome {
     Failed(Failure),
 }
 
+impl WriteOutcome {
+    /// The outcome of a write that has run, given the result of its commit wait.
+    fn of(request: WriteRequest, verdict: Verdict, released: &Result<(), Failure>) -> Self {
+        match (verdict, released) {
+            (Verdict::Returned, _) => Self::Returned(request.params),
+            (Verdict::Done(result), Ok(())) => Self::Done(result),
+            // A failed write had no effect, whatever happens to the rest of its transaction.
+            (Verdict::Done(Err(_)), Err(failure)) => Self::Failed(failure.unchanged()),
+            (Verdict::Done(Ok(_)), Err(failure)) => Self::Failed(failure.clone()),
+        }
+    }
+}
+
+/// The runner's answer to a queued write.
+#[derive(Debug)]
+enum Answer {
+    Final(WriteOutcome),
+    /// The write has run alone, and its client's task has to do the commit wait.
+    Uncommitted(WriteRequest, Verdict, CommitWait),
+}
+
 /// The change counters of a successful write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Changed {
@@ -130,7 +160,7 @@ struct Queue {
 pub(crate) struct QueuedWrite {
     shared: Arc<GroupCommit>,
     number: u64,
-    answer: oneshot::Receiver<WriteOutcome>,
+    answer: oneshot::Receiver<Answer>,
 }
 
 impl GroupCommit {
@@ -183,8 +213,15 @@ pub(in crate::sessions) async fn run(
             (&mut place.answer).await
         }
     };
-    // The runner panicked inside the engine, or the node is shutting down.
-    answered.unwrap_or_else(|_| WriteOutcome::Failed(Failure::engine_failed()))
+    match answered {
+        Ok(Answer::Final(outcome)) => outcome,
+        Ok(Answer::Uncommitted(request, verdict, release)) => {
+            let released = wait_for_commit(handle, database, release).await;
+            WriteOutcome::of(request, verdict, &released)
+        }
+        // The runner panicked inside the engine, or the node is shutting down.
+        Err(_) => WriteOutcome::Failed(Failure::engine_failed()),
+    }
 }
 
 fn join(
@@ -202,24 +239,38 @@ fn join(
         request,
         answer,
     });
-    if !std::mem::replace(&mut queue.running, true) {
-        let runner = Runner {
-            handle: handle.clone(),
-            database: Arc::clone(database),
-            shared: Arc::clone(&shared),
-            session: queue.session.take(),
-            in_flight: std::mem::take(&mut queue.in_flight),
-            gathered: 0,
-            done: false,
-        };
-        tokio::spawn(runner.run());
-    }
+    let is_first = !std::mem::replace(&mut queue.running, true);
+    let runner = is_first.then(|| Runner {
+        handle: handle.clone(),
+        database: Arc::clone(database),
+        shared: Arc::clone(&shared),
+        session: queue.session.take(),
+        in_flight: std::mem::take(&mut queue.in_flight),
+        gathered: 0,
+        done: false,
+    });
     drop(queue);
+    if let Some(runner) = runner {
+        spawn_if_pending(runner.run());
+    }
     QueuedWrite {
         shared,
         number,
         answer: answered,
     }
+}
+
+/// Runs `task` on this thread until it has to wait, and spawns the rest. As with a spawned task, a panic only drops it.
+fn spawn_if_pending(task: impl Future<Output = ()> + Send + 'static) {
+    let start = AssertUnwindSafe(|| {
+        let mut task = Box::pin(task);
+        // The runtime polls a new task at once, which replaces this waker.
+        let mut context = Context::from_waker(Waker::noop());
+        if task.as_mut().poll(&mut context).is_pending() {
+            tokio::spawn(task);
+        }
+    });
+    drop(std::panic::catch_unwind(start));
 }
 
 impl Queue {
@@ -281,7 +332,7 @@ struct Runner {
     in_flight: VecDeque<(u64, u64)>,
     /// Writes with lower numbers belong to the current batch and do not wait for capacity again.
     gathered: u64,
-    /// The queue is empty. The next write spawns a new runner.
+    /// The queue is empty. The next write starts a new runner.
     done: bool,
 }
 
@@ -399,7 +450,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Answers the writes once a quorum has what their outcomes depend on.
+    /// Answers the writes. No outcome reaches a client before a quorum has what it depends on.
     fn answer(&mut self, writes: Vec<Write>, verdicts: Vec<Verdict>, submitted: bool) {
         let release = CommitWait {
             number: self.database.observable(),
@@ -412,21 +463,22 @@ impl Runner {
             self.in_flight.push_back((self.gathered, release.number));
         }
         self.handle.driver.drive();
+        // A send fails if the client has disconnected.
+        let mut batch = writes.into_iter().zip(verdicts);
+        if batch.len() == 1
+            && let Some((write, verdict)) = batch.next()
+        {
+            let answer = Answer::Uncommitted(write.request, verdict, release);
+            let _ = write.answer.send(answer);
+            return;
+        }
+        // One task waits for all, so that each client's task is woken only once.
         let (handle, database) = (self.handle.clone(), Arc::clone(&self.database));
         tokio::spawn(async move {
             let released = wait_for_commit(&handle, &database, release).await;
-            for (write, verdict) in writes.into_iter().zip(verdicts) {
-                let answer = match (verdict, &released) {
-                    (Verdict::Returned, _) => WriteOutcome::Returned(write.request.params),
-                    (Verdict::Done(result), Ok(())) => WriteOutcome::Done(result),
-                    // A failed write had no effect, whatever happens to the rest of its transaction.
-                    (Verdict::Done(Err(_)), Err(failure)) => {
-                        WriteOutcome::Failed(failure.unchanged())
-                    }
-                    (Verdict::Done(Ok(_)), Err(failure)) => WriteOutcome::Failed(failure.clone()),
-                };
-                // The client may have disconnected.
-                let _ = write.answer.send(answer);
+            for (write, verdict) in batch {
+                let outcome = WriteOutcome::of(write.request, verdict, &released);
+                let _ = write.answer.send(Answer::Final(outcome));
             }
         });
     }
@@ -435,60 +487,12 @@ impl Runner {
     fn refuse(&self, failure: &Failure) {
         let waiting = std::mem::take(&mut self.shared.queue.lock().waiting);
         for write in waiting {
-            let _ = write.answer.send(WriteOutcome::Failed(failure.clone()));
+            let _ = write
+                .answer
+                .send(Answer::Final(WriteOutcome::Failed(failure.clone())));
         }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-
-    const WRITES_AT_ONCE: usize = 8;
-
-    fn queue(users: &str) -> Queue {
-        let writes = users.chars().zip(0..).map(|(user, number)| {
-            let mut write = Write::unanswered("");
-            write.number = number;
-            // An anonymous client.
-            write.request.user = (user != '-').then(|| user.to_string().into());
-            write
-        });
-        Queue {
-            waiting: writes.collect(),
-            ..Queue::default()
-        }
-    }
-
-    /// A transaction that is attributed to one user has no write of another. Each user's writes keep their order, and
-    /// the oldest write is always in the next batch.
-    #[test]
-    fn by_user() {
-        let mut waiting = queue("ab-aab-b");
-        let mut taken = Vec::new();
-        while !waiting.waiting.is_empty() {
-            let writes = waiting.take(true, WRITES_AT_ONCE);
-            let numbers: Vec<_> = writes.iter().map(|write| write.number).collect();
-            taken.push((user_of(&writes).as_deref().map(str::to_owned), numbers));
-        }
-        let user = |name: &str| Some(name.to_owned());
-        let expected = [
-            (user("a"), vec![0, 3, 4]),
-            (user("b"), vec![1, 5, 7]),
-            (None, vec![2, 6]),
-        ];
-        assert_eq!(taken, expected);
-        let many = "a".repeat(WRITES_AT_ONCE + 1);
-        assert_eq!(
-            queue(&many).take(true, WRITES_AT_ONCE).len(),
-            WRITES_AT_ONCE
-        );
-
-        // Without change capture, all writes share a transaction, which has a user only if all have the same one.
-        for (users, whose) in [("ab", None), ("-a", None), ("aa", Some("a"))] {
-            let writes = queue(users).take(false, WRITES_AT_ONCE);
-            assert_eq!((writes.len(), user_of(&writes).as_deref()), (2, whose));
-        }
-    }
-}
+mod tests;
