@@ -23,6 +23,7 @@ use crate::databases::follower_reads;
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::peers::{Addresses, Connector, Identity, Peers};
+use crate::replica::LogRunner;
 use crate::replica::work_queue::WorkQueue;
 use crate::storage::log_writer::LogWriter;
 use crate::storage::{dqlite_migration, recovered_members};
@@ -104,9 +105,12 @@ impl NodeBuilder {
             shipping: Network(None),
         };
         {
-            let log_writer = LogWriter::new(Arc::clone(&store), to_write);
+            let log_runner = LogRunner::new(LogWriter::new(Arc::clone(&store), to_write));
+            if self.options.network_threads > 1 {
+                runtime.spawn(Arc::clone(&log_runner).run_task(handle.clone()));
+            }
             let driver = Arc::clone(&driver);
-            let run = move || log_writer.run(&*driver);
+            let run = move || log_runner.run_thread(&driver);
             node.threads.push(spawn("ferrolite-log", run)?);
         }
         {

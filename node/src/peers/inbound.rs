@@ -137,10 +137,16 @@ async fn receive(
 ) {
     let buffers = Buffers::new();
     let mut small = 0;
+    let mut posted_bytes = 0;
     loop {
         // Messages that arrived together are handled together, as long as the replica keeps up.
         if !holds_frame(reader.buffer()) || handle.driver.is_behind() {
-            handle.driver.drive();
+            // An inline write starts when this task waits, which it may not do for long in a stream of messages.
+            if std::mem::take(&mut posted_bytes) < READ_BYTES && reader.buffer().is_empty() {
+                handle.driver.drive_received();
+            } else {
+                handle.driver.drive();
+            }
             while handle.driver.is_behind() {
                 tokio::time::sleep(BACKPRESSURE_DELAY).await;
             }
@@ -163,7 +169,10 @@ async fn receive(
             buffers.shrink();
         }
         let message = match frame {
-            Ok(bytes) => PeerMessage::decode(from, bytes),
+            Ok(bytes) => {
+                posted_bytes += bytes.len();
+                PeerMessage::decode(from, bytes)
+            }
             Err(error) => {
                 log::debug!(peer = from, error:%; "a peer's connection ended");
                 return;

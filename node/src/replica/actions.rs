@@ -38,6 +38,8 @@ impl Replica {
         for (to, message) in std::mem::take(&mut self.messages) {
             self.connections.send(now, to, &message, peers);
         }
+        // Peers are waiting for these messages, and the rest is not urgent.
+        peers.flush();
         self.watch_disk(now);
         self.advance_purge(now);
         self.continue_phase();
@@ -142,6 +144,7 @@ impl Replica {
 
     pub(super) fn send_work(&mut self, work: Work) {
         self.note_work(&work);
+        self.has_queued_work = true;
         if !self.writes.send(work) {
             log::debug!("the log writer has stopped");
         }

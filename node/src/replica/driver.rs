@@ -13,6 +13,7 @@
 mod deadline;
 mod dispatch;
 mod idle;
+pub(crate) mod log_runner;
 
 use std::collections::VecDeque;
 use std::panic::AssertUnwindSafe;
@@ -27,6 +28,7 @@ use parking_lot::Mutex;
 use super::Replica;
 use crate::databases::checkpoint::Outcome;
 use crate::replica::driver::idle::IdleTracker;
+use crate::replica::driver::log_runner::LogWaker;
 use crate::replica::event::Event;
 use crate::replica::lease::Lease;
 use crate::replica::transport::Transport;
@@ -61,6 +63,7 @@ pub(crate) struct Driver {
     /// When the replica's thread wakes by itself; 0 while it is awake.
     wakes_at: AtomicU64,
     idle: IdleTracker,
+    log_waker: LogWaker,
     rest_after_ms: AtomicU64,
     /// When the data directory is checked next.
     next_disk_check: AtomicU64,
@@ -109,6 +112,7 @@ impl Driver {
             timer: OnceLock::new(),
             wakes_at: AtomicU64::new(0),
             idle: IdleTracker::default(),
+            log_waker: LogWaker::default(),
             rest_after_ms: AtomicU64::new(REST_AFTER_MS),
             next_disk_check: AtomicU64::new(0),
             has_stopped: AtomicBool::new(false),
@@ -139,6 +143,16 @@ impl Driver {
 
     /// Processes the queued events on this thread, unless another thread already does.
     pub(crate) fn drive(&self) {
+        self.run_rounds(false);
+    }
+
+    /// Like [`drive`](Self::drive), for the task that receives a peer's messages. A follower's appends are written
+    /// [inline](log_runner) once that task waits.
+    pub(crate) fn drive_received(&self) {
+        self.run_rounds(true);
+    }
+
+    fn run_rounds(&self, may_write_inline: bool) {
         for _ in 0..MAX_INLINE_ROUNDS {
             let mut state = match self.state.try_lock() {
                 Ok(state) => state,
@@ -159,7 +173,7 @@ impl Driver {
                 }
                 State::Starting | State::Stopped => false,
             };
-            drop(state);
+            self.unlock(state, may_write_inline);
             if is_due_earlier {
                 self.wake();
             }
@@ -168,6 +182,22 @@ impl Driver {
             }
         }
         self.wake();
+    }
+
+    /// Unlocks the replica after a round, and then wakes the log writer if the round has queued work for it.
+    fn unlock(&self, mut state: MutexGuard<'_, State>, may_write_inline: bool) {
+        let State::Running(running) = &mut *state else {
+            return;
+        };
+        let has_queued_work = std::mem::take(&mut running.replica.has_queued_work);
+        // A leader's network threads must read the acknowledgements while it syncs.
+        let is_inline = may_write_inline && !running.replica.raft.is_leader();
+        drop(state);
+        match (has_queued_work, is_inline) {
+            (true, true) => self.log_waker.wake_task(),
+            (true, false) => self.log_waker.wake_thread(),
+            (false, _) => {}
+        }
     }
 
     /// Wakes the replica's thread.
@@ -204,7 +234,7 @@ impl Driver {
             let Some(due) = self.note_due(&state) else {
                 return;
             };
-            drop(state);
+            self.unlock(state, false);
             let sleeps_lightly = between();
             if self.waiting.lock().is_empty() {
                 let due = if sleeps_lightly {
@@ -312,7 +342,6 @@ impl Driver {
         }
         running.replica.step(now, Input::Tick);
         running.replica.act(now, &mut *running.peers);
-        running.peers.flush();
         if !running.replica.stopping {
             return true;
         }
@@ -320,6 +349,8 @@ impl Driver {
         if let State::Running(running) = std::mem::replace(state, State::Stopped) {
             running.replica.close();
         }
+        // The log writer finishes its queue and exits.
+        self.log_waker.wake_thread();
         self.waiting.lock().clear();
         false
     }
@@ -333,6 +364,7 @@ impl Driver {
                 log::error!("the replica failed and could not notify pending requests");
             }
         }
+        self.log_waker.wake_thread();
         state
     }
 }

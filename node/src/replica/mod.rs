@@ -80,6 +80,7 @@ use crate::storage::log_writer::Work;
 use crate::storage::store::Store;
 
 pub(crate) use driver::Driver;
+pub(crate) use driver::log_runner::LogRunner;
 pub(crate) use membership::bootstrap::Bootstrap;
 pub(crate) use membership::roles::Targets;
 
@@ -113,6 +114,8 @@ pub(crate) struct Replica {
     published: watch::Sender<Status>,
     cluster: watch::Sender<ClusterId>,
     writes: WorkQueue<Work>,
+    /// Whether the log writer has to be woken after this round.
+    has_queued_work: bool,
     jobs: WorkQueue<Job>,
 
     term: Term,
@@ -179,6 +182,7 @@ impl Replica {
             published,
             cluster,
             writes,
+            has_queued_work: false,
             jobs,
             term: 0,
             leader: None,

@@ -1,6 +1,7 @@
 //! A work queue from the replica to a worker.
 //!
-//! In production the worker is a thread that blocks on the queue. In a simulation it is a task, which a `Notify` wakes.
+//! In production the worker is a thread: the checkpointer blocks on its queue, and the driver
+//! [wakes the log writer](super::driver::log_runner). In a simulation the worker is a task, which a `Notify` wakes.
 
 #[cfg(feature = "simulation")]
 use std::sync::Arc;

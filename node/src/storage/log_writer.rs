@@ -1,13 +1,14 @@
-//! The log writer thread, with group commit: all work that arrives during one sync shares the next.
+//! The log writer, with group commit: all work that arrives during one sync shares the next.
 //!
-//! The replica queues work and continues. This thread takes all queued work, writes it in order, syncs once, and
-//! reports. It is the log's only writer. A failed write or sync ends it permanently: the disk's contents are then
+//! The replica queues work and continues. The log writer takes all queued work, writes it in order, syncs once, and
+//! reports. It is the log's only writer, and runs on one thread at a time. A failed write or sync ends it permanently: the disk's contents are then
 //! unknown, and the replica halts. A full disk is different. Nothing was written, so the same work is retried until
 //! there is space.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::mpsc::Receiver;
+use std::sync::mpsc::{Receiver, TryRecvError};
+use std::time::Duration;
 
 use ferrolite_consensus::{Entry, HardState, Index, Term};
 use ferrolite_wal::Record;
@@ -17,6 +18,11 @@ use crate::error::Error;
 use crate::storage::snapshot::Install;
 use crate::storage::store::Store;
 use crate::storage::{Completions, DISK_FULL_RETRY_DELAY, Next};
+
+/// A quick batch has at most this many bytes of entries.
+const QUICK_BYTES: usize = 64 << 10;
+/// If the last sync took longer, the next batch is not expected to be quick.
+const QUICK_SYNC: Duration = Duration::from_millis(1);
 
 /// Work for the log writer, done in order.
 #[derive(Debug)]
@@ -72,6 +78,10 @@ pub(crate) struct LogWriter {
     batch: VecDeque<Work>,
     /// Whether the last batch found the disk full.
     is_full: bool,
+    /// How long it took to write and sync the last batch.
+    last_took: Duration,
+    /// Whether the replica has dropped its end of the queue.
+    is_disconnected: bool,
 }
 
 impl LogWriter {
@@ -81,23 +91,58 @@ impl LogWriter {
             work,
             batch: VecDeque::new(),
             is_full: false,
+            last_took: Duration::ZERO,
+            is_disconnected: false,
         }
     }
 
-    /// The thread's main loop. Runs until the replica stops.
-    pub(crate) fn run(mut self, replica: &impl Completions<Stored>) {
-        while let Ok(first) = self.work.recv() {
-            self.batch.push_back(first);
-            if !Next::run_until_idle(|| self.step(replica)) {
-                return;
+    /// Whether no work will follow the work that was dequeued.
+    pub(crate) const fn is_disconnected(&self) -> bool {
+        self.is_disconnected
+    }
+
+    /// Moves the queued work into the batch.
+    pub(crate) fn dequeue(&mut self) {
+        loop {
+            match self.work.try_recv() {
+                Ok(work) => self.batch.push_back(work),
+                Err(error) => {
+                    self.is_disconnected = error == TryRecvError::Disconnected;
+                    return;
+                }
             }
         }
     }
 
+    /// Whether the batch is expected to take less than a millisecond: it has only small appends, and the disk is fast.
+    pub(crate) fn is_batch_quick(&self) -> bool {
+        let bytes = self.batch.iter().map(|work| match work {
+            Work::Append { entries, .. } => Some(
+                entries
+                    .iter()
+                    .map(|entry| entry.payload.len())
+                    .sum::<usize>(),
+            ),
+            _ => None,
+        });
+        let bytes: Option<usize> = bytes.sum();
+        !self.is_full
+            && self.last_took < QUICK_SYNC
+            && bytes.is_some_and(|bytes| bytes <= QUICK_BYTES)
+    }
+
     /// Writes all queued work.
     pub(crate) fn step(&mut self, replica: &impl Completions<Stored>) -> Next {
-        self.batch.extend(self.work.try_iter());
-        match write(&self.store, &mut self.batch, replica) {
+        self.dequeue();
+        self.write_batch(replica)
+    }
+
+    /// Writes the work that was dequeued.
+    pub(crate) fn write_batch(&mut self, replica: &impl Completions<Stored>) -> Next {
+        let begun = (!self.batch.is_empty()).then(Instant::now);
+        let written = write(&self.store, &mut self.batch, replica);
+        self.last_took = begun.map_or(self.last_took, |begun| begun.elapsed());
+        match written {
             Ok(Progress::Done) => {
                 if std::mem::take(&mut self.is_full) {
                     log::info!("log writes have resumed");

@@ -2,7 +2,9 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Waker};
+use std::time::Duration;
 
 use ferrolite_wire::Value;
 use tempfile::TempDir;
@@ -10,6 +12,7 @@ use tempfile::TempDir;
 use super::slow_disk::{Gate, slow};
 use super::{session, sum};
 use crate::node::{Node, NodeBuilder};
+use crate::options::Options;
 
 const SCHEMA: &str = "CREATE TABLE t(n)";
 const INSERT: &str = "INSERT INTO t VALUES (1)";
@@ -122,4 +125,60 @@ async fn a_disconnect_strands_no_other_write() {
     write.await.unwrap();
     assert_eq!(sum(&mut holder).await, Value::Integer(3));
     node.stop().await;
+}
+
+/// Followers sync small appends on a network thread. If their disks stall there, they acknowledge nothing, but still answer
+/// heartbeats.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_inline_write_does_not_silence_a_follower() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = Options {
+        latency: Duration::from_millis(100),
+        network_threads: 2,
+        read_lease: false,
+        ..Options::default()
+    };
+    let builder = |id| builder(id, &directory).options(options.clone());
+    let leader = builder(1).bootstrap().start().await.unwrap();
+    let mut followers = Vec::new();
+    for id in [2, 3] {
+        let gate = Gate::new("ferrolite-net");
+        followers.push((
+            launch(builder(id).join([leader.address()]), &gate).await,
+            gate,
+        ));
+    }
+    let has_three_voters = leader.until(|status| {
+        let members = status.configuration.as_ref();
+        members.is_some_and(|members| (1..=3).all(|id| members.is_voter(id)))
+    });
+    has_three_voters.await.unwrap();
+    let mut writer = session(&leader, "main", SCHEMA).await;
+
+    followers.iter().for_each(|(_, gate)| gate.close());
+    let is_done = Arc::new(AtomicBool::new(false));
+    let stops = Arc::clone(&is_done);
+    // An append goes to the log writer's thread if the previous one was slow, so one write may not be enough.
+    let writing = tokio::spawn(async move {
+        let mut written = 0;
+        while !stops.load(Ordering::Relaxed) {
+            writer.exec_text(INSERT, Vec::new()).await.unwrap();
+            written += 1;
+        }
+        assert_eq!(sum(&mut writer).await, Value::Integer(written));
+    });
+    followers.iter().for_each(|(_, gate)| gate.wait_for_sync());
+    for _ in 0..3 {
+        leader.handle.confirm().await.unwrap();
+    }
+    let status = leader.handle.status();
+    assert!(status.committed < status.last, "{status:?}");
+
+    is_done.store(true, Ordering::Relaxed);
+    followers.iter().for_each(|(_, gate)| gate.open());
+    writing.await.unwrap();
+    leader.stop().await;
+    for (follower, _) in followers {
+        follower.stop().await;
+    }
 }
