@@ -215,11 +215,20 @@ impl Log {
         self.sync_appended()
     }
 
-    /// Preallocates a spare file for the next segment unless one exists, as it does after a segment is dropped.
+    /// Returns whether it is time to [`prepare`](Log::prepare) the next segment: the active one is half full, and there is
+    /// no spare file. Waits for an append that is in progress.
+    #[must_use]
+    pub fn wants_spare(&self) -> bool {
+        let writer = self.writer.lock();
+        let active = writer.active.as_ref();
+        active.is_some_and(|active| active.end >= active.file_len / 2) && !self.has_spare()
+    }
+
+    /// Preallocates a spare file for the next segment unless one exists, as it does after a segment is dropped. Otherwise
+    /// the append that starts the segment has to do that. Other operations continue meanwhile.
     ///
     /// # Errors
     /// Returns [`Error::Full`] if the disk is full. Any other error stops the log.
-    #[cfg(feature = "testing")]
     pub fn prepare(&self) -> Result<(), Error> {
         self.check()?;
         self.prepare_spare()

@@ -55,6 +55,8 @@ pub(crate) enum Job {
     Evict,
     /// Determine how much of the log the files need in their current state.
     Retain,
+    /// Preallocate the log's next segment, so that no commit has to wait for that.
+    PrepareSegment,
     /// Read a chunk of a snapshot for a peer.
     ReadSnapshot(snapshot::Read),
     /// Read a chunk of a snapshot for the backup.
@@ -304,6 +306,10 @@ fn work(
             Some(Outcome::Checkpointed { done, keep })
         }
         Job::Retain => retain(store),
+        Job::PrepareSegment => {
+            prepare_segment(store)?;
+            None
+        }
         Job::RedoOne { name, to, token } => {
             begin(store, *to)?;
             store.write_pages(store.mark.done(), *to, |written| written == name)?;
@@ -351,6 +357,17 @@ fn begin(store: &Store, to: Index) -> Result<(), Error> {
     let may = store.begin(to)?;
     may.then_some(())
         .ok_or(Error::Bug("applied entries are missing from the log"))
+}
+
+/// Preallocates the log's next segment if there is space to spare. Otherwise the log does so when it needs the segment.
+fn prepare_segment(store: &Store) -> Result<(), Error> {
+    if store.space.is_short() {
+        return Ok(());
+    }
+    match store.log.prepare() {
+        Err(error) if error.is_full() => Ok(()),
+        prepared => Ok(prepared?),
+    }
 }
 
 /// Reports how much of the log the files need in their current state, or `None` if that cannot be determined.

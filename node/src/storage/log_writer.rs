@@ -56,6 +56,8 @@ pub(crate) enum Stored {
     Erased { first: Index },
     /// The log was emptied, and continues after a snapshot.
     Reset { token: u64 },
+    /// The log will soon need a file for its next segment.
+    SpareWanted,
     /// The log writer has failed and stopped.
     Failed(String),
 }
@@ -80,6 +82,8 @@ pub(crate) struct LogWriter {
     is_full: bool,
     /// How long it took to write and sync the last batch.
     last_took: Duration,
+    /// Whether the log wanted a spare file after the last batch. Each file is requested once.
+    wanted_spare: bool,
     /// Whether the replica has dropped its end of the queue.
     is_disconnected: bool,
 }
@@ -92,6 +96,7 @@ impl LogWriter {
             batch: VecDeque::new(),
             is_full: false,
             last_took: Duration::ZERO,
+            wanted_spare: false,
             is_disconnected: false,
         }
     }
@@ -146,6 +151,10 @@ impl LogWriter {
             Ok(Progress::Done) => {
                 if std::mem::take(&mut self.is_full) {
                     log::info!("log writes have resumed");
+                }
+                let wants_spare = self.store.log.wants_spare();
+                if !std::mem::replace(&mut self.wanted_spare, wants_spare) && wants_spare {
+                    replica.post(Stored::SpareWanted);
                 }
                 replica.drive();
                 Next::Wait

@@ -131,11 +131,9 @@ impl Log {
         len: u32,
         entries: &mut Batches<'_>,
     ) -> Result<(), Error> {
-        let (blank, used) = std::mem::take(&mut *self.spares.lock())
-            .into_iter()
-            .partition(|spare| spare.is_blank);
-        *self.spares.lock() = blank;
-        self.remove_files(Vec::into_iter(used).map(|spare| spare.name))?;
+        let is_used = |spare: &mut Spare| !spare.is_blank;
+        let used: Vec<_> = self.spares.lock().extract_if(.., is_used).collect();
+        self.remove_files(used.into_iter().map(|spare| spare.name))?;
         let spare = self.take_spare(len)?;
         // Renaming the new segment makes the old ones obsolete. Readers use the old ones until then.
         let placed = self.begin_segment(&mut writer, spare, base, Purpose::Start, entries)?;

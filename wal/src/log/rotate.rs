@@ -149,6 +149,10 @@ impl Log {
             return Ok(spares.swap_remove(at));
         }
         drop(spares);
+        self.create_spare(len)
+    }
+
+    fn create_spare(&self, len: u32) -> Result<Spare, Error> {
         preallocate(&*self.backend, self.next_spare_name(), len)
             .map_err(|e| if e.is_full() { e } else { self.stop(e) })
     }
@@ -158,11 +162,18 @@ impl Log {
         spare_name(self.spare_number.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
-    #[cfg(feature = "testing")]
-    pub(super) fn prepare_spare(&self) -> Result<(), Error> {
+    /// Whether there is a spare file for a segment of the standard size.
+    pub(super) fn has_spare(&self) -> bool {
         let len = self.options.segment_bytes;
-        let spare = self.take_spare(len)?;
-        self.spares.lock().push(spare);
+        self.spares.lock().iter().any(|spare| spare.len == len)
+    }
+
+    /// Holds no lock during I/O, and takes no file out of the pool, where an erase must find the recycled ones.
+    pub(super) fn prepare_spare(&self) -> Result<(), Error> {
+        if !self.has_spare() {
+            let spare = self.create_spare(self.options.segment_bytes)?;
+            self.spares.lock().push(spare);
+        }
         Ok(())
     }
 }

@@ -213,6 +213,28 @@ fn disk_full_during_an_in_place_write() {
     assert!((1..=2).contains(&open(&disk).last_index()));
 }
 
+/// A spare file is wanted once the segment is half full. The next segment then uses it, and allocates nothing.
+#[test]
+fn the_next_segment_is_prepared_ahead() {
+    let disk = FaultBackend::new();
+    let log = open(&disk);
+    let mut model = Content::default();
+    push(&log, &mut model, 1, 20_000).unwrap();
+    assert!(!log.wants_spare());
+    push(&log, &mut model, 2, 20_000).unwrap();
+    assert!(log.wants_spare());
+    log.prepare().unwrap();
+    assert!(!log.wants_spare());
+    let files = disk.list().unwrap().len();
+    log.prepare().unwrap();
+    push(&log, &mut model, 3, 40_000).unwrap();
+    assert_eq!(disk.list().unwrap().len(), files);
+    assert!(log.wants_spare());
+    drop(log);
+    disk.crash(|_| false);
+    model.matches(&open(&disk)).unwrap();
+}
+
 /// Reads and appends continue during a sync. The sync does not cover entries appended after it started.
 #[test]
 fn a_slow_sync_blocks_neither_reads_nor_appends() {

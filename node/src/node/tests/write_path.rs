@@ -182,3 +182,36 @@ async fn a_stalled_inline_write_does_not_silence_a_follower() {
         follower.stop().await;
     }
 }
+
+/// The checkpointer preallocates the next segment, and writes do not depend on it.
+#[tokio::test]
+async fn the_next_segment_is_allocated_off_the_commit_path() {
+    let (directory, gate) = (tempfile::tempdir().unwrap(), Gate::new("ferrolite-pages"));
+    let options = Options {
+        // Segments of 128 KiB.
+        log_bytes: 1 << 20,
+        ..Options::default()
+    };
+    let node = bootstrap(builder(1, &directory).options(options), &gate).await;
+    let files_ending = |suffix| {
+        let files = std::fs::read_dir(directory.path().join("1/log")).unwrap();
+        let names = files.map(|file| file.unwrap().file_name().into_string().unwrap());
+        names.filter(|name| name.ends_with(suffix)).count()
+    };
+    let mut writer = session(&node, "main", SCHEMA).await;
+    let insert = "INSERT INTO t VALUES (randomblob(80000))";
+
+    gate.close();
+    writer.exec_text(insert, Vec::new()).await.unwrap();
+    gate.wait_for_sync();
+    assert_eq!(
+        (files_ending(".log"), files_ending(".spare.filling")),
+        (1, 1)
+    );
+    writer.exec_text(insert, Vec::new()).await.unwrap();
+    assert_eq!(files_ending(".log"), 2);
+
+    gate.open();
+    node.stop().await;
+    assert_eq!(files_ending(".spare"), 1);
+}

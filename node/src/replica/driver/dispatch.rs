@@ -112,6 +112,7 @@ impl Replica {
                 self.admit_followers();
                 self.step(now, Input::SnapshotWritten { token });
             }
+            Stored::SpareWanted => self.send_job(Job::PrepareSegment),
             Stored::Failed(reason) => self.halt(now, reason),
         }
     }
