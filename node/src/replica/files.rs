@@ -1,4 +1,8 @@
 //! Checkpoint scheduling: the replica's view of the database files and the log.
+//!
+//! All nodes apply the same entries, so they would all checkpoint at the same time, and every quorum would wait for a busy
+//! disk. Each node therefore shortens its first interval according to its position among the members. It does so again after
+//! an entry that makes all nodes checkpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +28,10 @@ pub(super) struct Files {
     pub(super) log_bytes: u64,
     /// Bytes of entries applied since the last checkpoint began.
     fresh_bytes: u64,
+    /// Whether the other nodes may have begun to count at the same entry.
+    is_in_step: bool,
+    /// Whether a checkpoint was requested before its interval had passed.
+    is_wanted: bool,
     /// The databases that those entries changed, and the number of them at which a checkpoint is due.
     dirty: BTreeSet<String>,
     max_dirty: usize,
@@ -50,6 +58,8 @@ impl Files {
             checkpoint_bytes: options.checkpoint_bytes,
             log_bytes: options.log_bytes,
             fresh_bytes: 0,
+            is_in_step: true,
+            is_wanted: false,
             dirty: BTreeSet::new(),
             max_dirty: Capacity::dirty_databases(options),
             checkpoints: 0,
@@ -94,6 +104,25 @@ impl Files {
     /// Makes the next checkpoint due now.
     pub(super) fn want_checkpoint(&mut self) {
         self.fresh_bytes = self.fresh_bytes.max(self.checkpoint_bytes);
+        self.is_wanted = true;
+    }
+
+    /// Whether a checkpoint is due on the node at `position`, from 0, among this many `members`.
+    fn is_due(&self, position: usize, members: usize) -> bool {
+        let share = self.checkpoint_bytes / members.max(1) as u64;
+        let early_bytes = if self.is_in_step {
+            share * position as u64
+        } else {
+            0
+        };
+        self.fresh_bytes >= self.checkpoint_bytes - early_bytes
+    }
+
+    /// Starts to count towards the next checkpoint.
+    fn begin_interval(&mut self) {
+        self.fresh_bytes = 0;
+        self.dirty.clear();
+        self.is_in_step = std::mem::take(&mut self.is_wanted);
     }
 
     /// Whether anything was applied since the last checkpoint began.
@@ -105,15 +134,21 @@ impl Files {
     pub(super) fn reset(&mut self, index: Index, configuration: (Index, Configuration)) {
         self.open.new_leader();
         self.configurations = vec![configuration];
-        self.fresh_bytes = 0;
-        self.dirty.clear();
+        self.begin_interval();
         self.log_reset_after = Some(index);
     }
 }
 
 impl Replica {
     pub(super) fn checkpoint_if_due(&mut self) {
-        if self.files.fresh_bytes >= self.files.checkpoint_bytes {
+        let configuration = self.raft.configuration();
+        let members = || {
+            configuration
+                .into_iter()
+                .flat_map(Configuration::replicating)
+        };
+        let position = members().position(|member| member.id == self.node.id);
+        if self.files.is_due(position.unwrap_or(0), members().count()) {
             self.checkpoint();
         }
     }
@@ -146,8 +181,7 @@ impl Replica {
         };
         let store = &self.node.store;
         store.counters.sizes.forget(store.mark.done());
-        self.files.fresh_bytes = 0;
-        self.files.dirty.clear();
+        self.files.begin_interval();
         self.files.checkpoint_begun();
         self.send_job(job);
     }
@@ -177,5 +211,37 @@ impl Replica {
         let end = self.files.log_reset_after;
         self.applied
             .min(end.unwrap_or_else(|| self.node.store.log.last_index()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Nodes take turns at the full interval, also after a checkpoint on all of them.
+    #[test]
+    fn checkpoints_are_staggered() {
+        let options = Options {
+            checkpoint_bytes: 30 * MIN_ENTRY_BYTES,
+            ..Options::default()
+        };
+        let checkpoints = |position| {
+            let mut files = Files::new(&options, Vec::new());
+            let mut entries = Vec::new();
+            for entry in 1..=125 {
+                files.count(1);
+                if entry == 65 {
+                    files.want_checkpoint();
+                }
+                if files.is_due(position, 3) {
+                    files.begin_interval();
+                    entries.push(entry);
+                }
+            }
+            entries
+        };
+        assert_eq!(checkpoints(0), [30, 60, 65, 95, 125]);
+        assert_eq!(checkpoints(1), [20, 50, 65, 85, 115]);
+        assert_eq!(checkpoints(2), [10, 40, 65, 75, 105]);
     }
 }
