@@ -2,7 +2,8 @@
 //!
 //! Waking a sleeping thread often takes longer than running a small statement. During a write transaction, which blocks
 //! other writers, both ends of a connection therefore poll for a few microseconds before they sleep, for as long as
-//! polling succeeds. The server polls for the next request, and the client for the response.
+//! polling succeeds. The server polls for the next request, and the client for the response. A server also polls for a
+//! client that is its only active one.
 //!
 //! While polling, the socket is *detached* from the runtime, which would otherwise wake another thread for each message
 //! that this thread has already read. It stays detached until a caller has to sleep.
@@ -22,7 +23,6 @@ use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::Shutdown;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
@@ -36,14 +36,12 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use crate::busy_poll::BusyPollPermit;
+use crate::busy_poll::{Backoff, BusyPollPermit};
 use crate::raw::{RawSocket, read_available};
 use crate::tls::TlsState;
 
-/// How long to poll before sleeping.
-const BUSY_POLL_DURATION: Duration = Duration::from_micros(60);
-/// The number of messages for which polling is skipped after an unsuccessful poll.
-const POLL_BACKOFF_MESSAGES: u32 = 32;
+/// How long to poll before sleeping. It covers the time that a sleeping peer needs to wake up and respond.
+const BUSY_POLL_DURATION: Duration = Duration::from_micros(120);
 /// The size of one read while polling.
 const POLL_BUFFER_BYTES: usize = 4096;
 /// The timeout of each read during a lingering close, and the maximum number of reads.
@@ -53,11 +51,10 @@ const MAX_LINGER_READS: usize = 64;
 /// A plaintext or TLS socket. One reader and one writer can share it. See the [module documentation](self).
 #[derive(Debug)]
 pub struct Socket {
-    /// Lock order: `secure` before `registration`.
+    /// Lock order: `backoff`, `secure`, and then `registration`.
     secure: Option<Box<Mutex<TlsState>>>,
     registration: Mutex<Registration>,
-    /// The number of messages for which polling is still skipped.
-    polls_to_skip: AtomicU32,
+    backoff: Mutex<Backoff>,
 }
 
 #[derive(Debug)]
@@ -75,7 +72,7 @@ impl Socket {
         Self {
             secure: None,
             registration: Mutex::new(Registration::Runtime(Arc::new(stream))),
-            polls_to_skip: AtomicU32::new(0),
+            backoff: Mutex::default(),
         }
     }
 
@@ -192,13 +189,8 @@ impl Socket {
     /// Polls briefly without sleeping, appends any data to `into`, and returns whether data arrived. The next
     /// [`read`](Self::read) reports errors and the end of the stream.
     pub fn busy_poll(&self, into: &mut BytesMut) -> bool {
-        let sleeps = |polls_to_skip: u32| polls_to_skip.checked_sub(1);
-        let relaxed = Ordering::Relaxed;
-        if self
-            .polls_to_skip
-            .fetch_update(relaxed, relaxed, sleeps)
-            .is_ok()
-        {
+        let mut backoff = self.backoff.lock();
+        if !backoff.should_poll() {
             return false;
         }
         let Some(_permit) = BusyPollPermit::begin() else {
@@ -220,13 +212,15 @@ impl Socket {
                 Some(secure) => secure.receive(into, &mut RawSocket::Detached(stream)),
             };
             match received {
-                Ok(1..) => return true,
+                Ok(1..) => {
+                    backoff.succeeded();
+                    return true;
+                }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => std::hint::spin_loop(),
                 Ok(0) | Err(_) => return false,
             }
         }
-        self.polls_to_skip
-            .store(POLL_BACKOFF_MESSAGES, Ordering::Relaxed);
+        backoff.failed();
         false
     }
 
