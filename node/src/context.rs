@@ -22,6 +22,8 @@ pub(crate) struct Context {
     pub(crate) heartbeat: Duration,
     pub(crate) failure_domain: u64,
     pub(crate) weight: AtomicU64,
+    /// The number of requests in the dqlite protocol, by which a connection sees whether others are active.
+    pub(crate) requests: AtomicU64,
     pub(crate) page_size: u32,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) users: Arc<Users>,

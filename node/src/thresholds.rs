@@ -18,6 +18,8 @@ pub(crate) struct Thresholds {
     pub(crate) inline_frames: u64,
     /// Writes in one group commit.
     pub(crate) group_writes: usize,
+    /// A query moves to a shared read session after this many runs in its own.
+    pub(crate) runs_before_sharing: u32,
     /// Rows are handed to the HTTP APIs in batches of this size.
     pub(crate) batch_bytes: usize,
     /// Memory for each database's pages that are not in the log yet. More are spilled to a file.
@@ -39,6 +41,7 @@ impl Thresholds {
         inline_result_bytes: 64 << 10,
         inline_frames: 32,
         group_writes: 128,
+        runs_before_sharing: 8,
         batch_bytes: 16 << 10,
         spill_bytes: 4 << 20,
         small_transaction_pages: 32,
@@ -54,6 +57,7 @@ impl Thresholds {
         inline_result_bytes: 16,
         inline_frames: 1,
         group_writes: 2,
+        runs_before_sharing: 1,
         batch_bytes: 1,
         spill_bytes: 8 << 10,
         small_transaction_pages: 1,

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::access::{AccessLevel, Credentials, Forwarded, Rights};
+use crate::execution::control;
 use crate::metrics::Family;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
@@ -277,6 +278,18 @@ pub trait Session: Send + 'static {
     /// first statement. By default this returns at once.
     fn prepare_to_write(&mut self) -> impl Future<Output = Result<(), Failure>> + Send {
         async { Ok(()) }
+    }
+
+    /// Limits the wait for the write lock until the session is dropped. By default this runs `PRAGMA busy_timeout`.
+    fn set_busy_timeout(
+        &mut self,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<(), Failure>> + Send
+    where
+        Self: Sized,
+    {
+        let milliseconds = timeout.as_millis().clamp(1, i32::MAX.unsigned_abs().into());
+        async move { control(self, &format!("PRAGMA busy_timeout = {milliseconds}")).await }
     }
 
     /// The current request has ended, and the session is kept until it is [renewed](Session::renew). By default nothing happens.

@@ -88,7 +88,7 @@ pub(crate) struct LiveDatabase {
     /// Whether the database was closed because it is being deleted.
     is_deleted: AtomicBool,
     /// See [`extension`](Self::extension).
-    extension: Extension,
+    extensions: [Extension; 2],
     /// Predicts which transactions write after they have read.
     pub(crate) write_predictor: WritePredictor,
     pub(crate) usage: Usage,
@@ -108,17 +108,19 @@ impl LiveDatabase {
             closing: Notify::new(),
             writer_queued: Notify::new(),
             is_deleted: AtomicBool::new(false),
-            extension: Extension::default(),
+            extensions: Default::default(),
             write_predictor: WritePredictor::default(),
             usage: Usage::default(),
         }
     }
 
-    /// Returns state shared by the sessions of this database, creating it on first use. Returns `None` if it was
-    /// created with another type.
+    /// Returns state shared by the sessions of this database, creating it on first use. Returns `None` if all
+    /// slots hold other types.
     pub(crate) fn extension<T: Any + Default + Send + Sync>(&self) -> Option<Arc<T>> {
-        let extension = self.extension.0.get_or_init(|| Arc::new(T::default()));
-        Arc::clone(extension).downcast().ok()
+        self.extensions.iter().find_map(|slot| {
+            let extension = slot.0.get_or_init(|| Arc::new(T::default()));
+            Arc::clone(extension).downcast().ok()
+        })
     }
 
     /// The number of the last transaction that a statement finishing now can have observed.

@@ -232,11 +232,11 @@ impl Connection {
                 let what = format!("read the database {:?} any longer", database.name);
                 Err(self.access.refusal(&what).closing())
             }
-            Need::Named(name, level) => self.allow_named(request, name, level).await,
+            Need::Named(name, level) => Box::pin(self.allow_named(request, name, level)).await,
             Need::Import => {
                 // Without an import in progress, the request fails later.
                 let name = self.importing.as_deref().unwrap_or_default();
-                self.allow_named(request, name, Level::Admin).await
+                Box::pin(self.allow_named(request, name, Level::Admin)).await
             }
             Need::Status if self.access.rights("").await.status => Ok(()),
             Need::Status => Err(self.access.refusal("view the cluster status")),

@@ -4,6 +4,8 @@
 //! An idle client learns of that with its next request, and the connection then closes. A connection that has nothing in progress
 //! continues with the new rights.
 
+use std::pin::pin;
+
 use ferrolite_users::{Level, schema};
 use ferrolite_wire::{ErrorCode, Request};
 use tokio::time::Instant;
@@ -26,12 +28,15 @@ impl Connection {
                 return Some(Err(self.revoked.take().unwrap_or_else(missed_login)));
             }
             inbox.admit(self.login_deadline.is_none());
-            tokio::select! {
-                biased;
-                message = self.next_message(inbox) => return message,
-                () = watch.fires() => {}
+            {
+                let next = pin!(self.next_message(inbox));
+                tokio::select! {
+                    biased;
+                    message = next => return message,
+                    () = watch.fires() => {}
+                }
             }
-            self.reassess(watch).await;
+            Box::pin(self.reassess(watch)).await;
         }
     }
 
@@ -101,7 +106,8 @@ impl Connection {
         Ok(match Need::of(request) {
             _ if matches!(request, Request::Open { .. }) => None,
             Need::Named(name, level) => {
-                Some((self.resolve_name(request, name).await?.to_owned(), level))
+                let name = Box::pin(self.resolve_name(request, name)).await?;
+                Some((name.to_owned(), level))
             }
             Need::Cluster => Some((schema::DATABASE.to_owned(), Level::Admin)),
             Need::Nothing | Need::Status | Need::Opened(_) | Need::Import => None,
@@ -115,11 +121,14 @@ impl Connection {
         watch: &mut Watch,
     ) -> Result<(), Failure> {
         let (database, commits) = (deletion::database_of(&request), commits(&request));
-        let (name, level) = tokio::select! {
-            // In this order a busy request cannot use up the task's budget before the watch is polled.
-            biased;
-            lost = watch.revoked() => lost,
-            done = self.execute(request) => return done,
+        let (name, level) = {
+            let execute = pin!(self.execute(request));
+            tokio::select! {
+                // In this order a busy request cannot use up the task's budget before the watch is polled.
+                biased;
+                lost = watch.revoked() => lost,
+                done = execute => return done,
+            }
         };
         let database = database.and_then(|db| self.database(db).ok());
         // An error would claim that nothing was written. A lost connection means that the outcome is unknown.

@@ -5,7 +5,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use tokio::time::error::Elapsed;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::Connection;
 use super::inbox::{Inbox, Received};
@@ -110,6 +110,12 @@ impl Connection {
     /// Returns the next message of a client that blocks no others. During a long wait, the resources held for it are
     /// released.
     async fn next_of_idle(&mut self, inbox: &mut Inbox) -> Option<Received> {
+        if self.activity.is_alone(&self.context.requests) {
+            if self.activity.should_yield() {
+                tokio::task::yield_now().await;
+            }
+            inbox.busy_poll();
+        }
         if self.databases.iter().any(ClientDatabase::is_idle_follower) {
             let idle = self.context.handle.following.idle();
             if let Ok(message) = self.next_within(idle, inbox).await {
@@ -127,7 +133,7 @@ impl Connection {
         for database in &mut self.databases {
             database.rest();
         }
-        self.next_releasing(inbox).await
+        Box::pin(self.next_releasing(inbox)).await
     }
 
     async fn next_within(
@@ -135,16 +141,15 @@ impl Connection {
         limit: Duration,
         inbox: &mut Inbox,
     ) -> Result<Option<Received>, Elapsed> {
-        match timeout(limit.min(RELEASE_AFTER), inbox.next()).await {
-            Err(_) => {
-                timeout(
-                    limit.saturating_sub(RELEASE_AFTER),
-                    self.next_releasing(inbox),
-                )
-                .await
-            }
-            message => message,
+        let release_at = Instant::now() + limit.min(RELEASE_AFTER);
+        self.idle_timer.as_mut().reset(release_at);
+        tokio::select! {
+            biased;
+            message = inbox.next() => return Ok(message),
+            () = &mut self.idle_timer => {}
         }
+        let remaining = limit.saturating_sub(RELEASE_AFTER);
+        Box::pin(timeout(remaining, self.next_releasing(inbox))).await
     }
 
     /// The next message. Until it arrives, databases are released when the node requests that.

@@ -97,11 +97,16 @@ impl Inbox {
 
     /// Like [`next`](Self::next), but busy-polls first. For a client that others wait for.
     pub(super) async fn next_soon(&mut self) -> Option<Received> {
-        if self.waiting.is_empty() && !self.ended {
+        self.busy_poll();
+        self.next().await
+    }
+
+    /// Polls briefly for the next message, unless it has arrived.
+    pub(super) fn busy_poll(&mut self) {
+        if self.waiting.is_empty() && self.buffer.is_empty() && !self.ended {
             // Any bytes that arrive are added to the buffer.
             self.socket.busy_poll(&mut self.buffer);
         }
-        self.next().await
     }
 
     /// Reads ahead while a request is being handled. Never completes.

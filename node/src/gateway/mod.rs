@@ -23,21 +23,24 @@ mod idle_timeouts;
 mod import;
 mod inbox;
 mod output;
+mod polling;
 mod raft_metrics;
 pub(crate) mod rows;
 mod watch;
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use ferrolite_socket::Socket;
 use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, decode_request, heartbeat};
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep};
 
 use self::import::{Import, ImportPreparation};
 use self::inbox::{Inbox, Received};
 use self::output::Output;
+use self::polling::Activity;
 use self::rows::Messages;
 use self::watch::Watch;
 use crate::context::Context;
@@ -72,11 +75,13 @@ pub(crate) async fn serve(
         if matches!(&message, Ok((header, body)) if heartbeat::is_request(*header, body)) {
             heartbeats.send();
         }
+        // Pinned first, because `select!` would copy this large future.
+        let answer = pin!(connection.answer(message, &mut watch));
         let answered = tokio::select! {
             biased;
             // First, because a long script uses up the task's budget in every poll.
             never = heartbeats.run(&mut timer) => match never {},
-            answered = connection.answer(message, &mut watch) => answered,
+            answered = answer => answered,
             never = inbox.watch() => match never {},
         };
         if let Err(reason) = answered {
@@ -131,6 +136,9 @@ struct Connection {
     /// The current request was cancelled and gets no response.
     closes_silently: bool,
     positions: changes::Positions,
+    activity: Activity,
+    /// Postponing a timer with each request is cheaper than creating one.
+    idle_timer: Pin<Box<Sleep>>,
 }
 
 impl Connection {
@@ -158,12 +166,15 @@ impl Connection {
             revoked: None,
             closes_silently: false,
             positions: changes::Positions::default(),
+            activity: Activity::default(),
+            idle_timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
         };
         (connection, inbox)
     }
 
     /// Handles one message. An error is the reason to close the connection.
     async fn answer(&mut self, message: Received, watch: &mut Watch) -> Result<(), String> {
+        self.activity.note_request(&self.context.requests);
         self.out.begin();
         let request = message.and_then(|(header, body)| Ok(decode_request(header, body)?));
         let database = request.as_ref().ok().and_then(deletion::database_of);
@@ -214,7 +225,7 @@ impl Connection {
             return Err(Failure::new(ErrorCode::CANTOPEN, reason.clone()).closing());
         }
         if self.access.may_have_changed() {
-            self.reassess(watch).await;
+            Box::pin(self.reassess(watch)).await;
         }
         if let Some(failure) = self.revoked.take() {
             return Err(failure);
@@ -228,8 +239,6 @@ impl Connection {
 
     async fn execute(&mut self, request: Request) -> Result<(), Failure> {
         let response = match request {
-            Request::Open { name, vfs, .. } => self.open(&name, &vfs).await?,
-            Request::Prepare { db, sql, with_tail } => self.prepare(db, sql, with_tail).await?,
             Request::Exec { db, stmt, params } => {
                 let (effect, _) = self
                     .database(db.into())?
@@ -238,12 +247,25 @@ impl Connection {
                 result(effect)
             }
             Request::ExecSql { db, sql, params } => {
-                result(self.database(db)?.exec_text(&sql, params).await?)
+                result(Box::pin(self.database(db)?.exec_text(&sql, params)).await?)
             }
             Request::Query { db, stmt, params } => {
                 return self.query(db.into(), Text::Prepared(stmt), params).await;
             }
-            Request::QuerySql { db, sql, params } => return self.query_sql(db, sql, params).await,
+            Request::QuerySql { db, sql, params } => {
+                let sql = Arc::from(sql);
+                return self.query(db, Text::Sql { sql, at: 0 }, params).await;
+            }
+            other => return Box::pin(self.execute_other(other)).await,
+        };
+        self.out.push(&response)
+    }
+
+    /// Executes a request that runs no statement.
+    async fn execute_other(&mut self, request: Request) -> Result<(), Failure> {
+        let response = match request {
+            Request::Open { name, vfs, .. } => self.open(&name, &vfs).await?,
+            Request::Prepare { db, sql, with_tail } => self.prepare(db, sql, with_tail).await?,
             Request::Finalize { db, stmt } => {
                 self.database(db.into())?.statements()?.finalize(stmt)?;
                 Response::Empty
@@ -339,18 +361,10 @@ impl Connection {
 
     async fn query(&mut self, db: u64, text: Text, params: Vec<Value>) -> Result<(), Failure> {
         let database = find(&mut self.databases, db)?;
+        database.expect_alone(&text).await?;
         database
             .query::<Messages>(text, params, &mut self.out)
             .await
-    }
-
-    async fn query_sql(&mut self, db: u64, sql: String, params: Vec<Value>) -> Result<(), Failure> {
-        let text = Text::Sql {
-            sql: Arc::from(sql),
-            at: 0,
-        };
-        self.database(db)?.expect_alone(&text).await?;
-        self.query(db, text, params).await
     }
 }
 

@@ -136,6 +136,7 @@ impl NodeBuilder {
         )?);
         runtime.spawn(Arc::clone(&users).keep());
         let context = Arc::new(Context {
+            requests: AtomicU64::new(0),
             handle: handle.clone(),
             max_body_bytes: self.options.max_message_bytes,
             busy_timeout: self.options.busy_timeout,

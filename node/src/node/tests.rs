@@ -1,6 +1,7 @@
 //! Unit tests of the node.
-#![allow(clippy::unwrap_used)]
+#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+mod shared_reads;
 pub(super) mod slow_disk;
 mod write_path;
 
@@ -61,4 +62,18 @@ async fn a_panic_affects_one_database() {
     let node = builder().start().await.unwrap();
     let mut reopened = session(&node, "failing", "SELECT 1").await;
     assert_eq!(sum(&mut reopened).await, Value::Integer(101));
+}
+
+/// The timeout of one HTTP request neither prevents the reuse of its session nor applies to the next request.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reused_session_has_the_default_busy_timeout() {
+    let directory = tempfile::tempdir().unwrap();
+    let builder = Node::builder(1, "127.0.0.1:0", directory.path());
+    let node = builder.bootstrap().start().await.unwrap();
+    let mut client = session(&node, "app", "CREATE TABLE t(n)").await;
+    let default = client.effective_busy_timeout();
+    client.set_busy_timeout(Duration::from_millis(3));
+    assert_eq!(client.effective_busy_timeout(), Duration::from_millis(3));
+    assert!(client.reset_for_reuse());
+    assert_eq!(client.effective_busy_timeout(), default);
 }

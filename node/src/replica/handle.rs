@@ -106,10 +106,15 @@ impl Handle {
 
     /// Waits for confirmation that this node was the leader at some time after the call.
     pub(crate) async fn confirm(&self) -> Result<(), Error> {
-        if self.lease.holds() {
+        if self.holds_lease() {
             return Ok(());
         }
         self.ask(Event::Confirm).await
+    }
+
+    /// Whether [`confirm`](Self::confirm) would succeed without a message.
+    pub(crate) fn holds_lease(&self) -> bool {
+        self.lease.holds()
     }
 
     /// Deletes a database on behalf of `user`, and waits until it can be opened as a new one.

@@ -55,12 +55,18 @@ use crate::replica::drain::Ticket;
 use crate::replica::handle::Handle;
 use crate::scheduling::permits::Purpose;
 
+/// The range of `PRAGMA busy_timeout` when it waits at all.
+const MIN_BUSY_TIMEOUT: Duration = Duration::from_millis(1);
+const MAX_BUSY_TIMEOUT: Duration = Duration::from_millis(i32::MAX as u64);
+
 /// See the [module](self).
 pub(crate) struct ClientDatabase {
     pub(crate) state: SessionState,
     pub(crate) name: String,
     pub(crate) handle: Handle,
     pub(super) busy_timeout: Duration,
+    /// Overrides `busy_timeout` for the write lock until the session is reused.
+    client_busy_timeout: Option<Duration>,
     pub(super) interrupts: Arc<Interrupts>,
     /// The client's entry in the list of open transactions.
     pub(crate) client: Arc<Client>,
@@ -164,13 +170,19 @@ impl ClientDatabase {
     }
 
     /// The client's `PRAGMA busy_timeout` if it has set one, otherwise the default.
-    pub(super) fn effective_busy_timeout(&self) -> Duration {
+    pub(crate) fn effective_busy_timeout(&self) -> Duration {
         let wish = match &self.state {
-            SessionState::Open(session) => session.sql.settings().busy_timeout(),
+            SessionState::Open(session) => session.sql.busy_timeout(),
             SessionState::Parked(parked) => parked.settings.busy_timeout(),
             SessionState::Away => None,
         };
-        wish.unwrap_or(self.busy_timeout)
+        wish.or(self.client_busy_timeout)
+            .unwrap_or(self.busy_timeout)
+    }
+
+    /// Sets the client's default timeout for the write lock.
+    pub(crate) fn set_busy_timeout(&mut self, timeout: Duration) {
+        self.client_busy_timeout = Some(timeout.clamp(MIN_BUSY_TIMEOUT, MAX_BUSY_TIMEOUT));
     }
 
     pub(crate) fn in_transaction(&self) -> bool {
@@ -201,7 +213,7 @@ impl ClientDatabase {
     /// Frees the session's page cache.
     pub(crate) fn rest(&mut self) {
         if let SessionState::Open(session) = &mut self.state {
-            session.sql.release_cache();
+            session.release_caches();
         }
     }
 
@@ -331,8 +343,7 @@ impl ClientDatabase {
             return Ok(());
         }
         let text = text.clone();
-        self.prepare_with_retries(move |session| session.prepare_alone(&text))
-            .await
+        Box::pin(self.prepare_with_retries(move |session| session.prepare_alone(&text))).await
     }
 
     /// Runs a write in a group commit if possible. Returns the parameters if the client's own session has to run it.

@@ -17,6 +17,7 @@
 mod admission;
 mod ending;
 mod rows;
+mod shared_reads;
 mod transaction;
 
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use tokio::time::Instant;
 
 pub(super) use self::admission::{Blocked, LockRequest};
 pub(super) use self::ending::Ending;
+use self::shared_reads::SharedReads;
 use self::transaction::Transaction;
 use super::change_counters::SessionCounters;
 use super::failure::Failure;
@@ -56,6 +58,7 @@ pub(crate) struct ClientSession {
     pub(crate) database: Arc<LiveDatabase>,
     /// The database's group commit queue.
     shared: Arc<GroupCommit>,
+    shared_reads: SharedReads,
     /// The engine's session.
     pub(crate) sql: Session,
     pub(super) statements: Statements,
@@ -157,6 +160,7 @@ impl ClientSession {
         });
         Ok(Self {
             shared: GroupCommit::of(&database)?,
+            shared_reads: SharedReads::default(),
             database,
             sql,
             statements: Statements::default(),
@@ -297,7 +301,11 @@ impl ClientSession {
         let control = cached.statement.is_transaction_control();
         let admitted = self.admit(&mut cached, grants, mode);
         let before_snapshot = self.before_snapshot();
-        let result = admitted.map(|permit| self.run(&mut cached, params, permit, mode, work));
+        let result = admitted.map(|permit| {
+            self.run_shared_or_own(&mut cached, mode, |session, cached| {
+                session.run(cached, params, permit, mode, work)
+            })
+        });
         self.statements.put_back(text, cached);
         match result {
             Ok(result) => self.conclude(result, offset, mode, control, before_snapshot),

@@ -17,6 +17,15 @@ pub(crate) struct CommitWait {
     pub(super) confirm: bool,
 }
 
+impl CommitWait {
+    /// Whether [`wait_for_commit`] would succeed at once. The conditions are checked in the same order.
+    pub(super) fn is_met(self, handle: &Handle, database: &LiveDatabase) -> bool {
+        database.commits.is_reached(self.number)
+            && (!self.confirm || handle.holds_lease())
+            && !database.sql.is_closed()
+    }
+}
+
 /// Waits until an outcome may be sent to the client.
 pub(super) async fn wait_for_commit(
     handle: &Handle,

@@ -14,8 +14,9 @@
 //! [`Interrupts`](interrupts::Interrupts) cancel a running statement. Dropping the handle rolls back its transaction.
 //!
 //! The handle owns a [`ClientSession`](client_session::ClientSession) on the engine, which runs cached [`statements`]
-//! and waits for the write lock. Small writes of many clients share a [`group_commit`]. No response is sent before a
-//! quorum has everything that it reports or can have seen ([`commit_wait`]). Followers also serve [`stale`] reads.
+//! and waits for the write lock. Small writes of many clients share a [`group_commit`], and their repeated queries
+//! share [`readers`]. No response is sent before a quorum has everything that it reports or can have seen
+//! ([`commit_wait`]). Followers also serve [`stale`] reads.
 //! [`export`] and [`import`] transfer whole databases by pages.
 
 pub(crate) mod change_counters;
@@ -30,6 +31,7 @@ pub(crate) mod internal_queries;
 pub(crate) mod interrupts;
 mod meter;
 pub(crate) mod params;
+mod readers;
 pub(crate) mod result_set;
 pub(crate) mod snapshots;
 pub(crate) mod stale;

@@ -40,6 +40,8 @@ pub(crate) struct CachedStatement {
     pub(crate) sql: Arc<str>,
     pub(super) shape: Option<ColumnInfo>,
     pub(super) cost: Cost,
+    /// How often the statement has run in its own session, rather than in a [shared one](super::readers).
+    pub(super) own_runs: u32,
     /// The last run returned large rows.
     pub(crate) had_large_rows: bool,
     stats: OnceLock<Option<Arc<Entry>>>,
@@ -53,6 +55,7 @@ impl CachedStatement {
             statement,
             shape: None,
             cost: Cost::Unknown,
+            own_runs: 0,
             had_large_rows: false,
             stats: OnceLock::new(),
         })

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::client_database::ClientDatabase;
-use super::client_session::{Blocked, Ended, ExecutionMode, Grants, LockRequest, RunResult};
+use super::client_session::{Blocked, ExecutionMode, Grants, LockRequest};
 use super::failure::Failure;
 use super::params::Params;
 use super::text::Text;
@@ -68,15 +68,8 @@ impl Execution {
         }
     }
 
-    /// Waits for what the next attempt needs, unless the statement has ended.
-    pub(super) async fn after<T>(
-        &mut self,
-        ran: RunResult<T>,
-    ) -> Result<Option<Ended<T>>, Failure> {
-        let blocked = match ran {
-            Ok(ended) => return Ok(Some(ended)),
-            Err(blocked) => blocked,
-        };
+    /// Waits for what the next attempt needs.
+    pub(super) async fn wait(&mut self, blocked: Blocked) -> Result<(), Failure> {
         match blocked {
             Blocked::NeedsWriteLock(lock_request) => {
                 match wait_to(lock_request, &self.database, self.busy_timeout).await {
@@ -105,7 +98,7 @@ impl Execution {
             Blocked::Refused(failure) => return Err(failure),
         }
         self.observe();
-        Ok(None)
+        Ok(())
     }
 }
 

@@ -1,6 +1,7 @@
 //! The implementation of [`ferrolite_http::Session`] on the session API.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ferrolite_http::{
     AccessLevel, Column, Description, ExecSummary, Failure, Interrupter, Permit, ReadConsistency,
@@ -289,6 +290,12 @@ impl Session for WebSession {
             kept.interrupts.forget();
         }
         self.database()?.admit_writes().await.map_err(http_failure)
+    }
+
+    /// Unlike the PRAGMA, this leaves the session reusable.
+    async fn set_busy_timeout(&mut self, timeout: Duration) -> Result<(), Failure> {
+        self.database()?.set_busy_timeout(timeout);
+        Ok(())
     }
 
     fn suspend(&mut self) {

@@ -8,4 +8,5 @@ pub(crate) mod operands;
 pub(crate) mod page_caches;
 pub(crate) mod programs;
 pub(crate) mod scans;
+pub(crate) mod session_dependence;
 pub(crate) mod write_lock;

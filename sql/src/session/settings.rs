@@ -1,5 +1,7 @@
 //! Execution of PRAGMA statements, and the session state that they set.
 
+use std::time::Duration;
+
 use ferrolite_sql_text::lexer::Scanner;
 
 use super::{Session, Statement};
@@ -64,6 +66,12 @@ impl Session {
         let mut settings = self.client.settings().clone();
         settings.data_version = Some(self.data_version());
         settings
+    }
+
+    /// Returns the client's `PRAGMA busy_timeout`, if it has set one.
+    #[must_use]
+    pub fn busy_timeout(&self) -> Option<Duration> {
+        self.client.settings().busy_timeout()
     }
 
     /// Applies the settings that the client has made in another session.

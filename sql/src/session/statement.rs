@@ -2,8 +2,8 @@
 
 use std::fmt;
 use std::num::NonZero;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 
 use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter, TEMP_DB_ID};
 
@@ -11,7 +11,7 @@ use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
 use crate::dialect::{ColumnOrigin, StatementInfo};
-use crate::engine::scans;
+use crate::engine::{scans, session_dependence};
 use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
 use crate::transaction;
@@ -42,6 +42,7 @@ pub(super) struct Shape {
     may_recurse: bool,
     needs_journal: bool,
     pub(super) scans: bool,
+    depends_on_session: OnceLock<bool>,
 }
 
 /// The columns of a statement's result.
@@ -79,6 +80,7 @@ impl Statement {
             // A client that does not accept all rows of RETURNING stops the statement after its changes.
             needs_journal: self.marks.returning || transaction::needs_journal(program),
             scans: scans::has_full_scan(program),
+            depends_on_session: OnceLock::new(),
             program: Arc::clone(program),
         })
     }
@@ -168,6 +170,19 @@ impl Statement {
     #[must_use]
     pub fn is_shareable(&self) -> bool {
         matches!(self.kind, Kind::Insert | Kind::Change) && self.marks == Marks::default()
+    }
+
+    /// Returns whether the statement is a query whose result is the same in every session that has the default settings
+    /// and no temporary objects. The answer can change when the statement is compiled for a new schema.
+    pub fn is_shareable_query(&mut self) -> bool {
+        let is_query = self.kind == Kind::Query && self.pragma.is_none();
+        if !is_query || self.marks != Marks::default() || self.needs_write_lock() {
+            return false;
+        }
+        let shape = self.shape();
+        !*shape
+            .depends_on_session
+            .get_or_init(|| session_dependence::depends_on_session(&shape.program))
     }
 
     /// Returns whether the statement is an INSERT or REPLACE into a table with rowids, and may therefore set the

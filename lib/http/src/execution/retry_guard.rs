@@ -7,6 +7,7 @@
 use ferrolite_wire::{ErrorCode, Value};
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
+use std::time::Duration;
 
 use crate::access::AccessLevel;
 use crate::execution::read_only::is_query;
@@ -114,6 +115,13 @@ impl<S: Session> Session for RetryGuard<S> {
 
     fn prepare_to_write(&mut self) -> impl Future<Output = Result<(), Failure>> + Send {
         self.session.prepare_to_write()
+    }
+
+    fn set_busy_timeout(
+        &mut self,
+        timeout: Duration,
+    ) -> impl Future<Output = Result<(), Failure>> + Send {
+        self.session.set_busy_timeout(timeout)
     }
 
     fn suspend(&mut self) {

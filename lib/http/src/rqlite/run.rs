@@ -176,9 +176,7 @@ pub(super) async fn perform(
         && options.form.kind != Kind::Query
     {
         // The timeout includes the wait for the write lock, which an interrupt does not end.
-        let milliseconds = limit.as_millis().clamp(1, i32::MAX.unsigned_abs().into());
-        let timeout = format!("PRAGMA busy_timeout = {milliseconds}");
-        control(session, &timeout).await?;
+        session.set_busy_timeout(limit).await?;
     }
     let start = out.position();
     let is_batch = options.form.kind == Kind::Execute && statements.len() > 1 && !state.is_stateful;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::ClientDatabase;
+use super::{ClientDatabase, SessionState};
 use crate::sessions::client_session::{
     ClientSession, Effect, Ended, Ending, ExecutionMode, Grants, RunResult,
 };
@@ -35,22 +35,26 @@ impl ClientDatabase {
                 })?,
                 ExecutionMode::Blocking => {
                     let (text, params) = (text.clone(), Arc::clone(&work.params));
-                    self.run(move |session| {
+                    Box::pin(self.run(move |session| {
                         session.with_statement(&text, &params, grants, mode, ClientSession::effect)
-                    })
+                    }))
                     .await?
                 }
             };
-            if let Some(ended) = work.after(ran).await? {
-                let offset = ended.offset;
-                let effect = match ended.result {
-                    // The acknowledgement shows no data and is provisional until the transaction ends, so it need not
-                    // wait.
-                    Ok(effect) if self.in_transaction() => effect,
-                    _ => self.release(ended).await?,
-                };
-                return Ok((effect, offset));
-            }
+            let ended = match ran {
+                Ok(ended) => ended,
+                Err(blocked) => {
+                    Box::pin(work.wait(blocked)).await?;
+                    continue;
+                }
+            };
+            let offset = ended.offset;
+            let effect = match ended.result {
+                // The acknowledgement shows no data and is provisional until the transaction ends, so it need not wait.
+                Ok(effect) if self.in_transaction() => effect,
+                _ => self.release(ended).await?,
+            };
+            return Ok((effect, offset));
         }
     }
 
@@ -76,22 +80,27 @@ impl ClientDatabase {
                 })?,
                 ExecutionMode::Blocking => {
                     let (text, params) = (text.clone(), Arc::clone(&work.params));
-                    self.stream(text, params, grants, client).await?
+                    Box::pin(self.stream(text, params, grants, client)).await?
                 }
             };
-            if let Some(ended) = work.after(ran).await? {
-                let parts = match ended.result {
-                    // As in `exec_once`, an acknowledgement inside a transaction need not wait.
-                    Ok(parts) if self.in_transaction() && !parts.iter().any(F::shows) => parts,
-                    result => self.release(Ended { result, ..ended }).await?,
-                };
-                for part in parts {
-                    let (taken, wait) = meter::waiting(pin!(client.take(part))).await;
-                    self.exclude_client_wait(wait);
-                    taken?;
+            let ended = match ran {
+                Ok(ended) => ended,
+                Err(blocked) => {
+                    Box::pin(work.wait(blocked)).await?;
+                    continue;
                 }
-                return Ok(());
+            };
+            let parts = match ended.result {
+                // As in `exec_once`, an acknowledgement inside a transaction need not wait.
+                Ok(parts) if self.in_transaction() && !parts.iter().any(F::shows) => parts,
+                result => self.release(Ended { result, ..ended }).await?,
+            };
+            for part in parts {
+                let (taken, wait) = meter::waiting(pin!(client.take(part))).await;
+                self.exclude_client_wait(wait);
+                taken?;
             }
+            return Ok(());
         }
     }
 
@@ -165,10 +174,15 @@ impl ClientDatabase {
         }
         let release = match ended.ending {
             Ending::Settled(release) => release,
-            Ending::Unsettled => self.run(ClientSession::settle_large).await?,
+            Ending::Unsettled => Box::pin(self.run(ClientSession::settle_large)).await?,
         };
-        let database = Arc::clone(&self.session()?.database);
-        wait_for_commit(&self.handle, &database, release).await?;
+        let SessionState::Open(session) = &self.state else {
+            return Err(Failure::engine_failed());
+        };
+        let database = &*session.database;
+        if !release.is_met(&self.handle, database) {
+            Box::pin(wait_for_commit(&self.handle, database, release)).await?;
+        }
         self.session()?.released(release);
         Ok(ended.result?)
     }

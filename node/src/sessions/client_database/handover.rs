@@ -21,7 +21,7 @@ impl ClientDatabase {
         if begins_with(sql, &["select", "values", "explain"]) {
             return Ok(());
         }
-        self.admit_writes().await
+        Box::pin(self.admit_writes()).await
     }
 
     /// Takes a ticket for statements that may write, and waits for it while a handover is being prepared.

@@ -63,6 +63,7 @@ impl ClientDatabase {
             name: options.name.to_owned(),
             handle: handle.clone(),
             busy_timeout: options.busy_timeout,
+            client_busy_timeout: None,
             interrupts: options.interrupts,
             staleness: options.staleness,
             level: options.level,

@@ -45,6 +45,18 @@ impl ClientDatabase {
         }
     }
 
+    /// Returns whether the client has a working session on the leader that it can use as it is, and records that use.
+    pub(super) fn touch_leader_session(&self) -> bool {
+        let SessionState::Open(session) = &self.state else {
+            return false;
+        };
+        self.handle.registry.touch(&session.database);
+        self.staleness.is_none()
+            && session.attached.is_none()
+            && !session.database.is_deleted()
+            && !session.database.sql.is_closed()
+    }
+
     /// Ensures that there is a session that provides the requested consistency.
     pub(crate) async fn ensure_session(&mut self, attempt: &Attempt) -> Result<(), Failure> {
         if let SessionState::Open(session) = &self.state {

@@ -57,6 +57,7 @@ impl ClientDatabase {
             && session.counters.shares()
             && !session.database.sql.is_closed();
         if is_clean {
+            self.client_busy_timeout = None;
             session.counters = SessionCounters::for_next_client(&session.sql);
         }
         is_clean

@@ -2,6 +2,9 @@
 //!
 //! Front ends differ only in how they receive the outcome, which is a [`Delivery`]. The loop is monomorphized for each, so the
 //! abstraction costs no allocation and no dynamic dispatch.
+//!
+//! Futures that a small statement does not need are boxed, here and in the callers. A future is as large as its largest
+//! branch, and it is copied at each level of nesting.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -100,14 +103,18 @@ impl ClientDatabase {
             let value = staleness::result_column(setting, self.staleness);
             return delivery.setting(text, value, end).await;
         }
-        if let Some(end) = self.commit_deletion(text).await? {
+        if self.deletes
+            && let Some(end) = Box::pin(self.commit_deletion(text)).await?
+        {
             return delivery.setting(text, None, end).await;
         }
         let (attempt, mut params) = (self.attempt(), Arc::new(Params::new(params)));
         loop {
-            self.ensure_session(&attempt).await?;
-            if D::GROUP_COMMIT {
-                match self.try_group_commit(text, params).await? {
+            if !self.touch_leader_session() {
+                Box::pin(self.ensure_session(&attempt)).await?;
+            }
+            if D::GROUP_COMMIT && !self.in_transaction() {
+                match Box::pin(self.try_group_commit(text, params)).await? {
                     Ok((effect, end)) => {
                         return delivery.group_committed(self, text, effect, end).await;
                     }

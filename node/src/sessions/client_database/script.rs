@@ -60,7 +60,7 @@ impl ClientDatabase {
                 consume_budget().await;
             }
             let own = if params.len() > 0 && may_have_tail(sql.get(at..).unwrap_or_default()) {
-                let count = self.parameter_count(Arc::clone(&sql), at).await?;
+                let count = Box::pin(self.parameter_count(Arc::clone(&sql), at)).await?;
                 params.by_ref().take(count).collect()
             } else {
                 std::mem::take(&mut params).collect()

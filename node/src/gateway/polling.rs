@@ -1,0 +1,63 @@
+//! Decides when a connection outside a transaction busy-polls for its next request.
+//!
+//! A client that sends one small request after another spends most of each round trip waiting for a server thread to wake
+//! up. While it is the only active client, polling delays no one. The [socket](ferrolite_socket::Socket::busy_poll) stops
+//! polling if the client pauses between requests.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// A client counts as the only active one after this many successive requests.
+const MIN_STREAK: u32 = 8;
+
+/// A polling connection lets its thread serve other sockets after this many requests. Yielding wakes another thread.
+const YIELD_INTERVAL: u32 = 16;
+
+/// A connection's view of the node's request counter.
+#[derive(Debug, Default)]
+pub(super) struct Activity {
+    /// The value of the counter after this connection's last request.
+    seen: u64,
+    /// The number of this connection's requests since the last one of another.
+    streak: u32,
+}
+
+impl Activity {
+    pub(super) fn note_request(&mut self, requests: &AtomicU64) {
+        let before = requests.fetch_add(1, Ordering::Relaxed);
+        self.streak = if before == self.seen {
+            self.streak.wrapping_add(1)
+        } else {
+            1
+        };
+        self.seen = before.wrapping_add(1);
+    }
+
+    pub(super) fn should_yield(&self) -> bool {
+        self.streak % YIELD_INTERVAL == MIN_STREAK
+    }
+
+    /// Whether all recent requests came from this connection.
+    pub(super) fn is_alone(&self, requests: &AtomicU64) -> bool {
+        self.streak >= MIN_STREAK && requests.load(Ordering::Relaxed) == self.seen
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_request_of_another_client_ends_polling() {
+        let requests = AtomicU64::new(0);
+        let (mut busy, mut other) = (Activity::default(), Activity::default());
+        for _ in 0..2 {
+            for _ in 0..MIN_STREAK {
+                assert!(!busy.is_alone(&requests));
+                busy.note_request(&requests);
+            }
+            assert!(busy.is_alone(&requests));
+            other.note_request(&requests);
+            assert!(!other.is_alone(&requests));
+        }
+    }
+}

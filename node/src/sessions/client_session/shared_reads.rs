@@ -1,0 +1,120 @@
+//! Runs a client's repeated small queries in a [shared read session](crate::sessions::readers).
+
+use std::mem::swap;
+use std::sync::Arc;
+
+use ferrolite_sql::{Error, Session};
+
+use super::{ClientSession, ExecutionMode};
+use crate::sessions::readers::{Query, Reader, Readers};
+use crate::sessions::statements::{CachedStatement, Cost};
+
+/// After this many successive queries in shared sessions, a client's own page cache is released.
+const RELEASE_CACHE_AFTER: u32 = 64;
+
+/// A session's use of the readers.
+#[derive(Debug, Default)]
+pub(super) struct SharedReads {
+    readers: Option<Arc<Readers>>,
+    /// The number of statements since the last one that ran in the client's own session.
+    streak: u32,
+}
+
+impl ClientSession {
+    /// Calls `run` for an admitted statement. If the statement is eligible, the engine session and the compiled statement
+    /// are those of a reader during the call.
+    pub(super) fn run_shared_or_own<T>(
+        &mut self,
+        cached: &mut CachedStatement,
+        mode: ExecutionMode,
+        run: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let Some(mut reader) = self.borrow_reader(cached, mode) else {
+            self.shared_reads.streak = 0;
+            cached.own_runs = cached.own_runs.saturating_add(1);
+            return run(self, cached);
+        };
+        let result = self.run_in(&mut reader, cached, run);
+        if let Some(readers) = &self.shared_reads.readers {
+            readers.put_back(reader);
+        }
+        result
+    }
+
+    fn borrow_reader(
+        &mut self,
+        cached: &mut CachedStatement,
+        mode: ExecutionMode,
+    ) -> Option<Box<Reader>> {
+        let is_eligible = mode == ExecutionMode::Inline
+            && cached.cost == Cost::Light
+            && cached.own_runs >= self.thresholds.runs_before_sharing
+            && self.attached.is_none()
+            && self.counters.shares()
+            && !self.sql.is_bound()
+            && !self.sql.has_write_lock()
+            && cached.statement.is_shareable_query();
+        if !is_eligible {
+            return None;
+        }
+        if self.shared_reads.readers.is_none() {
+            self.shared_reads.readers = Readers::of(&self.database);
+        }
+        let readers = self.shared_reads.readers.as_ref()?;
+        let reader = readers.take();
+        if reader.is_none() {
+            readers.grow(&self.database.sql, self.handle.workers);
+        }
+        reader
+    }
+
+    fn run_in<T>(
+        &mut self,
+        reader: &mut Reader,
+        cached: &mut CachedStatement,
+        run: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let allowance = self.thresholds.inline_instructions;
+        let Some((sql, query)) = reader.query(&cached.sql, allowance) else {
+            // Do not try again with each run.
+            (self.shared_reads.streak, cached.own_runs) = (0, 0);
+            return run(self, cached);
+        };
+        self.exchange(cached, sql, query);
+        let result = run(self, cached);
+        self.exchange(cached, sql, query);
+        // Either statement may have been compiled for an older schema.
+        let is_shareable = query.statement.is_shareable_query();
+        if !is_shareable || query.statement.columns() != cached.statement.columns() {
+            cached.renew(&self.sql);
+        }
+        if !is_shareable {
+            // The query has had no effect, and is run again in its own session.
+            reader.clear();
+            return Err(Error::AllowanceExceeded);
+        }
+        self.shared_reads.streak = self.shared_reads.streak.saturating_add(1);
+        if self.shared_reads.streak == RELEASE_CACHE_AFTER {
+            self.sql.release_cache();
+        }
+        result
+    }
+
+    fn exchange(&mut self, cached: &mut CachedStatement, sql: &mut Session, query: &mut Query) {
+        swap(&mut self.sql, sql);
+        swap(&mut cached.statement, &mut query.statement);
+        swap(&mut cached.shape, &mut query.shape);
+    }
+
+    /// Whether the last statement ran in a shared session.
+    #[cfg(test)]
+    pub(crate) fn ran_in_reader(&self) -> bool {
+        self.shared_reads.streak > 0
+    }
+
+    /// Frees the session's page cache, and the readers unless another session uses them.
+    pub(crate) fn release_caches(&mut self) {
+        self.sql.release_cache();
+        self.shared_reads = SharedReads::default();
+    }
+}

@@ -1,0 +1,151 @@
+//! Shared read sessions, which run the small queries that the clients of a database repeat.
+//!
+//! The engine gives each session its own page cache, and empties all of them after each commit. With many clients, each
+//! cache is small, holds the same pages as the others, and has left the processor's cache when its client returns. A
+//! client's session therefore borrows a [`Reader`] for such a query. There is at most one for each network thread, and
+//! it has a larger cache.
+//!
+//! This is invisible to clients. Only an autocommit query that
+//! [does not depend on its session](ferrolite_sql::Statement::is_shareable_query) is eligible, and its snapshot and commit
+//! wait are the same as in its own session.
+//!
+//! The sessions that use the readers own them together, so their memory is freed when the last one closes or becomes idle.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::thread::{self, ThreadId};
+
+use ferrolite_sql::{Database, Error, Session, Statement};
+use parking_lot::Mutex;
+
+use super::params;
+use super::values::ColumnInfo;
+use crate::databases::live::LiveDatabase;
+use crate::environment::Workers;
+
+/// The largest page cache of a reader. The node's limit for all caches also applies.
+const SET_CACHE_SIZE: &str = "PRAGMA cache_size = -8192";
+/// The capacity of a reader's statement cache.
+const MAX_STATEMENTS: usize = 128;
+/// A full statement cache is emptied after this many misses. Until then, other queries run in their own sessions, so that
+/// a large working set does not cause a compilation for each query.
+const MISSES_BEFORE_CLEARING: usize = 64 * MAX_STATEMENTS;
+
+/// The readers of a database. See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Readers {
+    idle: Mutex<Vec<(ThreadId, Box<Reader>)>>,
+    is_connecting: AtomicBool,
+}
+
+/// The database's reference to its readers.
+#[derive(Default)]
+struct Current(Mutex<Weak<Readers>>);
+
+/// An engine session without client state, and its compiled queries.
+#[derive(Debug)]
+pub(super) struct Reader {
+    pub(super) sql: Session,
+    positions: HashMap<Arc<str>, usize>,
+    queries: Vec<Query>,
+    misses: usize,
+}
+
+/// A query as it is compiled for a reader.
+#[derive(Debug)]
+pub(super) struct Query {
+    pub(super) statement: Statement,
+    pub(super) shape: Option<ColumnInfo>,
+}
+
+impl Readers {
+    /// Returns the readers of `database`, which are empty if no other session uses them.
+    pub(super) fn of(database: &LiveDatabase) -> Option<Arc<Self>> {
+        let current = database.extension::<Current>()?;
+        let mut current = current.0.lock();
+        let readers = current.upgrade().unwrap_or_default();
+        *current = Arc::downgrade(&readers);
+        Some(readers)
+    }
+
+    /// Takes an idle reader, preferably the one that this thread used last.
+    pub(super) fn take(&self) -> Option<Box<Reader>> {
+        let thread = thread::current().id();
+        let mut idle = self.idle.lock();
+        let own = idle.iter().rposition(|(last, _)| *last == thread);
+        let position = own.or(idle.len().checked_sub(1))?;
+        Some(idle.remove(position).1)
+    }
+
+    pub(super) fn put_back(&self, reader: Box<Reader>) {
+        self.idle.lock().push((thread::current().id(), reader));
+    }
+
+    /// Adds a reader in the background, unless one is being added. After a failure, no more are added.
+    pub(super) fn grow(self: &Arc<Self>, database: &Arc<Database>, workers: Workers) {
+        if self.is_connecting.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let (readers, database) = (Arc::clone(self), Arc::clone(database));
+        tokio::spawn(workers.run(move || match Reader::connect(&database) {
+            Ok(reader) => {
+                readers.put_back(reader);
+                readers.is_connecting.store(false, Ordering::Release);
+            }
+            Err(error) => log::debug!(error:%; "cannot open a shared read session"),
+        }));
+    }
+}
+
+impl Reader {
+    fn connect(database: &Arc<Database>) -> Result<Box<Self>, Error> {
+        let sql = database.connect()?;
+        params::control(&sql, SET_CACHE_SIZE)?;
+        Ok(Box::new(Self {
+            sql,
+            positions: HashMap::new(),
+            queries: Vec::new(),
+            misses: 0,
+        }))
+    }
+
+    /// Returns the session and its compiled form of a query. Returns `None` if the cache is full, or if compilation fails
+    /// or exceeds `allowance`.
+    pub(super) fn query(
+        &mut self,
+        sql: &Arc<str>,
+        allowance: u64,
+    ) -> Option<(&mut Session, &mut Query)> {
+        let position = match self.positions.get(sql) {
+            Some(position) => *position,
+            None => self.compile(sql, allowance)?,
+        };
+        Some((&mut self.sql, self.queries.get_mut(position)?))
+    }
+
+    fn compile(&mut self, sql: &Arc<str>, allowance: u64) -> Option<usize> {
+        if self.queries.len() >= MAX_STATEMENTS {
+            self.misses += 1;
+            if self.misses < MISSES_BEFORE_CLEARING {
+                return None;
+            }
+            self.clear();
+        }
+        let statement = self.sql.prepare_within(sql, Some(allowance)).ok()??;
+        let position = self.queries.len();
+        self.positions.insert(Arc::clone(sql), position);
+        self.queries.push(Query {
+            statement,
+            shape: None,
+        });
+        Some(position)
+    }
+
+    /// Forgets all compiled queries.
+    pub(super) fn clear(&mut self) {
+        self.positions.clear();
+        self.queries.clear();
+        self.misses = 0;
+    }
+}
