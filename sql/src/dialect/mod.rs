@@ -102,9 +102,11 @@ pub(crate) struct Dialect;
 /// [may violate a foreign key only temporarily](replace_reinsert::may_resolve_violation).
 pub(crate) fn may_resolve_violation(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
     match balance_and_or::parse(sql).ok()?.0? {
-        Cmd::Stmt(stmt) => {
-            replace_reinsert::may_resolve_violation(&client.schema_of_target(&stmt), &stmt)
-        }
+        Cmd::Stmt(stmt) => replace_reinsert::may_resolve_violation(
+            &client.schema_of_target(&stmt),
+            &stmt,
+            client.connection.get_auto_commit(),
+        ),
         _ => None,
     }
 }

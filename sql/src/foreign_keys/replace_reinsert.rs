@@ -180,8 +180,7 @@ pub(crate) fn acts_on_deferred(schema: &Schema, stmt: &Stmt) -> bool {
         let mut keys = keys.iter().flatten().filter(|key| key.fk.deferred);
         keys.any(|key| action(key, operation).is_some())
     };
-    let writes = with_consequences(schema, vec![statement]);
-    writes.iter().any(|write| {
+    all_writes(schema, stmt).iter().any(|write| {
         acts(&write.table, write.operation)
             || write.replaces && defer_pragma::has_children(schema, &write.table)
     })
@@ -197,9 +196,13 @@ pub(crate) fn leads_back(schema: &Schema, stmt: &Stmt) -> bool {
     all.iter().skip(1).any(|write| write.table == table)
 }
 
-/// Returns the tables that a statement may write to, if it may violate an immediate foreign key with one row and
-/// resolve the violation with another.
-pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
+/// Returns the tables that a statement may write to, if it may violate a foreign key with one row and resolve the
+/// violation with another. Deferred keys count only if the statement commits.
+pub(crate) fn may_resolve_violation(
+    schema: &Schema,
+    stmt: &Stmt,
+    commits: bool,
+) -> Option<Vec<String>> {
     let statement = written(schema, stmt)?;
     let (mut is_one_row, mut rewrites) = (false, false);
     if let Stmt::Insert { body, .. } = stmt {
@@ -215,10 +218,15 @@ pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<
             && !condition.is_some_and(|it| finds_one_row(it, schema, &table));
     }
     let writes = with_consequences(schema, vec![statement]);
-    if is_one_row && writes.len() == 1 {
+    // A single row may replace both a parent and its child.
+    let is_tree = schema.get_btree_table(MAIN, &own).is_some_and(|table| {
+        let mut keys = table.foreign_keys.iter();
+        keys.any(|key| key.parent_table.eq_ignore_ascii_case(&own))
+    });
+    rewrites |= (!is_one_row || is_tree) && writes.first().is_some_and(|write| write.replaces);
+    if is_one_row && writes.len() == 1 && !rewrites {
         return None;
     }
-    rewrites |= !is_one_row && writes.first().is_some_and(|write| write.replaces);
     let times = |name: &str| {
         let writes = writes.iter();
         writes
@@ -227,7 +235,10 @@ pub(crate) fn may_resolve_violation(schema: &Schema, stmt: &Stmt) -> Option<Vec<
     };
     let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
     let may_resolve_violation = tables.any(|child| {
-        let mut keys = child.foreign_keys.iter().filter(|key| !key.deferred);
+        let mut keys = child
+            .foreign_keys
+            .iter()
+            .filter(|key| commits || !key.deferred);
         keys.any(|key| {
             // A later row of the statement may replace an earlier one, or the parent that an earlier one has removed.
             let is_own = |name: &str| rewrites && name.eq_ignore_ascii_case(&own);
@@ -255,12 +266,24 @@ pub(crate) fn may_violate(schema: &Schema, stmt: &Stmt) -> Option<Vec<String>> {
     may_violate.then_some(touched)
 }
 
-/// Every write that a statement may cause, including the updates of upserts.
+/// Returns the table of each write that a statement may cause.
 pub(crate) fn reached(schema: &Schema, stmt: &Stmt) -> Vec<Reached> {
+    let reached = all_writes(schema, stmt).into_iter().map(|write| Reached {
+        updates: write.operation == Operation::Update,
+        removes_keys: write.replaces
+            || write.operation == Operation::Delete
+            || write.operation == Operation::Update && write.gives_key,
+        table: write.table,
+    });
+    reached.collect()
+}
+
+/// Returns every write that a statement may cause, including the updates of upserts.
+fn all_writes(schema: &Schema, stmt: &Stmt) -> Vec<Write> {
     let Some(statement) = written(schema, stmt) else {
         return Vec::new();
     };
-    let own = match stmt {
+    let mut found = match stmt {
         Stmt::Update(update) => vec![Write {
             gives_key: assigns_key(schema, &statement.table, &update.sets),
             ..statement
@@ -271,10 +294,6 @@ pub(crate) fn reached(schema: &Schema, stmt: &Stmt) -> Vec<Reached> {
         } => [upserted(schema, &statement.table, upsert), vec![statement]].concat(),
         _ => vec![statement],
     };
-    reached_from(schema, own)
-}
-
-fn reached_from(schema: &Schema, mut found: Vec<Write>) -> Vec<Reached> {
     let mut writes = Vec::new();
     while !found.is_empty() {
         writes = with_consequences(schema, [writes, found].concat());
@@ -293,14 +312,7 @@ fn reached_from(schema: &Schema, mut found: Vec<Write>) -> Vec<Reached> {
         });
         found = updates.filter(|update| !writes.contains(update)).collect();
     }
-    let reached = writes.into_iter().map(|write| Reached {
-        updates: write.operation == Operation::Update,
-        removes_keys: write.replaces
-            || write.operation == Operation::Delete
-            || write.operation == Operation::Update && write.gives_key,
-        table: write.table,
-    });
-    reached.collect()
+    writes
 }
 
 /// The updates that the DO UPDATE clauses of an upsert make.

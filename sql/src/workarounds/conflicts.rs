@@ -1,5 +1,6 @@
 //! Workarounds for the engine's handling of conflicts.
 
+pub(crate) mod deleted_own_row;
 pub(crate) mod do_update_aborts;
 pub(crate) mod ignored_upsert;
 mod insert_program;

@@ -17,12 +17,16 @@ use crate::optimizer::top_n_sort;
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::{null_rowid_alias, without_rowid};
-use crate::workarounds::conflicts::{do_update_aborts, ignored_upsert, resolution_program};
+use crate::workarounds::conflicts::{
+    deleted_own_row, do_update_aborts, ignored_upsert, resolution_program,
+};
 use crate::workarounds::expression_indexes::hash_join;
 use crate::workarounds::generated_columns::{
     delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, upsert_affinity,
 };
-use crate::workarounds::queries::{recursive_cte_cursor, shared_hash_table};
+use crate::workarounds::queries::{
+    recursive_cte_cursor, shared_hash_table,
+};
 use crate::workarounds::{ephemeral_counts, in_subquery_nulls, triggers};
 
 /// Stage 10: edits of the compiled program, for faults of the engine's code generator that no AST avoids.
@@ -140,6 +144,13 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
                 child_index::edit(program, &schema)
             })
         },
+    },
+    // After `child_index`, whose loop may begin with the instruction that this rule moves.
+    Rule {
+        name: "deleted_own_row",
+        kind: Workaround,
+        applies: |it| it.features.calls && it.writes(deleted_own_row::applies),
+        apply: |it| it.edit(deleted_own_row::edit),
     },
     Rule {
         name: "null_rowid_alias",
