@@ -31,6 +31,8 @@ pub(super) struct ProgramFeatures {
     pub(super) functions: bool,
     /// A test for duplicates.
     pub(super) distinct: bool,
+    /// A subquery that may run several times.
+    pub(super) subroutines: bool,
     /// A sorter.
     pub(super) sorter: bool,
 }
@@ -47,6 +49,7 @@ impl ProgramFeatures {
         rowid_set: true,
         functions: true,
         distinct: true,
+        subroutines: true,
         sorter: true,
     };
 
@@ -66,6 +69,7 @@ impl ProgramFeatures {
                 Insn::RowSetRead { .. } => found.rowid_set = true,
                 Insn::Function { .. } => found.functions = true,
                 Insn::HashDistinct { .. } => found.distinct = true,
+                Insn::BeginSubrtn { .. } | Insn::InitCoroutine { .. } => found.subroutines = true,
                 Insn::SorterOpen { .. } => found.sorter = true,
                 _ => {}
             }

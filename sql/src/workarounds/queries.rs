@@ -1,6 +1,7 @@
 //! Workarounds for subqueries, compound queries and name resolution.
 
 pub(crate) mod compound_in;
+pub(crate) mod compound_limit_counter;
 pub(crate) mod compound_real_column;
 pub(crate) mod correlated_cte;
 pub(crate) mod in_rows;

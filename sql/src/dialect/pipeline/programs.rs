@@ -25,7 +25,7 @@ use crate::workarounds::generated_columns::{
     delete_returning, new_rowid, not_null, old_parent_key, unassigned_rowid, upsert_affinity,
 };
 use crate::workarounds::queries::{
-    recursive_cte_cursor, shared_hash_table,
+    compound_limit_counter, recursive_cte_cursor, shared_hash_table,
 };
 use crate::workarounds::{ephemeral_counts, in_subquery_nulls, triggers};
 
@@ -190,6 +190,13 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             let program = Arc::make_mut(&mut it.program);
             triggers::hidden_table_triggers::edit(program, &it.info.kept_triggers)
         },
+    },
+    // Before `seek_past_rejected_rows`, which changes the start of a program.
+    Rule {
+        name: "compound_limit_counter",
+        kind: Workaround,
+        applies: |it| it.features.subroutines && it.any(compound_limit_counter::applies),
+        apply: |it| it.edit(compound_limit_counter::edit),
     },
     // This rule and `distinct_by_index` recognize whole loops, and precede the other edits of queries.
     Rule {
