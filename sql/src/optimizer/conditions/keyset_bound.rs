@@ -170,7 +170,9 @@ fn extreme(first: &Bound<'_>, all: &[Bound<'_>], scope: &Scope<'_>) -> Option<Ex
             Expr::Subquery(_) => affinity.is_numeric() || scope.affinity(bound.value)? == affinity,
             value => is_value(value),
         };
-        if !is_converted_alike || !is_column(bound.key) {
+        // An unqualified name may refer to another table than a qualified one.
+        if !is_converted_alike || !std::ptr::eq(own_column(bound.key, scope)?.source, column.source)
+        {
             return None;
         }
         let value = bound.value.clone();
