@@ -174,9 +174,13 @@ impl Connection {
 
     /// Handles one message. An error is the reason to close the connection.
     async fn answer(&mut self, message: Received, watch: &mut Watch) -> Result<(), String> {
-        self.activity.note_request(&self.context.requests);
         self.out.begin();
         let request = message.and_then(|(header, body)| Ok(decode_request(header, body)?));
+        let is_query = matches!(
+            request,
+            Ok(Request::Query { .. } | Request::QuerySql { .. })
+        );
+        self.activity.note_request(&self.context.requests, is_query);
         let database = request.as_ref().ok().and_then(deletion::database_of);
         // Statements are frequent, and do not change what the connection depends on.
         let is_statement = database.is_some() || matches!(request, Ok(Request::Finalize { .. }));

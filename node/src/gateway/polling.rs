@@ -1,12 +1,12 @@
 //! Decides when a connection outside a transaction busy-polls for its next request.
 //!
-//! A client that sends one small request after another spends most of each round trip waiting for a server thread to wake
+//! A client that sends one small query after another spends most of each round trip waiting for a server thread to wake
 //! up. While it is the only active client, polling delays no one. The [socket](ferrolite_socket::Socket::busy_poll) stops
-//! polling if the client pauses between requests.
+//! polling if the client pauses between requests. After a write, polling would gain little beside the time of a sync.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A client counts as the only active one after this many successive requests.
+/// A client counts as the only active one after this many successive queries.
 const MIN_STREAK: u32 = 8;
 
 /// A polling connection lets its thread serve other sockets after this many requests. Yielding wakes another thread.
@@ -17,18 +17,15 @@ const YIELD_INTERVAL: u32 = 16;
 pub(super) struct Activity {
     /// The value of the counter after this connection's last request.
     seen: u64,
-    /// The number of this connection's requests since the last one of another.
+    /// The number of this connection's queries since the last other request on the node.
     streak: u32,
 }
 
 impl Activity {
-    pub(super) fn note_request(&mut self, requests: &AtomicU64) {
+    pub(super) fn note_request(&mut self, requests: &AtomicU64, is_query: bool) {
         let before = requests.fetch_add(1, Ordering::Relaxed);
-        self.streak = if before == self.seen {
-            self.streak.wrapping_add(1)
-        } else {
-            1
-        };
+        let streak = if before == self.seen { self.streak } else { 0 };
+        self.streak = if is_query { streak.wrapping_add(1) } else { 0 };
         self.seen = before.wrapping_add(1);
     }
 
@@ -36,7 +33,7 @@ impl Activity {
         self.streak % YIELD_INTERVAL == MIN_STREAK
     }
 
-    /// Whether all recent requests came from this connection.
+    /// Whether all recent requests were queries of this connection.
     pub(super) fn is_alone(&self, requests: &AtomicU64) -> bool {
         self.streak >= MIN_STREAK && requests.load(Ordering::Relaxed) == self.seen
     }
@@ -53,11 +50,21 @@ mod tests {
         for _ in 0..2 {
             for _ in 0..MIN_STREAK {
                 assert!(!busy.is_alone(&requests));
-                busy.note_request(&requests);
+                busy.note_request(&requests, true);
             }
             assert!(busy.is_alone(&requests));
-            other.note_request(&requests);
+            other.note_request(&requests, true);
             assert!(!other.is_alone(&requests));
         }
+    }
+
+    #[test]
+    fn a_write_ends_polling() {
+        let (requests, mut activity) = (AtomicU64::new(0), Activity::default());
+        for _ in 0..MIN_STREAK {
+            activity.note_request(&requests, true);
+        }
+        activity.note_request(&requests, false);
+        assert!(!activity.is_alone(&requests));
     }
 }
