@@ -246,3 +246,20 @@ fn a_correlated_sort_starts_afresh() {
         "SELECT (SELECT id FROM item WHERE kind = i.kind AND at > 50 * i.id ORDER BY at LIMIT 1 OFFSET 2) FROM item i WHERE id < 12",
     );
 }
+
+#[test]
+fn a_correlated_compound_query_applies_bound_limits_to_each_row() {
+    let (_directory, _database, mut session) = open();
+    for sql in [
+        "CREATE TABLE item(id INTEGER PRIMARY KEY, box)",
+        "INSERT INTO item VALUES (1, 'a'), (2, 'a'), (3, 'a'), (4, 'b'), (5, 'b'), (6, 'b')",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    let sql = "SELECT id FROM item AS x \
+               WHERE id IN (SELECT id FROM item WHERE box = x.box UNION SELECT 9 ORDER BY 1 LIMIT ? OFFSET ?)";
+    assert_eq!(
+        rows(&session, sql, &[1, 1]),
+        ["[Integer(2)]", "[Integer(5)]"]
+    );
+}
