@@ -101,6 +101,20 @@ fn large_transactions_come_in_parts() {
     );
 }
 
+/// After many pages that do not compress, a few that would are stored whole, and then compression resumes.
+#[test]
+fn compression_is_sampled_while_it_fails() {
+    let whole_after = |incompressible: u32| {
+        let pages: Vec<_> = (1..=incompressible + 40)
+            .map(|n| (n, image(u64::from(n), n > incompressible)))
+            .collect();
+        let (_, places) = encode(&pages, 200);
+        let later = places[incompressible as usize..].iter();
+        later.filter(|it| it.encoding == ENCODING_WHOLE).count()
+    };
+    assert_eq!([16, 17, 100].map(whole_after), [0, 15, 12]);
+}
+
 /// An abandoned part has the flag set and no frames.
 #[test]
 fn abandoned() {

@@ -15,6 +15,9 @@ use crate::view::FrameLocation;
 const SMALL_PART_BYTES: usize = 512;
 /// A delta of at most the page size divided by this is used without trying compression.
 const SMALL_DELTA_DIVISOR: usize = 8;
+/// After this many consecutive pages that do not compress, only one in this many is tried, until one does. An attempt
+/// costs more than everything else that is done to log a page.
+const COMPRESSION_INTERVAL: usize = 16;
 
 /// Where and how a page was written within a transaction's parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,6 +95,8 @@ pub struct PartWriter {
     buffer: BytesMut,
     /// Size at which a part is ended.
     part_bytes: usize,
+    /// Number of pages since the last one that was worth compressing.
+    incompressible: usize,
     compressed: Vec<u8>,
     changed: Vec<u8>,
 }
@@ -118,6 +123,7 @@ impl PartWriter {
             frames: 0,
             buffer: BytesMut::with_capacity(SMALL_PART_BYTES),
             part_bytes: PART_BYTES,
+            incompressible: 0,
             compressed: Vec::new(),
             changed: Vec::new(),
         };
@@ -176,7 +182,7 @@ impl PartWriter {
     }
 
     /// Adds page `page_no` in its smallest encoding. Between encodings of similar size, the one that is faster to read
-    /// wins: uncompressed, then LZ4, then delta.
+    /// wins: uncompressed, then LZ4, then delta. In a long run of pages that do not compress, only samples are tried.
     ///
     /// The base is ignored if it is unusable, for example because its chain already has [`MAX_DEPTH`] deltas, or if
     /// [`with_deltas`](Self::with_deltas) was not called for this part. The caller must ensure that no anchor lies
@@ -214,14 +220,10 @@ impl PartWriter {
         };
         // Skip compression if the delta is very small.
         let mut best = (ENCODING_WHOLE, page_size);
-        if changed_len > page_size / SMALL_DELTA_DIVISOR {
-            let max_len = lz4_flex::block::get_maximum_output_size(page_size);
-            self.compressed.resize(max_len, 0);
-            let compressed = lz4_flex::block::compress_into(image, &mut self.compressed);
-            best = match compressed {
-                Ok(len) if saves_a_quarter(len, page_size) => (ENCODING_LZ4, len),
-                _ => best,
-            };
+        if changed_len > page_size / SMALL_DELTA_DIVISOR
+            && let Some(len) = self.compress(image)
+        {
+            best = (ENCODING_LZ4, len);
         }
         if saves_a_quarter(changed_len, best.1) {
             best = (ENCODING_DELTA, changed_len);
@@ -249,6 +251,20 @@ impl PartWriter {
         };
         let full = (self.buffer.len() >= self.part_bytes).then(|| self.cut());
         Ok((placed, full))
+    }
+
+    /// Compresses a page into `self.compressed`, and returns the length if that is worthwhile.
+    fn compress(&mut self, image: &[u8]) -> Option<usize> {
+        let failures = self.incompressible;
+        self.incompressible += 1;
+        if failures > COMPRESSION_INTERVAL && !failures.is_multiple_of(COMPRESSION_INTERVAL) {
+            return None;
+        }
+        let max_len = lz4_flex::block::get_maximum_output_size(image.len());
+        self.compressed.resize(max_len, 0);
+        let len = lz4_flex::block::compress_into(image, &mut self.compressed).ok();
+        len.filter(|len| saves_a_quarter(*len, image.len()))
+            .inspect(|_| self.incompressible = 0)
     }
 
     /// Returns the last part, which commits the transaction with a database size of `db_size` pages.
