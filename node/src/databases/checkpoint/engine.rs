@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_consensus::Index;
+use ferrolite_sql::WriteLock;
 use tokio::time::Instant;
 
 use crate::databases::live::{Committed, LiveDatabase};
@@ -12,6 +13,10 @@ use crate::storage::store::Store;
 
 /// A log view with more frames than this is restarted, which briefly blocks writers.
 const RESTART_FRAMES: u64 = 16_384;
+
+/// A restart copies at most this many frames while it blocks writers, unless that fails [`CATCH_UP_ROUNDS`] times.
+const MAX_BLOCKING_FRAMES: u64 = 256;
+const CATCH_UP_ROUNDS: usize = 3;
 
 /// Timeout for acquiring the write lock, and then for the submitted transactions to commit.
 const RESTART_TIMEOUT: Duration = Duration::from_millis(100);
@@ -95,23 +100,54 @@ fn has_corrupt_pages(store: &Store, database: &LiveDatabase) -> bool {
     file.is_ok_and(|file| !file.corrupt_pages().is_empty())
 }
 
-/// Restarts a database's log view if that is possible now. Otherwise the next checkpoint tries again.
-fn start_over(store: &Store, database: &LiveDatabase) -> Result<(), Error> {
+/// Takes the write lock and waits for the submitted transactions to commit. Returns `None` after a timeout.
+fn block_writers(store: &Store, database: &LiveDatabase) -> Option<WriteLock> {
     let timeout = if store.workers.may_wait() {
         RESTART_TIMEOUT
     } else {
         Duration::ZERO
     };
-    let Some(lock) = database.sql.write_queue().wait(timeout) else {
-        return Ok(());
-    };
+    let lock = database.sql.write_queue().wait(timeout)?;
     let deadline = Instant::now() + timeout;
     while !database.is_settled() || !database.is_bound() {
         if Instant::now() >= deadline {
-            return Ok(());
+            return None;
         }
         std::thread::sleep(SETTLE_PAUSE);
     }
+    Some(lock)
+}
+
+/// Blocks writers once few committed frames remain to be copied. The lock often becomes free just after a large
+/// transaction, whose pages are then copied without it. Returns `None` if the view cannot be restarted now.
+fn catch_up(store: &Store, database: &LiveDatabase) -> Result<Option<WriteLock>, Error> {
+    let view = database.sql.view();
+    for _ in 0..CATCH_UP_ROUNDS {
+        let lock = block_writers(store, database);
+        let committed = database.committed_through();
+        if lock.is_none() || committed.frame <= view.backfilled() + MAX_BLOCKING_FRAMES {
+            return Ok(lock);
+        }
+        drop(lock);
+        if !store.begin(committed.index)? {
+            return Ok(None);
+        }
+        if let Err(error) = database.checkpoint(committed.frame) {
+            log::debug!(database:% = database.name, error:%; "cannot prepare the restart of the log view");
+        }
+        if view.backfilled() < committed.frame {
+            return Ok(None);
+        }
+    }
+    // The writers are faster than the checkpoint, so they must wait for it.
+    Ok(block_writers(store, database))
+}
+
+/// Restarts a database's log view if that is possible now. Otherwise the next checkpoint tries again.
+fn start_over(store: &Store, database: &LiveDatabase) -> Result<(), Error> {
+    let Some(lock) = catch_up(store, database)? else {
+        return Ok(());
+    };
     // Everything committed in the meantime is written to the file as well.
     if !store.begin(database.committed_through().index)? {
         return Ok(());
@@ -186,6 +222,23 @@ mod tests {
         database.bound();
         start_over(&store, &database).unwrap();
         assert_eq!(database.sql.view().frame_count(), 0);
+    }
+
+    /// Writers do not wait while a restart copies a large transaction.
+    #[test]
+    fn many_frames_are_copied_before_writers_are_blocked() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open_for_test(directory.path(), &Options::default());
+        let engine = store.open_engine("a").unwrap();
+        let database = LiveDatabase::new("a".to_owned(), engine);
+        let view = database.sql.view();
+        write(&database, "CREATE TABLE t(x)", 5);
+        drop(catch_up(&store, &database).unwrap().unwrap());
+        assert_eq!(view.backfilled(), 0);
+        write(&database, "INSERT INTO t VALUES (zeroblob(2000000))", 6);
+        let _lock = catch_up(&store, &database).unwrap().unwrap();
+        assert_eq!(view.backfilled(), view.frame_count());
+        assert_eq!(store.mark.target(), 6);
     }
 
     /// After a VACUUM the file is truncated to the size in the database header. That matches the nodes that wrote the
