@@ -82,6 +82,15 @@ pub(crate) fn integer(value: i64, dest: usize) -> Insn {
     Insn::Integer { value, dest }
 }
 
+/// Builds the instruction that copies `count` registers, of which there must be at least one.
+pub(crate) fn copy(src_reg: usize, dst_reg: usize, count: usize) -> Insn {
+    Insn::Copy {
+        src_reg,
+        dst_reg,
+        extra_amount: count - 1,
+    }
+}
+
 /// Builds the instruction that fails with one of SQLite's result codes.
 pub(crate) fn halt(code: u32, description: String) -> Insn {
     Insn::Halt {

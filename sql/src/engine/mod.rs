@@ -1,5 +1,6 @@
 //! The engine's runtime: I/O, page caches, compiled programs and the write lock.
 
+pub(crate) mod assembler;
 pub(crate) mod environment;
 pub(crate) mod first_page;
 pub(crate) mod instructions;

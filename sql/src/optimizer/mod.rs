@@ -17,6 +17,7 @@ pub(crate) mod flatten_subqueries;
 pub(crate) mod index_order;
 pub(crate) mod interrupt_points;
 pub(crate) mod join_order;
+pub(crate) mod many_rows;
 pub(crate) mod materialize_subqueries;
 pub(crate) mod prefer_filter_index;
 pub(crate) mod push_down_predicates;

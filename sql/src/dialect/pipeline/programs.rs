@@ -12,6 +12,7 @@ use crate::foreign_keys::{
 use crate::functions;
 use crate::optimizer::conditions::{seek_past_rejected_rows, stream_or_branches};
 use crate::optimizer::index_order::{distinct_by_index, partial_sort};
+use crate::optimizer::many_rows::{append_index_entries, recursive_queue, window_queues};
 use crate::optimizer::subqueries::{adjacent_duplicates, in_existing_index};
 use crate::optimizer::top_n_sort;
 use crate::rule::Rule;
@@ -164,6 +165,14 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         applies: |it| new_objects::final_load(&it.program, it.info).is_some(),
         apply: |it| new_objects::edit(Arc::make_mut(&mut it.program), it.info),
     },
+    Rule {
+        name: "append_index_entries",
+        kind: Optimization,
+        applies: |it| {
+            it.features.sorter && it.info.is_optimized && append_index_entries::applies(&it.program)
+        },
+        apply: |it| append_index_entries::edit(Arc::make_mut(&mut it.program)),
+    },
     // Before the next rule, which removes the mark of OR IGNORE.
     Rule {
         name: "ignored_upsert",
@@ -313,7 +322,7 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             })
         },
     },
-    // Last: it moves instructions that other rules recognize by their neighbors.
+    // Late: it moves instructions that other rules recognize by their neighbors.
     Rule {
         name: "top_n_sort",
         kind: Optimization,
@@ -322,5 +331,22 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             let call = functions::call_template(it.connection)?;
             programs::edit_all(&mut it.program, &mut |one| top_n_sort::edit(one, call))
         },
+    },
+    // These two come last: other rules do not know the control flow that they add.
+    Rule {
+        name: "window_queues",
+        kind: Optimization,
+        applies: |it| {
+            it.features.ephemeral && it.info.is_optimized && it.any(window_queues::applies)
+        },
+        apply: |it| it.edit(window_queues::edit),
+    },
+    Rule {
+        name: "recursive_queue",
+        kind: Optimization,
+        applies: |it| {
+            it.features.ephemeral && it.info.is_optimized && it.any(recursive_queue::applies)
+        },
+        apply: |it| it.edit(recursive_queue::edit),
     },
 ];

@@ -8,6 +8,7 @@ mod index_conditions;
 mod index_order;
 mod instruction_counts;
 mod join_order;
+mod many_rows;
 mod min_max;
 mod row_values;
 mod rowids;
