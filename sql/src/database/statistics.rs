@@ -51,7 +51,7 @@ fn hash_of_rows(connection: &Arc<Connection>) -> Option<u64> {
         .current_schema()
         .get_btree_table(NamespaceId::ROOT, "sqlite_stat1")?;
     let mut hasher = DefaultHasher::new();
-    let query = connection.prepare("SELECT tbl, idx, stat FROM sqlite_stat1");
+    let query = connection.prepare("SELECT * FROM sqlite_stat1");
     let read = query.ok()?.run_with_row_callback(|row| {
         row.get_values()
             .for_each(|it| it.to_text().hash(&mut hasher));

@@ -47,7 +47,7 @@ fn sessions_share_the_current_statistics() {
             Some(3),
         ),
         (&["CREATE TABLE u(a)"], Some(3)),
-        (&["UPDATE sqlite_stat1 SET stat = '70 1'"], Some(70)),
+        (&["UPDATE sqlite_stat1 SET stat = '700 1'"], Some(700)),
         (&["DELETE FROM sqlite_stat1"], None),
     ] {
         run(&mut writer, statements);

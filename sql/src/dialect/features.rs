@@ -13,6 +13,7 @@ use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
     subquery_column_names,
 };
+use crate::optimizer::access_paths::narrow_index;
 use crate::optimizer::subqueries::{keep_correlated_subquery, push_down_limit};
 use crate::optimizer::{index_order, join_order, prefer_filter_index};
 use crate::workarounds::queries::{compound_in, subquery_affinity};
@@ -41,6 +42,8 @@ pub(super) struct Features {
     pub(super) subqueries: bool,
     /// A join whose order the engine may choose badly.
     pub(super) join: bool,
+    /// A single table with equalities for several of its indexes.
+    pub(super) rival_indexes: bool,
     /// A `*` in a result.
     pub(super) star: bool,
     /// A `||` whose operands may be blobs.
@@ -133,6 +136,7 @@ impl Features {
             is_select: matches!(stmt, Stmt::Select(_)),
             expression_index: schema_has.expression_indexes
                 && crate::workarounds::expression_indexes::is_target_indexed(stmt, scope.schema),
+            rival_indexes: narrow_index::may_apply_to_target(stmt, scope.schema),
             ..Self::default()
         };
         if let Stmt::Update(Update {
@@ -223,6 +227,7 @@ impl Visitor for Features {
         self.order_by_names |= order_by_names::may_apply(select);
         self.sorted |= prefer_filter_index::may_apply(select);
         self.limited |= index_order::may_apply(select);
+        self.rival_indexes |= narrow_index::may_apply(select, outer.schema);
         self.join |= join_order::may_apply(select, outer);
         for from in from_clause::froms(select) {
             self.forward_reference |= on_forward_reference::may_apply(from, outer)?;

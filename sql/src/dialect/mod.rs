@@ -42,6 +42,7 @@ use crate::compat::upsert_subquery;
 use crate::engine::programs::Handle;
 use crate::foreign_keys::replace_reinsert;
 use crate::foreign_keys::self_referencing::Tree;
+use crate::optimizer::access_paths::statistics;
 use crate::parser::{balance_and_or, schema_text};
 use crate::pragma::schema_functions;
 use crate::schema::{autoincrement, create_table_text, without_rowid};
@@ -178,6 +179,9 @@ impl limbo_core::Dialect for Dialect {
         }
         let Some(client) = context::client(sql) else {
             crate::ddl::statistics::check_not_skipped()?;
+            if let Some(query) = statistics::adjusted_query(sql) {
+                return Ok((stages::parse(&query, None)?.0, sql.len()));
+            }
             let mut parsed = stages::parse(sql, None)?;
             replay::rewrite(parsed.0.as_mut())?;
             return Ok(parsed);

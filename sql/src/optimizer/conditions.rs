@@ -148,10 +148,10 @@ fn is_rowid_lookup(stmt: &Stmt, schema: &Schema) -> Option<()> {
 }
 
 /// A rewrite of the conjuncts of one WHERE or ON. The scope's own tables are those that the condition filters.
-type Rewrite<'r> = dyn FnMut(&mut Vec<Expr>, &Scope<'_>) -> Result + 'r;
+pub(super) type Rewrite<'r> = dyn FnMut(&mut Vec<Expr>, &Scope<'_>) -> Result + 'r;
 
 /// Applies a rewrite to each WHERE and ON of a statement.
-fn each_filter(stmt: &mut Stmt, outer: &Scope<'_>, rewrite: &mut Rewrite<'_>) -> Result {
+pub(super) fn each_filter(stmt: &mut Stmt, outer: &Scope<'_>, rewrite: &mut Rewrite<'_>) -> Result {
     let mut filters = Filters(rewrite);
     visit::statement(stmt, outer, &mut filters)?;
     let (with, table, from, condition) = match stmt {

@@ -36,7 +36,7 @@ use crate::ast::properties::{self, Clause, ExprProperties, MAIN};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
 use joins::left_last;
-pub(super) use joins::make_inner;
+pub(super) use joins::{add_compared, make_inner};
 use substitute::{Flattened, substitute, substitute_in_order};
 use uses::{Counted, Uses};
 

@@ -12,36 +12,46 @@
 //! [becomes LATERAL](super::subquery_to_lateral) where that costs less than materializing it.
 //!
 //! In that order, the engine may still scan a covering index instead of searching a range, or search the less selective
-//! of two indexes. INDEXED BY then names the index.
+//! of two indexes. INDEXED BY then names the index, or NOT INDEXED leaves only the rowid.
 //!
 //! The right sides of LEFT JOINs come last, in their written order. The choice is left to the engine where it has more
-//! means: where no index joins two tables and a hash join may, where an OR or a partial index may avoid a table scan,
-//! and where an index may provide the first rows of an ORDER BY. A CROSS JOIN or INDEXED BY is respected.
+//! means: where no index joins two tables of unknown size and a hash join may, where a condition that is not analysed
+//! here may avoid a table scan, and where an index may provide the first rows of an ORDER BY. A CROSS JOIN or INDEXED BY
+//! is respected.
 //!
 //! Names must be [qualified](super::qualify_names).
 
+pub(crate) mod correlated_joins;
 mod cost;
+pub(crate) mod factor_disjunctions;
 mod keys;
+pub(crate) mod nested_joins;
+pub(crate) mod right_join_to_left;
 mod sources;
+mod terms;
 pub(crate) mod update_from;
 
 use std::collections::HashSet;
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    Expr, FromClause, Indexed, Name, OneSelect, Operator, Select, SelectTable, SortedColumn,
+    As, Expr, FromClause, Indexed, Name, OneSelect, Operator, QualifiedName, Select, SelectTable,
+    SortedColumn,
 };
 
+use super::access_paths::first_sorted;
 use super::flatten_subqueries::make_inner;
 use super::push_down_predicates::PushDown;
-use super::{subquery_to_lateral, top_n_sort};
+use super::subquery_to_lateral;
 use crate::ast::properties::MAIN;
 use crate::ast::scope::Scope;
+use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{chains, properties};
 use crate::context::temporary;
 use cost::{Plan, Step};
-use sources::Join;
+use keys::Key;
+use sources::{Ctes, Join};
 
 /// Whether a query has a join that is worth optimizing even without a subquery.
 pub(crate) fn may_apply(select: &mut Select, outer: &Scope<'_>) -> bool {
@@ -91,6 +101,7 @@ pub(crate) struct JoinOrder<'s> {
     push: PushDown<'s>,
     /// The tables and subqueries that a join reaches at most once, because all earlier tables are found by unique keys.
     pub(crate) reached_once: HashSet<String>,
+    ctes: Ctes,
     /// The traversal is inside a subquery of an expression.
     in_expression: bool,
     /// The number of changes.
@@ -112,6 +123,12 @@ impl Visitor for JoinOrder<'_> {
 
     /// Top-down: the conditions that are pushed into a subquery determine its first table.
     fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        for cte in select.with.iter_mut().flat_map(|with| &mut with.ctes) {
+            if TableReferences::within(&mut cte.select, self.push.schema)?.of(&cte.tbl_name) == 0 {
+                let whole = sources::estimate(&mut cte.select, &self.push, &self.ctes)?;
+                self.ctes.insert(cte.tbl_name.as_str().to_owned(), whole);
+            }
+        }
         let is_limited = select.limit.is_some();
         properties::sorted_members(select).try_for_each(|(one, order_by)| {
             self.one(one, order_by.map_or(&[], |it| it.as_slice()), is_limited)
@@ -124,6 +141,7 @@ impl<'s> JoinOrder<'s> {
         Self {
             push,
             reached_once: HashSet::new(),
+            ctes: Ctes::new(),
             in_expression: false,
             done: 0,
         }
@@ -140,10 +158,11 @@ impl<'s> JoinOrder<'s> {
             }
             _ => return Ok(()),
         }
-        let Some(mut join) = Join::of(one, &self.push)? else {
+        let Some(mut join) = Join::of(one, &self.push, &self.ctes)? else {
             return Ok(());
         };
-        if let Some((table, column)) = sorted_first(one, order_by) {
+        if let Some(Expr::Qualified(table, column)) = first_sorted(one, order_by) {
+            let (table, column) = (table.as_str(), column.as_str());
             for source in join.sources.iter_mut().filter(|it| it.name == table) {
                 source.sorted_by = Some(keys::column_name(self.push.tables.table(table), column));
             }
@@ -190,10 +209,10 @@ impl<'s> JoinOrder<'s> {
             steps.position(|step| called.is_some_and(|name| name.as_str() == step.source.name))
         });
         let mut is_once = true;
-        for (table, (step, index)) in tables.iter_mut().zip(plan.hints()) {
+        for (table, (step, key)) in tables.iter_mut().zip(plan.hints()) {
             let name = &step.source.name;
             if let SelectTable::Table(_, _, indexed) = &mut *table.table {
-                *indexed = indexed_by(index, self.push.schema);
+                *indexed = indexed_by(key, self.push.schema);
                 self.done += usize::from(indexed.is_some());
             }
             if is_once {
@@ -229,13 +248,27 @@ impl<'s> JoinOrder<'s> {
     }
 }
 
-fn indexed_by(index: Option<&str>, schema: &Schema) -> Option<Indexed> {
-    let index = index.filter(|_| !temporary::hides_tables(schema))?;
-    Some(Indexed::IndexedBy(Name::exact(index.to_owned())))
+/// Returns the clause that makes the engine search a key.
+fn indexed_by(key: Option<&Key>, schema: &Schema) -> Option<Indexed> {
+    Some(
+        match &key.filter(|_| !temporary::hides_tables(schema))?.index {
+            Some(index) => Indexed::IndexedBy(Name::exact(index.clone())),
+            None => Indexed::NotIndexed,
+        },
+    )
+}
+
+/// Returns the table that a statement changes as a table in FROM.
+fn as_source(target: &QualifiedName, indexed: Option<Indexed>) -> SelectTable {
+    let name = QualifiedName {
+        alias: None,
+        ..target.clone()
+    };
+    SelectTable::Table(name, target.alias.clone().map(As::As), indexed)
 }
 
 /// Adds the implied conditions of a table, and keeps the engine from using IN lists that the step does not use: it
-/// would iterate over the whole list for each row.
+/// would iterate over the whole list for each row. The same goes for constants where no hint names the index.
 fn guide(step: &Step<'_>, conditions: &mut Vec<Expr>) {
     for term in &step.source.terms {
         let is_used = step.by.iter().any(|it| it.condition == term.condition);
@@ -243,31 +276,11 @@ fn guide(step: &Step<'_>, conditions: &mut Vec<Expr>) {
             conditions.push(term.condition.clone());
         }
         let is_list = matches!(term.condition, Expr::InList { .. } | Expr::InSelect { .. });
-        if is_list && !is_used {
+        let is_rival = term.is_constant && step.may_ignore_join() && step.source.has_key_for(term);
+        if (is_list || is_rival) && !is_used {
             for condition in conditions.iter_mut().filter(|one| **one == term.condition) {
                 *condition = properties::not_indexed(term.condition.clone());
             }
         }
-    }
-}
-
-/// Returns the table and column of the first term of GROUP BY, or else of ORDER BY.
-fn sorted_first<'q>(
-    one: &'q OneSelect,
-    order_by: &'q [SortedColumn],
-) -> Option<(&'q str, &'q str)> {
-    let OneSelect::Select {
-        columns, group_by, ..
-    } = one
-    else {
-        return None;
-    };
-    let first = match group_by {
-        Some(group_by) => group_by.exprs.first()?,
-        None => &order_by.first()?.expr,
-    };
-    match properties::without_collation(top_n_sort::shown(first, columns)?) {
-        Expr::Qualified(table, column) => Some((table.as_str(), column.as_str())),
-        _ => None,
     }
 }

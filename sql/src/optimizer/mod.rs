@@ -10,6 +10,7 @@
 //! [`prefer_filter_index`], those for [`index_order`], [`subquery_per_group`], [`top_n_sort`] and [`interrupt_points`] need no qualified names,
 //! and are separate rules of the pipeline.
 
+pub(crate) mod access_paths;
 pub(crate) mod affinity;
 pub(crate) mod conditions;
 pub(crate) mod eliminate_left_join;
@@ -43,6 +44,7 @@ use crate::rule::{self, Rule, RuleInfo, Snapshot, Stage, Trace};
 use affinity::Tables;
 use flatten_subqueries::Flatten;
 use index_order::join_order_for_limit::JoinOrderForLimit;
+use join_order::{factor_disjunctions, nested_joins, right_join_to_left};
 use push_down_predicates::PushDown;
 use subqueries::{in_to_exists, push_down_limit};
 
@@ -60,6 +62,25 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         apply: |it| {
             qualify_names::name(it.stmt, it.scope)?;
             it.is_qualified = true;
+            Ok(())
+        },
+    },
+    // This rule and the next precede flattening, which leaves nested and RIGHT joins alone.
+    Rule {
+        name: "nested_joins",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            it.changes += nested_joins::rewrite(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
+    Rule {
+        name: "right_join_to_left",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            it.changes += right_join_to_left::rewrite(it.stmt, it.scope)?;
             Ok(())
         },
     },
@@ -97,6 +118,16 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
             let mut rule = eliminate_left_join::EliminateLeftJoin::new(tables, it.scope.schema);
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
+            Ok(())
+        },
+    },
+    // After flattening, which turns the columns of one subquery into those of several tables.
+    Rule {
+        name: "factor_disjunctions",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            it.changes += factor_disjunctions::rewrite(it.stmt, it.scope)?;
             Ok(())
         },
     },

@@ -19,6 +19,7 @@ use turso_parser::ast::{
     Select, SelectTable, SortedColumn, UnaryOperator,
 };
 
+use super::access_paths::statistics;
 use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::{ResolvedColumn, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
@@ -217,6 +218,13 @@ impl Compared<'_> {
         self.is_key(found) || found.leads_index(self.scope.schema)
     }
 
+    /// Returns the average number of rows per value of a column, if ANALYZE has counted them.
+    fn rows_per_value(&self, found: &ResolvedColumn<'_>) -> Option<f64> {
+        let mut indexes = self.indexes(found.source);
+        let index = indexes.find(|it| it.where_clause.is_none() && first(it, found.name()))?;
+        statistics::rows_per_value(index, self.scope.schema).next()
+    }
+
     /// Whether a column has unique values.
     fn is_key(&self, found: &ResolvedColumn<'_>) -> bool {
         let Some(table) = found.source.table() else {
@@ -242,7 +250,9 @@ impl Compared<'_> {
                 }
             }
             Expr::InList {
-                lhs, not: false, ..
+                lhs,
+                not: false,
+                rhs,
             } => {
                 let Some(listed) = self.scope.column(lhs).filter(|found| found.depth == 0) else {
                     return;
@@ -250,10 +260,14 @@ impl Compared<'_> {
                 let is_here = |found: &&ResolvedColumn<'_>| found.is_of(listed.source);
                 let mut compared = self.columns.iter().filter(is_here);
                 let mut lists = self.listed.iter().filter(is_here);
+                let all_rows = self.rows_per_value(&listed).map(|it| it * rhs.len() as f64);
+                let is_selective = |found: &ResolvedColumn<'_>| {
+                    let both = self.rows_per_value(found).zip(all_rows);
+                    self.leads_index(found) && both.is_none_or(|(rows, all_rows)| rows <= all_rows)
+                };
                 let is_left = !self.is_key(&listed)
                     && self.leads_index(&listed)
-                    && (compared.any(|found| self.leads_index(found))
-                        || lists.any(|found| self.is_key(found)));
+                    && (compared.any(is_selective) || lists.any(|found| self.is_key(found)));
                 if is_left {
                     let list = std::mem::replace(condition, Expr::Literal(Literal::Null));
                     *condition = properties::not_indexed(list);

@@ -10,6 +10,7 @@ use crate::foreign_keys::{
     action_order, action_transactions, child_index, deleted_child, restrict_code, returning,
 };
 use crate::functions;
+use crate::optimizer::access_paths::{empty_hash_table, unread_table};
 use crate::optimizer::conditions::{seek_past_rejected_rows, stream_or_branches};
 use crate::optimizer::index_order::{distinct_by_index, partial_sort};
 use crate::optimizer::many_rows::{append_index_entries, recursive_queue, window_queues};
@@ -263,6 +264,15 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         },
         apply: |it| it.edit(adjacent_duplicates::edit),
     },
+    // Before the next rule, which moves the start of the loop.
+    Rule {
+        name: "unread_table",
+        kind: Optimization,
+        applies: |it| {
+            it.features.rowid_set && it.info.is_optimized && unread_table::applies(&it.program)
+        },
+        apply: |it| unread_table::edit(Arc::make_mut(&mut it.program)),
+    },
     Rule {
         name: "stream_or_branches",
         kind: Optimization,
@@ -310,6 +320,15 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.hash_join && it.writes(triggers::when_hash_join::may_apply),
         apply: |it| it.edit(triggers::when_hash_join::edit),
+    },
+    // After the workarounds for hash joins, which recognize the loop that fills the table.
+    Rule {
+        name: "empty_hash_table",
+        kind: Optimization,
+        applies: |it| {
+            it.features.hash_join && it.info.is_optimized && empty_hash_table::applies(&it.program)
+        },
+        apply: |it| empty_hash_table::edit(Arc::make_mut(&mut it.program)),
     },
     Rule {
         name: "ephemeral_counts",

@@ -25,6 +25,7 @@ use crate::dialect::features::Features;
 use crate::dialect::stages::{Owner, Rewrite};
 use crate::functions::Case;
 use crate::optimizer;
+use crate::optimizer::access_paths::{in_search, narrow_index};
 use crate::optimizer::conditions::{
     expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, or_to_in,
     partial_index_condition, pattern_range, prefer_range_index, row_value_conditions, skip_scan,
@@ -32,6 +33,7 @@ use crate::optimizer::conditions::{
 use crate::optimizer::index_order::{
     group_by_rowid, join_order_for_limit, mark_sort_keys, scalar_subquery_limit,
 };
+use crate::optimizer::join_order::correlated_joins;
 use crate::optimizer::subqueries::{
     keep_correlated_subquery, min_max_seek, prefer_in_subquery, subqueries_of_changes,
 };
@@ -505,8 +507,20 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "optimizer",
         kind: Optimization,
-        applies: |it| (it.features.subqueries || it.features.join) && it.optimizes(),
+        applies: |it| {
+            (it.features.subqueries || it.features.join || it.features.right_join) && it.optimizes()
+        },
         apply: |it| optimizer::rewrite(it.stmt, it.scope, it.measured, it.trace),
+    },
+    Rule {
+        name: "correlated_joins",
+        kind: Optimization,
+        applies: |it| {
+            (it.features.subqueries || it.features.join)
+                && correlated_joins::may_apply(it.stmt)
+                && it.optimizes()
+        },
+        apply: |it| correlated_joins::rewrite(it.stmt, it.scope, it.measured, it.trace),
     },
     Rule {
         name: "subqueries_of_changes",
@@ -599,6 +613,12 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.optimizes() && (it.features.sorted || it.features.subqueries),
         apply: |it| it.visit(prefer_filter_index::PreferFilterIndex),
     },
+    Rule {
+        name: "narrow_index",
+        kind: Optimization,
+        applies: |it| it.features.rival_indexes && it.optimizes(),
+        apply: |it| narrow_index::rewrite(it.stmt, it.scope),
+    },
     // After `prefer_filter_index`, which would keep the new list from being searched.
     Rule {
         name: "or_to_in",
@@ -635,6 +655,17 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
                 && it.optimizes_client_statement()
         },
         apply: |it| expression_in_subquery::rewrite(it.stmt, it.scope),
+    },
+    // After the rules that choose an index by the conditions, to which it adds one.
+    Rule {
+        name: "in_search",
+        kind: Optimization,
+        applies: |it| {
+            it.features.in_subquery
+                && !it.scope.schema.analyze_stats.tables.is_empty()
+                && it.optimizes()
+        },
+        apply: |it| in_search::rewrite(it.stmt, it.scope),
     },
     // The subqueries that it adds refer to no table, so the rules for subqueries need not see them.
     Rule {

@@ -3,9 +3,13 @@
 use std::collections::HashSet;
 
 use limbo_core::schema::Schema;
-use turso_parser::ast::{Expr, FromClause, JoinConstraint, JoinOperator, Name, SelectTable};
+use turso_parser::ast::{
+    Expr, FromClause, JoinConstraint, JoinOperator, LikeOperator, Literal, Name, Operator,
+    SelectTable,
+};
 
 use crate::ast::properties::{self, ExprProperties};
+use crate::ast::row_values::unwrapped;
 use crate::ast::visit::Result;
 use crate::optimizer::value_ranges::compares;
 
@@ -67,19 +71,60 @@ pub(crate) fn make_inner(from: &mut FromClause, condition: Option<&Expr>) {
 }
 
 /// Adds the tables for which a condition is null-rejecting, because it compares their columns.
-fn add_compared(condition: Option<&Expr>, tables: &mut HashSet<String>) {
+pub(crate) fn add_compared(condition: Option<&Expr>, tables: &mut HashSet<String>) {
     let mut parts = Vec::new();
     if let Some(condition) = condition {
         properties::parts(condition, &mut parts);
     }
     for part in parts {
-        let Expr::Binary(left, operator, right) = part else {
-            continue;
-        };
-        for side in [left, right] {
-            if let (true, Expr::Qualified(table, _)) = (compares(*operator), &**side) {
-                tables.insert(table.as_str().to_owned());
+        let operands = match part {
+            Expr::Binary(left, Operator::Or, right) => {
+                let [left, right] = [left, right].map(|side| {
+                    let mut compared = HashSet::new();
+                    add_compared(Some(side), &mut compared);
+                    compared
+                });
+                tables.extend(left.intersection(&right).cloned());
+                continue;
             }
+            Expr::Binary(left, operator, right) if compares(*operator) => vec![left, right],
+            Expr::Binary(lhs, Operator::IsNot, null) if **null == Expr::Literal(Literal::Null) => {
+                vec![lhs]
+            }
+            Expr::NotNull(lhs)
+            | Expr::Between { lhs, .. }
+            | Expr::InList {
+                lhs, not: false, ..
+            }
+            | Expr::InSelect {
+                lhs, not: false, ..
+            }
+            | Expr::Like {
+                lhs,
+                op: LikeOperator::Like | LikeOperator::Glob,
+                ..
+            } => vec![lhs],
+            _ => continue,
+        };
+        tables.extend(
+            operands
+                .into_iter()
+                .filter_map(|it| null_with(it))
+                .map(str::to_owned),
+        );
+    }
+}
+
+/// Returns a table for whose row of NULLs an operand is NULL.
+fn null_with(operand: &Expr) -> Option<&str> {
+    match unwrapped(operand) {
+        Expr::Qualified(table, _) => Some(table.as_str()),
+        Expr::Collate(inner, _) => null_with(inner),
+        Expr::FunctionCall { name, args, .. } => {
+            let mut strict = ["lower", "upper"].into_iter();
+            let is_strict = strict.any(|it| it.eq_ignore_ascii_case(name.as_str()));
+            null_with(args.first().filter(|_| is_strict)?)
         }
+        _ => None,
     }
 }

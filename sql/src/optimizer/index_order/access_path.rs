@@ -9,6 +9,7 @@ use turso_parser::ast::{Expr, Indexed, Literal, Name, Operator, SortOrder};
 
 use super::query::{Conditions, Key, Operand, Query, Set, Term, Test, core};
 use crate::ast::properties::{self, MAIN};
+use crate::optimizer::access_paths::statistics;
 use crate::workarounds::expression_indexes::is_same;
 
 const TABLE_ROWS: f64 = 1e6;
@@ -113,12 +114,7 @@ impl<'a> Query<'a> {
     /// Returns the number of rows of a table, if it has statistics.
     pub(super) fn rows(&self, at: usize) -> Option<f64> {
         let name = self.tables.get(at)?.table?.get_name();
-        let rows = self
-            .schema
-            .analyze_stats
-            .table_stats(MAIN, name)?
-            .row_count?;
-        Some(rows.max(1) as f64)
+        statistics::row_count(name, self.schema)
     }
 
     /// Returns the access paths of a table, given the terms that `is_usable` accepts.

@@ -7,13 +7,20 @@
 use std::rc::Rc;
 
 use super::keys::Key;
-use super::sources::{Join, ONE_VALUE, Rows, Set, Source, Term, Test};
+use super::sources::{Join, Rows, Set, Source};
+use super::terms::{Choice, Filter, Term, Test};
 
 const TABLE_ROWS: f64 = 1e6;
 /// The rows per value of a column that is not unique.
 const EQUAL_ROWS: f64 = 10.0;
 /// The share of those rows that an equality on a further column of the index leaves.
 const FURTHER_COLUMN: f64 = 0.9;
+/// The size of a range in an OR relative to a single one. A pattern has two, of which one is usually empty.
+const RANGE_OF_CHOICE: f64 = 1.0 / 4.0;
+/// The share of a table that a partial index has.
+const PARTIAL_INDEX: f64 = 1.0 / 2.0;
+/// The selectivity of an equality between two tables for which no index is used.
+const JOINED: f64 = 0.1;
 /// The rows that a LIMIT leaves.
 const LIMITED_ROWS: f64 = 100.0;
 /// The selectivity of a bound on one side of an index column, and of bounds on both sides.
@@ -31,6 +38,10 @@ const LARGE_JOIN: usize = 10;
 /// The cost of a B-tree seek, and of a B-tree insert.
 const SEEK: f64 = 5.0;
 const INSERT: f64 = 25.0;
+/// The cost of a row on the probe side of a hash join.
+const PROBE: f64 = 2.0;
+/// The engine uses a hash join after this many rows even without statistics.
+const HASHED_ROWS: f64 = 1000.0;
 
 /// A cost, and the number of rows produced.
 #[derive(Debug, Default, Clone, Copy)]
@@ -42,6 +53,11 @@ pub(super) struct Estimate {
 impl Estimate {
     pub(super) const ONE: Self = Self::read(1.0);
     pub(super) const UNKNOWN: Self = Self::read(TABLE_ROWS);
+    /// A call of a table-valued function, which parses its argument.
+    const CALL: Self = Self {
+        cost: 200.0,
+        rows: 10.0,
+    };
 
     const fn read(rows: f64) -> Self {
         Self { cost: rows, rows }
@@ -69,8 +85,10 @@ pub(super) struct Step<'j> {
     pub(super) source: &'j Source,
     /// The terms that are looked up in its indexes.
     pub(super) by: Vec<&'j Term>,
-    /// The index to look them up in, if INDEXED BY can safely name it.
-    pub(super) index: Option<&'j str>,
+    /// The OR to which those terms belong.
+    choice: Option<&'j Choice>,
+    /// The key to look them up in, if a hint can safely name it.
+    pub(super) key: Option<&'j Key>,
     /// The engine may choose a worse access path, even in this order of the sources.
     has_rival: bool,
     /// The rows can be read in the order of [`Source::sorted_by`].
@@ -96,7 +114,8 @@ impl<'j> Plan<'j> {
             let mut longer: Vec<(Set, f64, Self)> = Vec::new();
             for plan in &plans {
                 let before = plan.sources();
-                for source in inner().filter(|source| source.bit & before == 0) {
+                let is_ready = |it: &&Source| it.bit & before == 0 && it.needs & !before == 0;
+                for source in inner().filter(is_ready) {
                     let plan = plan.followed_by(plan.step(source, before));
                     let (set, weight) = (before | source.bit, plan.weight(remaining > 0));
                     if !longer.iter().any(|it| it.0 == set && it.1 <= weight) {
@@ -143,13 +162,13 @@ impl<'j> Plan<'j> {
         })
     }
 
-    /// Returns each step with the index that the engine must be told to use.
-    pub(super) fn hints(&self) -> impl Iterator<Item = (&Step<'j>, Option<&'j str>)> {
+    /// Returns each step with the key that the engine must be told to use.
+    pub(super) fn hints(&self) -> impl Iterator<Item = (&Step<'j>, Option<&'j Key>)> {
         self.steps.iter().enumerate().map(|(nth, step)| {
             // INDEXED BY rules out a hash join with the next table.
             let next = self.steps.get(nth + 1);
             let may_hash = next.is_some_and(|it| it.source.is_table() && it.by.is_empty());
-            (&**step, step.index.filter(|_| step.has_rival && !may_hash))
+            (&**step, step.key.filter(|_| step.has_rival && !may_hash))
         })
     }
 
@@ -167,10 +186,13 @@ impl<'j> Plan<'j> {
         (self.whole.cost + seeks * SEEK) * self.leading().map_or(1.0, Step::discount)
     }
 
-    /// Whether the plan needs an automatic index on a table of an inner join.
+    /// Whether the engine knows better how to join a table for which there is no index. That is so unless statistics
+    /// give the sizes of the tables, or a search leaves few rows before that table.
     pub(super) fn lacks_index(&self) -> bool {
         let mut inner = self.steps.iter().filter(|step| !step.source.is_left);
-        inner.any(|step| step.source.is_table() && step.built > 0.0)
+        let starts_with_search = self.steps.first().is_some_and(|step| !step.by.is_empty());
+        !starts_with_search
+            && inner.any(|it| it.source.is_table() && it.built > 0.0 && !it.source.has_statistics())
     }
 
     fn empty() -> Self {
@@ -206,16 +228,7 @@ impl<'j> Plan<'j> {
         let terms = source.terms.iter();
         let terms: Vec<&Term> = terms.filter(|term| term.needs & !before == 0).collect();
         let whole = source.whole();
-        let all = || Step {
-            source,
-            by: Vec::new(),
-            index: None,
-            has_rival: false,
-            is_sorted: source.may_provide_order(),
-            is_single: false,
-            built: whole.cost - whole.rows,
-            each: Estimate::read(whole.rows),
-        };
+        let all = || Step::scan(source);
         // A compound query has that many for each of its tables.
         let rows = whole
             .rows
@@ -225,17 +238,18 @@ impl<'j> Plan<'j> {
             rows,
         };
         let mut ways = vec![all()];
-        let joins = |term: &&Term| term.test == Test::OneOf(1) && term.needs != 0;
-        if terms.iter().any(|term| joins(term) && !term.is_implied) {
-            // Through an automatic index.
-            ways.push(Step {
-                built: whole.cost + whole.rows * INSERT,
-                each: found,
-                ..all()
-            });
+        let mut equalities = terms.iter().copied().filter(|term| term.is_join());
+        if let Some(term) = equalities.clone().find(|term| !term.is_implied)
+            && !equalities.any(|term| source.has_key_for(term))
+        {
+            ways.extend(self.temporary_index(source, term, found));
         }
         match &source.rows {
-            Rows::Table { keys, .. } => ways.extend(self.best_search(source, keys, &terms)),
+            Rows::Table { keys, .. } => {
+                ways.extend(self.best_search(source, keys, &terms));
+                let choices = source.choices.iter();
+                ways.extend(choices.filter_map(|it| self.union(source, keys, it, before)));
+            }
             // A group may be large, and would be computed again for each row that refers to it.
             Rows::Subquery { is_of_tables, .. } if *is_of_tables || self.is_by_keys() => {
                 let inside = terms.iter().find(|term| term.can_push_down);
@@ -246,16 +260,21 @@ impl<'j> Plan<'j> {
                     ..all()
                 }));
             }
-            Rows::Subquery { .. } => {}
+            Rows::Subquery { .. } | Rows::Function => {}
         }
         let mut step = self.cheapest(ways.into_iter()).unwrap_or_else(all);
         let is_asked = |column: &String| step.by.iter().any(|term| term.column == *column);
-        let filters = source.filters.iter();
-        let unused = filters.filter(|filter| !filter.column.as_ref().is_some_and(is_asked));
+        let is_used = |filter: &Filter| match step.choice {
+            Some(choice) => choice.condition == filter.condition,
+            None => filter.column.as_ref().is_some_and(is_asked),
+        };
+        let unused = source.filters.iter().filter(|filter| !is_used(filter));
         let mut share: f64 = unused.map(|filter| filter.selectivity).product();
-        let is_checked = |term: &&Term| joins(term) && !term.is_implied && !is_asked(&term.column);
+        share = share.max(1.0 / whole.rows.max(1.0));
+        let is_checked =
+            |term: &&Term| term.is_join() && !term.is_implied && !is_asked(&term.column);
         if source.is_table() && step.built == 0.0 && terms.iter().any(is_checked) {
-            share *= ONE_VALUE;
+            share *= JOINED;
         }
         // A query is expected to find something.
         let least = match step.by.iter().any(|term| term.needs != 0) {
@@ -266,6 +285,37 @@ impl<'j> Plan<'j> {
         step
     }
 
+    /// Returns the step through a hash join, if the engine is likely to use one, or else through an automatic index.
+    fn temporary_index(
+        &self,
+        source: &'j Source,
+        term: &Term,
+        mut each: Estimate,
+    ) -> Option<Step<'j>> {
+        if matches!(source.rows, Rows::Function) {
+            return None;
+        }
+        let whole = source.whole();
+        let mut earlier = self.steps.iter().map(|step| step.source);
+        let other = earlier.find(|it| it.bit == term.needs && it.has_statistics());
+        let mut each_row = if self.whole.rows <= HASHED_ROWS {
+            PROBE
+        } else {
+            INSERT
+        };
+        if let Some(other) = other.filter(|_| source.has_statistics()) {
+            // Each row is assumed to refer to one row of the other table.
+            each.rows = (whole.rows / other.whole().rows).max(each.rows.min(1.0));
+            each.cost = SEEK + each.rows;
+            each_row = PROBE;
+        }
+        Some(Step {
+            built: whole.cost + whole.rows * each_row,
+            each,
+            ..Step::scan(source)
+        })
+    }
+
     /// Returns the cheapest lookup in one of a table's keys.
     fn best_search(
         &self,
@@ -273,14 +323,24 @@ impl<'j> Plan<'j> {
         keys: &'j [Key],
         terms: &[&'j Term],
     ) -> Option<Step<'j>> {
-        let searches = keys.iter().filter_map(|key| search(source, key, terms));
-        let mut searches: Vec<Step<'j>> = searches.collect();
+        let searches = keys
+            .iter()
+            .filter_map(|key| Some((search(source, key, terms)?, key.width)));
+        let mut searches: Vec<_> = searches.collect();
         let weight = |step: &Step<'_>| match self.is_by_keys() {
             true => step.each.cost * step.discount(),
             false => step.each.cost,
         };
-        searches.sort_by(|one, other| weight(one).total_cmp(&weight(other)));
-        let mut others = searches.into_iter();
+        // As in SQLite, a tie goes to the index that depends on other tables, and then to the narrower one.
+        let is_constant = |step: &Step<'_>| step.by.iter().all(|term| term.is_constant);
+        searches.sort_by(|(one, its_width), (other, other_width)| {
+            let (its, others) = (
+                (is_constant(one), its_width),
+                (is_constant(other), other_width),
+            );
+            weight(one).total_cmp(&weight(other)).then(its.cmp(&others))
+        });
+        let mut others = searches.into_iter().map(|(step, _)| step);
         let mut best = others.next()?;
         let columns = |step: &Step<'j>| step.by.iter().map(|term| &term.column).collect::<Vec<_>>();
         let (equivalent, worse): (Vec<_>, Vec<_>) =
@@ -292,9 +352,38 @@ impl<'j> Plan<'j> {
         best.has_rival = may_scan || !worse.is_empty();
         let is_certain = best.by.iter().all(|term| term.is_searchable);
         if !is_certain || source.has_other_access_paths {
-            best.index = None;
+            best.key = None;
         }
         Some(best)
+    }
+
+    /// Returns the multi-index OR that searches a key for each side of a choice.
+    fn union(
+        &self,
+        source: &'j Source,
+        keys: &'j [Key],
+        choice: &'j Choice,
+        before: Set,
+    ) -> Option<Step<'j>> {
+        let mut union = Step {
+            choice: Some(choice),
+            is_sorted: false,
+            each: Estimate::default(),
+            ..Step::scan(source)
+        };
+        for side in &choice.sides {
+            let terms: Vec<&Term> = side.iter().filter(|it| it.needs & !before == 0).collect();
+            let step = self.best_search(source, keys, &terms)?;
+            let share = if step.has_equality() {
+                1.0
+            } else {
+                RANGE_OF_CHOICE
+            };
+            union.each.cost += share * (step.each.cost + step.each.rows);
+            union.each.rows += share * step.each.rows;
+            union.by.extend(step.by);
+        }
+        Some(union)
     }
 
     /// Whether the plan so far certainly produces few rows.
@@ -303,7 +392,33 @@ impl<'j> Plan<'j> {
     }
 }
 
-impl Step<'_> {
+impl<'j> Step<'j> {
+    /// Returns the step that reads all rows.
+    fn scan(source: &'j Source) -> Self {
+        let whole = source.whole();
+        let each = match source.rows {
+            Rows::Function => whole,
+            Rows::Table { .. } | Rows::Subquery { .. } => Estimate::read(whole.rows),
+        };
+        Self {
+            source,
+            by: Vec::new(),
+            choice: None,
+            key: None,
+            has_rival: false,
+            is_sorted: source.may_provide_order(),
+            is_single: false,
+            built: whole.cost - each.cost,
+            each,
+        }
+    }
+
+    /// Whether the engine may search by a constant instead of a value of the earlier sources, and no hint prevents it.
+    pub(super) fn may_ignore_join(&self) -> bool {
+        let is_unknown = |term: &&Term| term.is_join() && !term.is_searchable;
+        self.has_rival && !self.source.has_other_access_paths && self.by.iter().any(is_unknown)
+    }
+
     fn has_equality(&self) -> bool {
         let mut terms = self.by.iter();
         terms.any(|term| matches!(term.test, Test::OneOf(_)))
@@ -320,14 +435,18 @@ impl Source {
         match self.rows {
             Rows::Table { count, .. } => count.map_or(Estimate::UNKNOWN, Estimate::read),
             Rows::Subquery { whole, .. } => whole,
+            Rows::Function => Estimate::CALL,
         }
     }
 }
 
-/// Returns the lookup in a key with these terms, if they constrain its leading columns.
+/// Returns the lookup in a key with these terms, if they constrain its leading columns or it is a partial index.
 fn search<'j>(source: &'j Source, key: &'j Key, terms: &[&'j Term]) -> Option<Step<'j>> {
     let mut by = Vec::new();
     let (mut seeks, mut rows, mut equal) = (1.0, source.whole().rows, 0);
+    if key.predicate.is_some() {
+        rows = key.entries.unwrap_or(rows * PARTIAL_INDEX);
+    }
     for column in &key.columns {
         let about = || terms.iter().copied().filter(|term| term.column == *column);
         let listed = about().filter_map(|term| match term.test {
@@ -362,10 +481,12 @@ fn search<'j>(source: &'j Source, key: &'j Key, terms: &[&'j Term]) -> Option<St
     let rows = seeks * if is_unique { 1.0 } else { rows };
     let each_row = if key.index.is_none() { 1.0 } else { 2.0 };
     let sorted_by = source.sorted_by.as_deref();
-    (!by.is_empty()).then_some(Step {
+    (!by.is_empty() || key.predicate.is_some()).then_some(Step {
         source,
         by,
-        index: key.index.as_deref(),
+        choice: None,
+        // The engine fails if it cannot prove that a partial index which INDEXED BY names has all rows.
+        key: key.predicate.is_none().then_some(key),
         has_rival: false,
         is_sorted: seeks <= 1.0 && sorted_by == Some(key.column(equal)),
         is_single: is_unique && seeks <= 1.0,

@@ -1,22 +1,30 @@
 //! The keys by which the rows of a table can be found, and their statistics.
 
-use std::collections::HashSet;
+use limbo_core::schema::{EXPR_INDEX_SENTINEL, IndexColumn, Schema, Table};
+use limbo_core::vdbe::CollationSeq;
+use turso_parser::ast::{Expr, Literal, Operator};
 
-use limbo_core::schema::{Index, Schema, Table};
-use turso_parser::ast::Expr;
-
-use crate::ast::properties::MAIN;
-use crate::ast::scope::{Scope, is_rowid};
-use crate::ast::visit::{self, Descend, Result, Visitor};
+use super::terms::{Filter, Term};
+use crate::ast::properties::{self, MAIN};
+use crate::ast::scope::is_rowid;
+use crate::optimizer::access_paths::{narrow_index, statistics};
+use crate::workarounds::expression_indexes::{is_same, keys_of};
 
 /// The canonical name of the rowid, whatever the statement calls it.
 const ROWID: &str = "";
 
-/// The rowid, or the leading columns of an index.
+/// The rowid, or an index.
 pub(super) struct Key {
     /// `None` for the rowid.
     pub(super) index: Option<String>,
+    /// The [canonical names](operand_name) of its columns.
     pub(super) columns: Vec<String>,
+    /// The WHERE of a partial index.
+    pub(super) predicate: Option<Expr>,
+    /// The number of entries according to the statistics.
+    pub(super) entries: Option<f64>,
+    /// The estimated [width](narrow_index::width) of an entry.
+    pub(super) width: u32,
     pub(super) is_unique: bool,
     /// The average number of rows that agree in the first column, the first two, and so on. Empty without statistics.
     pub(super) rows_per_value: Vec<f64>,
@@ -26,6 +34,28 @@ impl Key {
     /// Returns the column at a position. An index ends with the rowid.
     pub(super) fn column(&self, position: usize) -> &str {
         self.columns.get(position).map_or(ROWID, String::as_str)
+    }
+
+    /// Whether the key appears to have all rows that meet these conditions. The engine decides whether it does.
+    pub(super) fn is_complete(&self, filters: &[Filter], terms: &[Term]) -> bool {
+        let mut parts = Vec::new();
+        if let Some(predicate) = &self.predicate {
+            properties::parts(predicate, &mut parts);
+        }
+        let is_compared = |operand: &Expr| {
+            let mut terms = terms.iter().filter(|term| !term.finds_null());
+            matches!(operand, Expr::Id(name) if terms.any(|it| it.column.eq_ignore_ascii_case(name.as_str())))
+        };
+        parts.into_iter().all(|part| {
+            filters.iter().any(|it| is_same(&it.condition, part))
+                || match part {
+                    Expr::NotNull(operand) => is_compared(operand),
+                    Expr::Binary(operand, Operator::IsNot, null) => {
+                        **null == Expr::Literal(Literal::Null) && is_compared(operand)
+                    }
+                    _ => false,
+                }
+        })
     }
 }
 
@@ -38,99 +68,75 @@ pub(super) fn column_name(table: Option<&Table>, name: &str) -> String {
     if is_key { ROWID } else { name }.to_ascii_lowercase()
 }
 
-/// Returns the number of leading columns of an index that can serve comparisons with the table's columns.
-fn usable(index: &Index, table: &Table) -> usize {
-    let plain = index.columns.iter().take_while(|indexed| {
-        let column = table.get_column_by_name(&indexed.name);
-        index.where_clause.is_none()
-            && indexed.expr.is_none()
-            && column.is_some_and(|(_, column)| column.collation() == indexed.collation)
-    });
-    plain.count()
+/// Returns the canonical name of a column or an indexed expression. It includes the collation by which the operand is
+/// compared, unless that is its own.
+pub(super) fn operand_name(
+    table: Option<&Table>,
+    operand: &Expr,
+    collation: Option<&str>,
+    schema: &Schema,
+) -> Option<String> {
+    match operand {
+        Expr::Qualified(_, column) => Some(collated_name(table, column.as_str(), collation)),
+        _ => {
+            let mut keys = keys_of(table?.get_name(), schema);
+            let key = keys.find(|key| is_same(properties::without_collation(key), operand))?;
+            Some(with_collation(
+                format!("({key})"),
+                CollationSeq::Binary,
+                collation,
+            ))
+        }
+    }
+}
+
+fn collated_name(table: Option<&Table>, name: &str, collation: Option<&str>) -> String {
+    let column = table.and_then(|table| table.get_column_by_name(name));
+    let own = column.map_or(CollationSeq::Binary, |(_, column)| column.collation());
+    with_collation(column_name(table, name), own, collation)
+}
+
+fn with_collation(name: String, own: CollationSeq, collation: Option<&str>) -> String {
+    match collation.filter(|it| name != ROWID && !it.eq_ignore_ascii_case(&own.name())) {
+        Some(other) => format!("{name} COLLATE {}", other.to_ascii_lowercase()),
+        None => name,
+    }
+}
+
+fn key_name(table: &Table, column: &IndexColumn, schema: &Schema) -> Option<String> {
+    let collation = column.collation.name();
+    match &column.expr {
+        Some(expr) if column.pos_in_table == EXPR_INDEX_SENTINEL => {
+            let operand = properties::without_collation(expr);
+            operand_name(Some(table), operand, Some(&collation), schema)
+        }
+        _ => Some(collated_name(Some(table), &column.name, Some(&collation))),
+    }
 }
 
 pub(super) fn of(table: &Table, schema: &Schema) -> Vec<Key> {
-    let statistics = schema.analyze_stats.table_stats(MAIN, table.get_name());
-    let indexes = schema.get_indices(MAIN, table.get_name()).map(|index| {
-        let usable = usable(index, table);
-        let columns = index.columns.iter().take(usable);
-        let measured = statistics.and_then(|it| it.index_stats.get(&index.name));
-        let measured = measured
-            .iter()
-            .flat_map(|it| &it.avg_rows_per_distinct_prefix);
-        Key {
-            index: Some(index.name.clone()),
-            columns: columns
-                .map(|column| column_name(Some(table), &column.name))
-                .collect(),
-            is_unique: index.unique && usable == index.columns.len(),
-            rows_per_value: measured.copied().map(as_estimate).collect(),
-        }
-    });
+    let indexes = schema
+        .get_indices(MAIN, table.get_name())
+        .filter_map(|index| {
+            let columns = index.columns.iter().map(|it| key_name(table, it, schema));
+            Some(Key {
+                index: Some(index.name.clone()),
+                columns: columns.collect::<Option<_>>()?,
+                predicate: index.where_clause.as_deref().cloned(),
+                entries: statistics::entries(index, schema),
+                width: narrow_index::width(index, table),
+                is_unique: index.unique,
+                rows_per_value: statistics::rows_per_value(index, schema).collect(),
+            })
+        });
     let rowid = Key {
         index: None,
         columns: vec![ROWID.to_owned()],
+        predicate: None,
+        entries: None,
+        width: 0,
         is_unique: true,
         rows_per_value: Vec::new(),
     };
-    let indexes = indexes.filter(|key| !key.columns.is_empty());
     std::iter::once(rowid).chain(indexes).collect()
-}
-
-/// Returns the number of rows that ANALYZE has counted.
-pub(super) fn row_count(table: &Table, schema: &Schema) -> Option<f64> {
-    let statistics = schema.analyze_stats.table_stats(MAIN, table.get_name())?;
-    // The count of a partial index may have been taken for that of the table.
-    let indexed = statistics.index_stats.values().map(|it| it.total_rows);
-    let count = indexed.fold(statistics.row_count, Option::max)?;
-    Some(as_estimate(count))
-}
-
-fn as_estimate(rows: u64) -> f64 {
-    f64::from(u32::try_from(rows).unwrap_or(u32::MAX).max(1))
-}
-
-/// Returns the columns for which a condition may allow an index that is no [`Key`]: those in the WHERE of a partial
-/// index, and those in indexed expressions.
-pub(super) fn special_columns(table: &Table, schema: &Schema) -> Result<HashSet<String>> {
-    let mut names = Columns::default();
-    for index in schema.get_indices(MAIN, table.get_name()) {
-        let keys = index.columns.iter().filter_map(|it| it.expr.as_deref());
-        for expr in keys.chain(index.where_clause.as_deref()) {
-            visit::expr(&mut expr.clone(), &Scope::of(schema), &mut names)?;
-        }
-    }
-    Ok(names.found)
-}
-
-/// Returns the columns of a table that an expression refers to.
-pub(super) fn columns_in(expr: &Expr, table: &str, schema: &Schema) -> Result<HashSet<String>> {
-    let mut names = Columns {
-        table: Some(table),
-        found: HashSet::new(),
-    };
-    visit::expr(&mut expr.clone(), &Scope::of(schema), &mut names)?;
-    Ok(names.found)
-}
-
-/// Collects column names in lower case, optionally of one table.
-#[derive(Default)]
-struct Columns<'t> {
-    table: Option<&'t str>,
-    found: HashSet<String>,
-}
-
-impl Visitor for Columns<'_> {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        match &*expr {
-            Expr::Qualified(table, _) if self.table.is_some_and(|it| it != table.as_str()) => {}
-            Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name) => {
-                self.found.insert(name.as_str().to_ascii_lowercase());
-            }
-            _ => {}
-        }
-        Ok(Descend::Yes)
-    }
 }

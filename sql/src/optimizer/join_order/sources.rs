@@ -1,34 +1,36 @@
 //! Join graph: the tables of a join with their keys, its subqueries, and the conditions by which the rows of each can
 //! be found.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
-use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, JoinOperator, Literal, OneSelect, Operator, Select,
-    SelectTable,
+    Expr, FromClause, JoinConstraint, JoinOperator, OneSelect, Operator, Select, SelectTable,
 };
 
 use super::cost::{Estimate, Plan};
-use super::keys::{self, Key, column_name};
+use super::keys::{self, Key};
+use super::terms::{
+    Choice, Filter, Term, Test, comparisons, has_choices, implied_equalities, is_null_test,
+    selectivity,
+};
+use crate::ast::chains;
 use crate::ast::properties::{self, ExprProperties};
+use crate::ast::row_values::unwrapped;
 use crate::ast::visit::Result;
-use crate::optimizer::affinity::{self, Tables};
+use crate::optimizer::access_paths::statistics;
+use crate::optimizer::affinity;
 use crate::optimizer::push_down_predicates::PushDown;
 use crate::optimizer::subquery_to_lateral;
 use crate::optimizer::value_ranges::Ranges;
 
+/// The estimates for the common table expressions that are not inlined, by name.
+pub(super) type Ctes = HashMap<String, Estimate>;
+
+/// A longer OR is not analysed.
+const MAX_SIDES: usize = 32;
+
 /// A bit set of the sources of a join.
 pub(super) type Set = u32;
-
-/// The assumed number of rows of a subquery after IN.
-const LISTED: u32 = 25;
-/// The selectivity of an equality without an index, of a bound or a list, and of any other condition.
-pub(super) const ONE_VALUE: f64 = 0.1;
-const SOME_VALUES: f64 = 0.4;
-const ANY_CONDITION: f64 = 0.9;
-/// The number of equalities between columns that are derived.
-const MAX_IMPLIED: usize = 16;
 
 pub(super) struct Join {
     pub(super) sources: Vec<Source>,
@@ -38,19 +40,20 @@ pub(super) struct Join {
     pub(super) is_empty: bool,
 }
 
-/// A table or subquery in FROM.
+/// A table, subquery or table-valued function in FROM.
 pub(super) struct Source {
     pub(super) name: String,
     pub(super) bit: Set,
     /// It is the right side of a LEFT JOIN.
     pub(super) is_left: bool,
+    /// The sources that the arguments of a function refer to.
+    pub(super) needs: Set,
     pub(super) rows: Rows,
     pub(super) terms: Vec<Term>,
+    pub(super) choices: Vec<Choice>,
     pub(super) filters: Vec<Filter>,
     /// The column by which the query sorts or groups first, if it belongs to this source.
     pub(super) sorted_by: Option<String>,
-    /// See [`keys::special_columns`].
-    special_columns: HashSet<String>,
     /// The engine may find its rows in ways that no term describes.
     pub(super) has_other_access_paths: bool,
 }
@@ -67,46 +70,8 @@ pub(super) enum Rows {
         /// Running it materializes nothing.
         is_of_tables: bool,
     },
-}
-
-/// A condition that refers to one source only.
-pub(super) struct Filter {
-    /// The column, if the condition is also a [`Term`].
-    pub(super) column: Option<String>,
-    pub(super) selectivity: f64,
-}
-
-/// A condition that compares a column of a source with a value that is known before the source is read.
-pub(super) struct Term {
-    pub(super) condition: Expr,
-    pub(super) column: String,
-    pub(super) test: Test,
-    /// The sources that must come earlier.
-    pub(super) needs: Set,
-    /// It is implied by other conditions, and not written in the query.
-    pub(super) is_implied: bool,
-    /// The engine certainly uses it to search an index that INDEXED BY names.
-    pub(super) is_searchable: bool,
-    /// Indexes inside the subquery can serve it.
-    pub(super) can_push_down: bool,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Test {
-    /// The column has one of this many values.
-    OneOf(u32),
-    Above,
-    Below,
-}
-
-impl Term {
-    pub(super) fn is_null_test(&self) -> bool {
-        is_null_test(&self.condition)
-    }
-
-    pub(super) fn finds_null(&self) -> bool {
-        matches!(self.condition, Expr::Binary(_, Operator::Is, _))
-    }
+    /// `json_each` or `json_tree`.
+    Function,
 }
 
 impl Source {
@@ -125,14 +90,41 @@ impl Source {
         };
         match &self.rows {
             Rows::Table { keys, .. } => keys.iter().any(|key| key.column(0) == column),
-            Rows::Subquery { .. } => false,
+            Rows::Subquery { .. } | Rows::Function => false,
         }
+    }
+
+    /// Whether a key begins with the column of a term.
+    pub(super) fn has_key_for(&self, term: &Term) -> bool {
+        matches!(&self.rows, Rows::Table { keys, .. } if keys.iter().any(|key| key.column(0) == term.column))
+    }
+
+    /// Removes the partial indexes that may lack some of the rows.
+    fn retain_complete_keys(&mut self) {
+        if let Rows::Table { keys, .. } = &mut self.rows {
+            keys.retain(|key| key.is_complete(&self.filters, &self.terms));
+        }
+    }
+
+    /// Returns the share of the rows that a term leaves, if the statistics tell.
+    fn measured_selectivity(&self, term: &Term) -> Option<f64> {
+        let (Rows::Table { keys, count }, Test::OneOf(values)) = (&self.rows, term.test) else {
+            return None;
+        };
+        let mut keys = keys.iter().filter(|key| key.predicate.is_none());
+        let key = keys.find(|key| key.column(0) == term.column && !term.finds_null())?;
+        let rows = f64::from(values) * key.rows_per_value.first()?;
+        Some((rows / (*count)?).min(1.0))
     }
 }
 
 impl Join {
-    /// Analyses the join of a query, if it has only schema tables and subqueries, and no RIGHT or FULL JOIN.
-    pub(super) fn of(one: &mut OneSelect, push: &PushDown<'_>) -> Result<Option<Self>> {
+    /// Analyses the join of a query, if the size of each source can be estimated, and it has no RIGHT or FULL JOIN.
+    pub(super) fn of(
+        one: &mut OneSelect,
+        push: &PushDown<'_>,
+        ctes: &Ctes,
+    ) -> Result<Option<Self>> {
         let OneSelect::Select {
             from: Some(from),
             where_clause,
@@ -151,12 +143,13 @@ impl Join {
             is_empty: false,
         };
         for (table, operator) in properties::tables(from) {
-            if !join.add_source(table, operator, push)? {
+            if !join.add_source(table, operator, push, ctes)? {
                 return Ok(None);
             }
         }
         join.add_conditions(from, where_clause.as_deref(), push)?;
         for ((table, _), source) in properties::tables(from).zip(&mut join.sources) {
+            source.retain_complete_keys();
             if let SelectTable::Select {
                 select,
                 lateral: false,
@@ -182,21 +175,43 @@ impl Join {
         table: &mut SelectTable,
         operator: JoinOperator,
         push: &PushDown<'_>,
+        ctes: &Ctes,
     ) -> Result<bool> {
         let Some(name) = properties::called(table).map(|name| name.as_str().to_owned()) else {
             return Ok(false);
         };
         let is_left = properties::is_left(operator);
         self.is_free &= !properties::is_cross(operator);
-        let mut special_columns = HashSet::new();
+        let mut needs = 0;
         let rows = match (table, push.tables.table(&name)) {
             (SelectTable::Table(_, _, indexed), Some(table)) if table.btree().is_some() => {
                 self.is_free &= indexed.is_none();
-                special_columns = keys::special_columns(table, push.schema)?;
                 Rows::Table {
                     keys: keys::of(table, push.schema),
-                    count: keys::row_count(table, push.schema),
+                    count: statistics::row_count(table.get_name(), push.schema),
                 }
+            }
+            (SelectTable::Table(cte, ..), None) => match ctes.get(cte.name.as_str()) {
+                Some(&whole) => Rows::Subquery {
+                    whole,
+                    is_of_tables: false,
+                },
+                None => return Ok(false),
+            },
+            (SelectTable::TableCall(function, arguments, _), _)
+                if is_json_function(function.name.as_str()) && !arguments.is_empty() =>
+            {
+                let look =
+                    ExprProperties::at(arguments.iter_mut().map(|it| &mut **it), push.schema)?;
+                needs = self.named(&look.tables);
+                let mut left = self.sources.iter().filter(|source| source.is_left);
+                let follows_left = !is_left && left.any(|source| source.bit & needs != 0);
+                // Any other table may be further right.
+                let is_known = needs.count_ones() as usize == look.tables.len();
+                if follows_left || !is_known || look.volatile || look.queries {
+                    return Ok(false);
+                }
+                Rows::Function
             }
             (
                 SelectTable::Select {
@@ -206,7 +221,7 @@ impl Join {
             ) => {
                 self.is_free &= is_left || !*lateral;
                 Rows::Subquery {
-                    whole: estimate(select, push)?,
+                    whole: estimate(select, push, ctes)?,
                     is_of_tables: subquery_to_lateral::is_of_tables(select, push.schema)?,
                 }
             }
@@ -216,11 +231,12 @@ impl Join {
             name,
             bit: 1 << self.sources.len(),
             is_left,
+            needs,
             rows,
             terms: Vec::new(),
+            choices: Vec::new(),
             filters: Vec::new(),
             sorted_by: None,
-            special_columns,
             has_other_access_paths: false,
         });
         Ok(true)
@@ -247,7 +263,10 @@ impl Join {
         let tables = self.sources.iter().filter(|source| source.is_table());
         let tables = tables.fold(0, |all, source| all | source.bit);
         for condition in implied_equalities(&known, push.tables) {
-            self.add_terms(&condition, inner & tables, true, push)?;
+            let terms = self.terms(&condition, inner & tables, true, push)?;
+            for source in &mut self.sources {
+                source.terms.extend(of_source(&terms, source.bit));
+            }
         }
         for (before, join) in from.joins.iter().enumerate() {
             if let (Some(JoinConstraint::On(on)), true) =
@@ -255,7 +274,7 @@ impl Join {
             {
                 let bit: Set = 2 << before;
                 // A reference to a table further right is an error, and reordering must not hide it.
-                self.is_free &= self.about(on, push.schema)? >> 1 < bit;
+                self.is_free &= self.about(on, push)? >> 1 < bit;
                 let mut parts = Vec::new();
                 properties::parts(on, &mut parts);
                 for condition in parts {
@@ -274,83 +293,131 @@ impl Join {
         is_implied: bool,
         push: &PushDown<'_>,
     ) -> Result {
-        let about = self.about(condition, push.schema)?;
+        let about = self.about(condition, push)?;
         let is_left = |source: &Source| source.is_left && source.bit & about & !chooses != 0;
         // The engine may turn the LEFT JOIN into an inner join and start with its right side, which comes last here.
         let restricts_left =
             chooses & 1 != 0 && self.sources.iter().any(is_left) && !is_null_test(condition);
-        // The engine derives a filter for each table from the branches.
-        let is_shared_choice =
-            about.count_ones() > 1 && matches!(condition, Expr::Binary(_, Operator::Or, _));
-        self.add_terms(condition, chooses, is_implied, push)?;
+        let terms = self.terms(condition, chooses, is_implied, push)?;
+        let sides = self.terms_of_sides(condition, chooses, push)?;
         for source in &mut self.sources {
-            source.has_other_access_paths |= restricts_left || is_shared_choice;
+            source.has_other_access_paths |= restricts_left;
             if source.bit & about & chooses == 0 {
                 continue;
             }
+            let terms = of_source(&terms, source.bit);
             if about == source.bit {
-                let term = source.terms.last().filter(|it| it.condition == *condition);
+                let measured = terms.last().and_then(|it| source.measured_selectivity(it));
                 source.filters.push(Filter {
-                    column: term.map(|term| term.column.clone()),
-                    selectivity: selectivity(condition),
+                    condition: condition.clone(),
+                    column: terms.last().map(|term| term.column.clone()),
+                    selectivity: measured.unwrap_or_else(|| selectivity(condition)),
                 });
             }
-            source.has_other_access_paths |= source.is_table() && has_choices(condition, push)
-                || !source.special_columns.is_empty()
-                    && !keys::columns_in(condition, &source.name, push.schema)?
-                        .is_disjoint(&source.special_columns);
+            source.terms.extend(terms);
+            let sides: Vec<_> = sides.iter().map(|it| of_source(it, source.bit)).collect();
+            if !sides.is_empty() && !sides.iter().any(Vec::is_empty) {
+                let condition = condition.clone();
+                source.choices.push(Choice { condition, sides });
+            } else if about == source.bit || sides.is_empty() {
+                source.has_other_access_paths |= source.is_table() && has_choices(condition, push);
+            }
         }
         Ok(())
     }
 
-    /// Records the comparisons in a condition as terms of the sources in `chooses`.
-    fn add_terms(
+    /// Returns the terms of each side of an OR, or nothing for another condition.
+    fn terms_of_sides(
+        &mut self,
+        condition: &Expr,
+        chooses: Set,
+        push: &PushDown<'_>,
+    ) -> Result<Vec<Vec<(Set, Term)>>> {
+        if !matches!(condition, Expr::Binary(_, Operator::Or, _)) {
+            return Ok(Vec::new());
+        }
+        let sides = chains::terms(condition.clone(), Operator::Or);
+        if sides.len() > MAX_SIDES {
+            return Ok(Vec::new());
+        }
+        let terms_of_side = |side: &Expr| {
+            let (mut parts, mut terms) = (Vec::new(), Vec::new());
+            properties::parts(side, &mut parts);
+            for part in parts {
+                terms.extend(self.terms(part, chooses, false, push)?);
+            }
+            Ok(terms)
+        };
+        sides.iter().map(terms_of_side).collect()
+    }
+
+    /// Returns the comparisons in a condition as terms of the sources in `chooses`, each with its source.
+    fn terms(
         &mut self,
         condition: &Expr,
         chooses: Set,
         is_implied: bool,
         push: &PushDown<'_>,
-    ) -> Result {
-        for (column, test, mut values) in comparisons(condition) {
-            let Expr::Qualified(table, name) = column else {
-                continue;
-            };
+    ) -> Result<Vec<(Set, Term)>> {
+        let mut terms = Vec::new();
+        for (written, test, mut values) in comparisons(condition) {
+            let operand = unwrapped(properties::without_collation(written));
+            let bit = self.about(operand, push)?;
             let look = ExprProperties::at(&mut values, push.schema)?;
             let needs = self.named(&look.tables);
-            let kind = push.tables.kind(column);
-            let is_found = |value: &Expr| affinity::is_found_by(kind, push.tables.kind(value));
             let mut sources = self.sources.iter_mut();
-            if let Some(source) = sources.find(|source| source.name == table.as_str())
-                && source.bit & chooses & !needs != 0
-            {
-                if !values.iter().all(is_found) {
-                    source.has_other_access_paths |= push.tables.is_indexed(column, push.schema);
-                    continue;
-                }
-                // INDEXED BY keeps the engine from searching for the values of a list.
-                let is_list = matches!(condition, Expr::InList { .. } | Expr::InSelect { .. });
-                let is_plain = |value: &Expr| {
-                    push.tables.is_like_parameter(value)
-                        || push.tables.is_binary(value) && push.tables.is_binary(column)
-                };
-                source.terms.push(Term {
-                    condition: condition.clone(),
-                    column: column_name(push.tables.table(&source.name), name.as_str()),
-                    test,
-                    needs,
-                    is_implied,
-                    is_searchable: !(is_list || look.collates || look.volatile || look.queries)
-                        && values.iter().all(is_plain),
-                    can_push_down: false,
+            let Some(source) = sources.find(|it| it.bit == bit && bit & chooses & !needs != 0)
+            else {
+                continue;
+            };
+            let table = push.tables.table(&source.name);
+            let collation = std::iter::once(written)
+                .chain(&values)
+                .find_map(|it| match it {
+                    Expr::Collate(_, name) => Some(name.as_str()),
+                    _ => None,
                 });
+            let Some(column) = keys::operand_name(table, operand, collation, push.schema) else {
+                continue;
+            };
+            let kind = push.tables.kind(operand);
+            let is_found = |value: &Expr| affinity::is_found_by(kind, push.tables.kind(value));
+            if !values.iter().all(is_found) {
+                source.has_other_access_paths |= push.tables.is_indexed(operand, push.schema);
+                continue;
             }
+            // INDEXED BY keeps the engine from searching for the values of a list.
+            let is_list = matches!(condition, Expr::InList { .. } | Expr::InSelect { .. });
+            let is_column = matches!(operand, Expr::Qualified(..));
+            let is_plain = |value: &Expr| {
+                push.tables.is_like_parameter(value)
+                    || is_column && push.tables.is_binary(value) && push.tables.is_binary(operand)
+            };
+            let term = Term {
+                condition: condition.clone(),
+                column,
+                test,
+                needs,
+                is_constant: look.tables.is_empty(),
+                is_implied,
+                is_searchable: !(is_list || look.collates || look.volatile || look.queries)
+                    && operand == written
+                    && values.iter().all(is_plain),
+                can_push_down: false,
+            };
+            terms.push((bit, term));
         }
-        Ok(())
+        Ok(terms)
     }
 
     /// Returns the sources that an expression refers to.
-    fn about(&self, expr: &Expr, schema: &Schema) -> Result<Set> {
-        Ok(self.named(&ExprProperties::at([&mut expr.clone()], schema)?.tables))
+    fn about(&self, expr: &Expr, push: &PushDown<'_>) -> Result<Set> {
+        if let Expr::Qualified(table, _) = expr {
+            let mut sources = self.sources.iter();
+            let source = sources.find(|source| source.name == table.as_str());
+            return Ok(source.map_or(0, |source| source.bit));
+        }
+        Ok(self.named(&ExprProperties::at([&mut expr.clone()], push.schema)?.tables))
     }
 
     fn named(&self, names: &HashSet<String>) -> Set {
@@ -360,138 +427,22 @@ impl Join {
     }
 }
 
-/// Returns the comparisons in a condition: the operand, the test, and the values that it is compared with.
-fn comparisons(condition: &Expr) -> Vec<(&Expr, Test, Vec<Expr>)> {
-    match condition {
-        Expr::Binary(left, operator, right) => {
-            let (test, reverse) = match operator {
-                Operator::Equals | Operator::Is => (Test::OneOf(1), Test::OneOf(1)),
-                Operator::Greater | Operator::GreaterEquals => (Test::Above, Test::Below),
-                Operator::Less | Operator::LessEquals => (Test::Below, Test::Above),
-                _ => return Vec::new(),
-            };
-            vec![
-                (left, test, vec![(**right).clone()]),
-                (right, reverse, vec![(**left).clone()]),
-            ]
-        }
-        Expr::Between {
-            lhs,
-            not: false,
-            start,
-            end,
-        } => vec![
-            (lhs, Test::Above, vec![(**start).clone()]),
-            (lhs, Test::Below, vec![(**end).clone()]),
-        ],
-        Expr::InList {
-            lhs,
-            not: false,
-            rhs,
-        } => {
-            let count = u32::try_from(rhs.len()).unwrap_or(u32::MAX);
-            let values = rhs.iter().map(|value| (**value).clone());
-            vec![(lhs, Test::OneOf(count), values.collect())]
-        }
-        Expr::InSelect {
-            lhs,
-            not: false,
-            rhs,
-        } => vec![(lhs, Test::OneOf(LISTED), vec![Expr::Exists(rhs.clone())])],
-        _ => Vec::new(),
-    }
+/// Returns the terms of one source.
+fn of_source(terms: &[(Set, Term)], bit: Set) -> Vec<Term> {
+    let own = terms.iter().filter(|(source, _)| *source == bit);
+    own.map(|(_, term)| term.clone()).collect()
 }
 
-/// Whether indexes may serve a condition that is not a comparison of a plain column: each side of an OR, a row value,
-/// or a pattern.
-fn has_choices(condition: &Expr, push: &PushDown<'_>) -> bool {
-    let is_indexed = |expr: &Expr| push.tables.is_indexed(expr, push.schema);
-    let may_be_found = |side: &Expr| {
-        let mut parts = Vec::new();
-        properties::parts(side, &mut parts);
-        parts.into_iter().any(|part| {
-            let mut compared = comparisons(part).into_iter();
-            has_choices(part, push) || compared.any(|(column, ..)| is_indexed(column))
-        })
-    };
-    match condition {
-        Expr::Binary(left, Operator::Or, right) => may_be_found(left) && may_be_found(right),
-        Expr::FunctionCall { name, args, .. } if is_likelihood(name.as_str()) => {
-            args.first().is_some_and(|inner| may_be_found(inner))
-        }
-        Expr::IsNull(column) => is_indexed(column),
-        Expr::Like { lhs, rhs, .. } => is_indexed(lhs) && !rhs.to_string().starts_with("'%"),
-        _ => comparisons(condition).iter().any(|(side, ..)| match side {
-            Expr::Parenthesized(row) => row.iter().any(|column| is_indexed(column)),
-            Expr::Collate(column, _) => is_indexed(column),
-            _ => false,
-        }),
-    }
-}
-
-fn is_null_test(condition: &Expr) -> bool {
-    match condition {
-        Expr::Binary(_, Operator::Is, value) => matches!(**value, Expr::Literal(Literal::Null)),
-        condition => matches!(condition, Expr::IsNull(_)),
-    }
-}
-
-fn is_likelihood(function: &str) -> bool {
-    let mut names = ["likely", "unlikely", "likelihood"].into_iter();
+fn is_json_function(function: &str) -> bool {
+    let mut names = ["json_each", "json_tree"].into_iter();
     names.any(|name| name.eq_ignore_ascii_case(function))
 }
 
-/// Estimates the share of rows that meet a condition for which no index is used.
-fn selectivity(condition: &Expr) -> f64 {
-    match condition {
-        Expr::Parenthesized(inner) => inner.iter().map(|it| selectivity(it)).product(),
-        Expr::Binary(left, Operator::And, right) => selectivity(left) * selectivity(right),
-        Expr::Binary(left, Operator::Or, right) => {
-            1.0 - (1.0 - selectivity(left)) * (1.0 - selectivity(right))
-        }
-        Expr::Binary(_, Operator::Equals, _) => ONE_VALUE,
-        Expr::Binary(_, Operator::Less | Operator::LessEquals, _)
-        | Expr::Binary(_, Operator::Greater | Operator::GreaterEquals, _) => SOME_VALUES,
-        Expr::InList { not: false, .. } | Expr::InSelect { not: false, .. } => SOME_VALUES,
-        Expr::Between { not: false, .. } | Expr::Like { not: false, .. } => {
-            SOME_VALUES * SOME_VALUES
-        }
-        _ => ANY_CONDITION,
-    }
-}
-
-/// Returns the equalities that follow from two or more others: `a.x = c.x` from `a.x = b.x AND b.x = c.x`.
-fn implied_equalities(known: &[Expr], tables: &Tables) -> Vec<Expr> {
-    let written = known.iter().filter_map(properties::sides);
-    let written = written.filter(|sides| {
-        matches!(sides, (Expr::Qualified(..), Expr::Qualified(..)))
-            && tables.compare_equally(sides.0, sides.1)
-    });
-    let written: Vec<_> = written.flat_map(|(a, b)| [(a, b), (b, a)]).collect();
-    let mut all: Vec<_> = written.iter().copied().step_by(2).collect();
-    let (count, mut at) = (all.len(), 0);
-    while let Some(&(one, other)) = all.get(at) {
-        at += 1;
-        for (end, middle) in [(one, other), (other, one)] {
-            for &(_, next) in written.iter().filter(|(from, _)| *from == middle) {
-                let is_new = !all.contains(&(end, next)) && !all.contains(&(next, end));
-                if end != next && is_new && all.len() < count + MAX_IMPLIED {
-                    all.push((end, next));
-                }
-            }
-        }
-    }
-    let equality = |(one, other): (&Expr, &Expr)| {
-        Expr::Binary(one.clone().into(), Operator::Equals, other.clone().into())
-    };
-    all.into_iter().skip(count).map(equality).collect()
-}
-
 /// Estimates one run of a subquery.
-fn estimate(query: &mut Select, push: &PushDown<'_>) -> Result<Estimate> {
+pub(super) fn estimate(query: &mut Select, push: &PushDown<'_>, ctes: &Ctes) -> Result<Estimate> {
     let mut all = Estimate::default();
     for one in properties::members(query) {
-        let mut part = match Join::of(one, push)? {
+        let mut part = match Join::of(one, push, ctes)? {
             Some(join) if join.is_empty => Estimate::default(),
             Some(join) => Plan::best(&join).whole,
             None => Estimate::UNKNOWN,

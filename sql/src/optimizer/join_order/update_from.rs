@@ -11,12 +11,12 @@
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    As, JoinOperator, JoinedSelectTable, OneSelect, QualifiedName, SelectTable, Stmt, Update,
+    Indexed, JoinOperator, JoinedSelectTable, OneSelect, SelectTable, Stmt, Update,
 };
 
 use super::cost::{Plan, Step};
-use super::indexed_by;
-use super::sources::{Join, Source};
+use super::sources::{Ctes, Join, Source};
+use super::{as_source, indexed_by};
 use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::Result;
@@ -48,7 +48,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     });
     for (place, index) in places.chain([Some(&mut update.indexed)]).zip(indexes) {
         if let Some(place) = place {
-            *place = indexed_by(index.as_deref(), schema);
+            *place = index;
         }
     }
     Ok(())
@@ -61,14 +61,9 @@ fn query_of(update: &Update) -> Option<Stmt> {
     if properties::tables(&mut from).any(is_group) {
         return None;
     }
-    let name = QualifiedName {
-        alias: None,
-        ..update.tbl_name.clone()
-    };
-    let alias = update.tbl_name.alias.clone().map(As::As);
     from.joins.push(JoinedSelectTable {
         operator: JoinOperator::Comma,
-        table: Box::new(SelectTable::Table(name, alias, update.indexed.clone())),
+        table: Box::new(as_source(&update.tbl_name, update.indexed.clone())),
         constraint: None,
     });
     let mut one = properties::plain(Vec::new(), Some(from));
@@ -81,13 +76,13 @@ fn query_of(update: &Update) -> Option<Stmt> {
 }
 
 /// Returns the index for each table of a query in the written order, or nothing if the choice is left to the engine.
-fn indexes(query: &mut Stmt, schema: &Schema) -> Result<Vec<Option<String>>> {
+fn indexes(query: &mut Stmt, schema: &Schema) -> Result<Vec<Option<Indexed>>> {
     let tables = Tables::of(query, schema)?;
     let Stmt::Select(query) = query else {
         return Ok(Vec::new());
     };
     let push = PushDown::new(&tables, schema, None);
-    let Some(mut join) = Join::of(&mut query.body.select, &push)? else {
+    let Some(mut join) = Join::of(&mut query.body.select, &push, &Ctes::new())? else {
         return Ok(Vec::new());
     };
     // The conditions and subqueries remain as they are written.
@@ -105,7 +100,7 @@ fn indexes(query: &mut Stmt, schema: &Schema) -> Result<Vec<Option<String>>> {
     }
     let index = |source: &Source| {
         let step = plan.steps.iter().find(|it| it.source.bit == source.bit)?;
-        step.index.map(str::to_owned)
+        indexed_by(step.key, schema)
     };
     Ok(join.sources.iter().map(index).collect())
 }

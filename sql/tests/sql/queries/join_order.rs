@@ -19,7 +19,12 @@ CREATE INDEX book_added ON book(added)
 CREATE INDEX book_state ON book(state)
 CREATE INDEX book_gone ON book(gone)
 CREATE INDEX loan_book ON loan(book)
-CREATE INDEX note_reader ON note(reader)";
+CREATE INDEX note_reader ON note(reader)
+CREATE INDEX reader_upper ON reader(upper(name))
+CREATE INDEX reader_name ON reader(name COLLATE NOCASE)
+CREATE INDEX book_best ON book(added) WHERE stars > 990
+CREATE TABLE town(id INTEGER PRIMARY KEY, name TEXT)
+INSERT INTO town SELECT value, 't' || value FROM generate_series(0, 99)";
 
 /// A scan of `book` or `loan` needs more instructions than this.
 const FEW: u64 = 1000;
@@ -41,8 +46,13 @@ fn measure(session: &mut Session, sql: &str) -> (Vec<String>, u64) {
 
 /// Checks that each statement stays within a number of instructions, and has the same rows without the optimizer.
 fn check(most: u64, statements: &[&str]) {
+    check_after(&[SCHEMA, "ANALYZE"], most, statements);
+}
+
+/// The same after each of the given scripts.
+fn check_after(setups: &[&str], most: u64, statements: &[&str]) {
     let (_directory, _database, mut session) = open();
-    for setup in [SCHEMA, "ANALYZE"] {
+    for setup in setups {
         for sql in setup.lines() {
             run(&mut session, sql).unwrap();
         }
@@ -93,6 +103,91 @@ fn a_join_without_an_index_is_not_quadratic() {
 }
 
 #[test]
+fn a_join_starts_with_any_kind_of_index() {
+    let join =
+        "SELECT day FROM loan JOIN book b ON b.id = book JOIN reader r ON r.id = owner WHERE";
+    for filter in [
+        "upper(name) = 'N7'",
+        "upper(r.name) IN ('N7', 'N8')",
+        "name = 'N7' COLLATE NOCASE",
+        "town = 7 OR r.id = 9",
+        "stars > 990 AND added > 900",
+    ] {
+        check(FEW, &[&format!("{join} {filter}")]);
+    }
+}
+
+#[test]
+fn every_kind_of_source_is_ordered() {
+    check(
+        FEW,
+        &[
+            "WITH few AS MATERIALIZED (SELECT id FROM reader WHERE town = 7)
+                SELECT day FROM loan JOIN book b ON b.id = book JOIN few ON few.id = owner",
+            "SELECT b.id, value FROM book b JOIN reader r ON r.id = owner, json_each(r.town) WHERE town = 7 AND added > 5",
+            "SELECT b.id FROM book b, json_each('[5, 7]') j WHERE owner = j.value AND state = 'kept'",
+            "SELECT day FROM loan JOIN (book b JOIN reader r ON r.id = owner) ON b.id = book AND town = 7",
+            "SELECT b.id, name FROM book b RIGHT JOIN reader r ON r.id = owner AND stars > 500 WHERE town = 7",
+            "SELECT b.id, name FROM book b FULL JOIN reader r ON r.id = owner AND stars > 5 WHERE b.id < 9",
+            "SELECT b.id FROM book b LEFT JOIN reader r ON r.id = owner WHERE town = 7 OR upper(name) = 'N9'",
+            "SELECT day FROM loan JOIN book b ON b.id = book AND 1
+                WHERE (owner = 3 AND day > 5) OR (owner = 4 AND day < 900)",
+        ],
+    );
+}
+
+#[test]
+fn a_correlated_subquery_searches_by_the_enclosing_row() {
+    check(
+        FEW,
+        &[
+            "SELECT (SELECT sum(stars) FROM book WHERE state = 'kept' AND owner = r.id) FROM reader r WHERE town = 7",
+            "UPDATE reader SET name = (SELECT sum(day) FROM loan JOIN book b ON b.id = book
+                WHERE owner = reader.id AND state = 'kept') WHERE town = 7 RETURNING name",
+            "DELETE FROM reader AS r WHERE town = 7 AND EXISTS (SELECT 1 FROM loan JOIN book b ON b.id = book
+                WHERE state = 'kept' AND owner = r.id AND day > 900) RETURNING name",
+        ],
+    );
+}
+
+#[test]
+fn a_foreign_key_is_preferred_to_a_status() {
+    check(
+        FEW,
+        &[
+            "SELECT stars FROM book WHERE owner = 7 AND state = 'kept'",
+            "UPDATE book SET stars = 0 WHERE state = 'kept' AND 7 = owner RETURNING id",
+        ],
+    );
+}
+
+#[test]
+fn small_tables_are_searched_after_analyze() {
+    check_after(
+        &[&format!("{SCHEMA}\nANALYZE")],
+        FEW / 4,
+        &[
+            "SELECT t.name FROM book b JOIN reader r ON r.id = owner JOIN town t ON t.id = town WHERE b.id IN (5, 6)",
+            "SELECT stars FROM book WHERE id IN (SELECT id FROM reader ORDER BY town LIMIT 1 + 2)",
+            "DELETE FROM loan WHERE book IN (SELECT id FROM book WHERE added < 4) RETURNING day",
+            "SELECT name FROM town WHERE id IN (SELECT owner % 100 FROM book WHERE added < 4)",
+            "SELECT stars FROM book WHERE owner IN (7, 8) AND state = 'kept'",
+        ],
+    );
+}
+
+#[test]
+fn an_unindexed_table_is_not_read_without_a_row_to_match() {
+    check(
+        FEW / 4,
+        &[
+            "SELECT count(*) FROM loan JOIN reader r ON day = r.name WHERE town = 777",
+            "SELECT count(*) FROM loan JOIN book b ON day = stars JOIN reader r ON r.id = owner WHERE town = 777",
+        ],
+    );
+}
+
+#[test]
 fn update_from_uses_indexes() {
     check(
         FEW,
@@ -100,6 +195,9 @@ fn update_from_uses_indexes() {
             "UPDATE book SET stars = town FROM reader r WHERE r.id = owner AND added < 5 RETURNING id, stars",
             "UPDATE book AS b SET stars = day FROM loan JOIN reader r ON r.id = reader
                 WHERE loan.book = b.id AND b.owner = 7 RETURNING id, stars",
+            "UPDATE book SET stars = town FROM reader r WHERE r.id = owner AND book.id BETWEEN 5 AND 9 RETURNING id, stars",
+            "UPDATE loan SET day = 0 FROM book b JOIN reader r ON r.id = owner
+                WHERE b.id = book AND upper(name) = 'N7' RETURNING book",
         ],
     );
 }

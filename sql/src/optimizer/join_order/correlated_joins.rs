@@ -1,0 +1,111 @@
+//! The [optimizer](crate::optimizer) also applies to the subqueries of UPDATE and DELETE that refer to the changed table.
+//!
+//! ```sql
+//! UPDATE shelf SET loans = (SELECT count(*) FROM loan JOIN book ON book.id = loan.book WHERE book.shelf = shelf.id)
+//! UPDATE shelf SET loans = (SELECT count(*) FROM book CROSS JOIN loan WHERE book.id = loan.book AND book.shelf = shelf.id)
+//! ```
+//!
+//! Each scalar subquery or EXISTS in SET and WHERE is optimized as the result column of a query of that table. The rule
+//! skips a statement with WITH or FROM, whose tables that query would lack.
+
+use turso_parser::ast::{Expr, FromClause, OneSelect, ResultColumn, SelectTable, Stmt, Update};
+
+use crate::ast::properties;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::checks::expansion::Measured;
+use crate::optimizer::{self, qualify_names};
+use crate::rule::Trace;
+
+/// Each subquery has its own work limit, so only this many are optimized.
+const MAX_SUBQUERIES: usize = 8;
+
+pub(crate) fn may_apply(stmt: &Stmt) -> bool {
+    matches!(
+        stmt,
+        Stmt::Update(Update {
+            with: None,
+            from: None,
+            ..
+        }) | Stmt::Delete { with: None, .. }
+    )
+}
+
+pub(crate) fn rewrite(
+    stmt: &mut Stmt,
+    scope: &Scope<'_>,
+    measured: Measured,
+    trace: Option<&Trace>,
+) -> Result {
+    let mut changed = stmt.clone();
+    let (table, sets, condition) = match &mut changed {
+        Stmt::Update(update) => (&update.tbl_name, &mut update.sets, &mut update.where_clause),
+        Stmt::Delete {
+            tbl_name,
+            where_clause,
+            ..
+        } => (&*tbl_name, &mut Vec::new(), where_clause),
+        _ => return Ok(()),
+    };
+    let mut rule = CorrelatedJoins {
+        target: super::as_source(table, None),
+        statement: scope,
+        measured,
+        trace,
+        remaining: MAX_SUBQUERIES,
+    };
+    let values = sets.iter_mut().map(|set| &mut *set.expr);
+    for expr in values.chain(condition.as_deref_mut()) {
+        visit::expr(expr, scope, &mut rule)?;
+    }
+    if measured.check_rewritten(&changed, scope.schema).is_ok() {
+        *stmt = changed;
+    }
+    Ok(())
+}
+
+struct CorrelatedJoins<'s> {
+    target: SelectTable,
+    statement: &'s Scope<'s>,
+    measured: Measured,
+    trace: Option<&'s Trace>,
+    remaining: usize,
+}
+
+impl Visitor for CorrelatedJoins<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        let query = match expr {
+            Expr::Subquery(query) | Expr::Exists(query) if self.remaining > 0 => query,
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => return Ok(Descend::No),
+            _ => return Ok(Descend::Yes),
+        };
+        self.remaining -= 1;
+        // An uncorrelated subquery is optimized as a statement of its own.
+        if qualify_names::name(&mut Stmt::Select((**query).clone()), self.statement).is_ok() {
+            return Ok(Descend::No);
+        }
+        let from = FromClause {
+            select: Box::new(self.target.clone()),
+            joins: Vec::new(),
+        };
+        let columns = vec![ResultColumn::Expr(Box::new(expr.clone()), None)];
+        let mut whole = Stmt::Select(properties::alone(properties::plain(columns, Some(from))));
+        optimizer::rewrite(&mut whole, self.statement, self.measured, self.trace)?;
+        if let Stmt::Select(optimized) = &mut whole
+            && let OneSelect::Select {
+                columns,
+                from: Some(from),
+                ..
+            } = &mut optimized.body.select
+            && optimized.with.is_none()
+            && from.joins.is_empty()
+            && *from.select == self.target
+            && let Some(result) = properties::shown(columns).next()
+        {
+            std::mem::swap(expr, result);
+        }
+        Ok(Descend::No)
+    }
+}
