@@ -157,7 +157,7 @@ impl Share {
     }
 
     /// Converts `PRAGMA cache_size` to pages. A negative value is in KiB.
-    fn requested(&self, cache_size: i32) -> usize {
+    pub(crate) fn requested(&self, cache_size: i32) -> usize {
         let size = usize::try_from(cache_size.unsigned_abs()).unwrap_or(usize::MAX);
         let pages = if cache_size < 0 {
             self.pages_of(size.saturating_mul(1 << 10))

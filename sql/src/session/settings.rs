@@ -68,6 +68,12 @@ impl Session {
         settings
     }
 
+    /// Returns `PRAGMA cache_size` in pages.
+    #[must_use]
+    pub fn max_cached_pages(&self) -> usize {
+        self.cache.requested(self.connection.get_cache_size())
+    }
+
     /// Returns the client's `PRAGMA busy_timeout`, if it has set one.
     #[must_use]
     pub fn busy_timeout(&self) -> Option<Duration> {

@@ -83,6 +83,17 @@ async fn session_state_is_respected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_client_keeps_its_larger_cache() {
+    let (_directory, _node, mut client) = start().await;
+    share(&mut client, SUM).await;
+    run(&mut client, "PRAGMA cache_size = -20000").await;
+    for _ in 0..20 {
+        sum(&mut client).await;
+        assert!(!is_sharing(&mut client));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn schema_changes_are_followed() {
     let (_directory, node, mut owner) = start().await;
     let mut client = session(

@@ -75,7 +75,10 @@ impl ClientSession {
         run: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let allowance = self.thresholds.inline_instructions;
-        let Some((sql, query)) = reader.query(&cached.sql, allowance) else {
+        // A client may have requested a larger cache for itself.
+        let suffices = self.sql.max_cached_pages() <= reader.sql.max_cached_pages();
+        let compiled = suffices.then(|| reader.query(&cached.sql, allowance));
+        let Some((sql, query)) = compiled.flatten() else {
             // Do not try again with each run.
             (self.shared_reads.streak, cached.own_runs) = (0, 0);
             return run(self, cached);
