@@ -6,12 +6,13 @@
 //! ```
 //!
 //! Each subquery is optimized as a statement of its own. A correlated one has names that cannot be resolved there, and
-//! remains unchanged. The rule skips a statement with WITH, whose tables could be mistaken for those of the schema.
+//! remains unchanged. So does one that reads a table of the statement's WITH, which could be mistaken for one of the schema.
 
-use turso_parser::ast::{OneSelect, Select, Stmt, Update};
+use turso_parser::ast::{Name, OneSelect, Select, Stmt};
 
 use crate::ast::properties;
 use crate::ast::scope::Scope;
+use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Result, Visitor};
 use crate::checks::expansion::Measured;
 use crate::optimizer;
@@ -21,10 +22,7 @@ use crate::rule::Trace;
 const MAX_SUBQUERIES: usize = 8;
 
 pub(crate) fn may_apply(stmt: &Stmt) -> bool {
-    matches!(
-        stmt,
-        Stmt::Update(Update { with: None, .. }) | Stmt::Delete { with: None, .. }
-    )
+    matches!(stmt, Stmt::Update(_) | Stmt::Delete { .. })
 }
 
 pub(crate) fn rewrite(
@@ -34,7 +32,10 @@ pub(crate) fn rewrite(
     trace: Option<&Trace>,
 ) -> Result {
     let mut changed = stmt.clone();
+    let with = properties::with_of(stmt).and_then(|it| it.as_ref());
+    let defined = with.into_iter().flat_map(|it| &it.ctes);
     let mut rule = Subqueries {
+        defined: defined.map(|it| it.tbl_name.clone()).collect(),
         statement: scope,
         measured,
         trace,
@@ -48,6 +49,8 @@ pub(crate) fn rewrite(
 }
 
 struct Subqueries<'s> {
+    /// The tables of the statement's WITH.
+    defined: Vec<Name>,
     statement: &'s Scope<'s>,
     measured: Measured,
     trace: Option<&'s Trace>,
@@ -60,6 +63,12 @@ impl Visitor for Subqueries<'_> {
     fn select_done(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
         if outer.depth_below(self.statement) > 0 || self.remaining == 0 {
             return Ok(());
+        }
+        if !self.defined.is_empty() {
+            let read = TableReferences::within(query, outer.schema)?;
+            if self.defined.iter().any(|name| read.of(name) > 0) {
+                return Ok(());
+            }
         }
         self.remaining -= 1;
         let empty = properties::alone(OneSelect::Values(Vec::new()));
