@@ -24,6 +24,7 @@
 //! complete.
 
 pub(crate) mod compilation;
+pub(crate) mod held_files;
 mod limits;
 mod memory;
 pub(crate) mod temp_files;
@@ -101,6 +102,8 @@ struct Run {
     /// The result of [`value_copies::count`], once it is needed.
     copies: Option<u64>,
     transferred_bytes: usize,
+    /// Set once its temporary files may be held in memory.
+    held: Option<Arc<held_files::Share>>,
     stop: Option<Error>,
 }
 

@@ -14,8 +14,8 @@ use crate::compat::{
     subquery_column_names,
 };
 use crate::optimizer::access_paths::narrow_index;
-use crate::optimizer::subqueries::{keep_correlated_subquery, push_down_limit};
-use crate::optimizer::{index_order, join_order, prefer_filter_index};
+use crate::optimizer::subqueries::keep_correlated_subquery;
+use crate::optimizer::{compounds, index_order, join_order, prefer_filter_index};
 use crate::workarounds::queries::{compound_in, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
 
@@ -209,7 +209,7 @@ impl Visitor for Features {
         self.boolean_names |=
             crate::compat::queries::boolean_names::is_listed(select.with.as_ref());
         self.queries += 1;
-        if push_down_limit::may_apply(select) {
+        if compounds::may_apply(select) {
             // Its arms become subqueries.
             (self.subqueries, self.indirect) = (true, true);
         }

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use limbo_core::PreparedProgram;
 use limbo_core::schema::{BTreeTable, Index};
+use limbo_core::types::KeyInfo;
 use limbo_core::vdbe::builder::CursorType;
-use limbo_core::vdbe::insn::{Insn, Subprogram};
+use limbo_core::vdbe::insn::{Insn, SorterOpenData, Subprogram};
 
-use super::programs::at;
+use super::programs::{at, target};
 
 /// Returns the instructions of a program with their addresses.
 pub(crate) fn numbered(
@@ -89,6 +90,26 @@ pub(crate) fn copy(src_reg: usize, dst_reg: usize, count: usize) -> Insn {
         dst_reg,
         extra_amount: count - 1,
     }
+}
+
+/// Builds the jump that follows `Compare`.
+pub(crate) fn jump(less: usize, equal: usize, greater: usize) -> Insn {
+    Insn::Jump {
+        target_pc_lt: target(less),
+        target_pc_eq: target(equal),
+        target_pc_gt: target(greater),
+    }
+}
+
+/// Returns how a sorter compares each of its keys.
+pub(crate) fn key_info(sorter: &SorterOpenData) -> Vec<KeyInfo> {
+    let keys = sorter.order_collations_nulls.iter();
+    let keys = keys.map(|&(sort_order, collation, nulls_order)| KeyInfo {
+        sort_order,
+        collation,
+        nulls_order,
+    });
+    keys.collect()
 }
 
 /// Builds the instruction that fails with one of SQLite's result codes.

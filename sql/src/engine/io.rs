@@ -23,7 +23,7 @@ use limbo_core::{
 };
 
 use super::environment::Environment;
-use crate::budget::{self, temp_files};
+use crate::budget::{self, held_files, temp_files};
 
 type Result<T> = std::result::Result<T, LimboError>;
 
@@ -176,7 +176,8 @@ impl IO for EngineIo {
                 create_private(path);
             }
             let file = self.platform.open_file(path, flags, direct)?;
-            Ok(temp_files::counted(file, self.database_bytes()))
+            let file = temp_files::counted(file, self.database_bytes());
+            Ok(held_files::held(file))
         }
     }
 

@@ -3,10 +3,15 @@
 use limbo_core::{Connection, Numeric, Value};
 
 use super::arguments::bytes;
+use crate::budget::held_files;
 
 /// Returns how many rows a sorter accepts until it is truncated again. The arguments are the number of rows that it
 /// keeps, and one of its records. Only edited programs call it.
 pub(crate) const BATCH: &str = "ferrolite_sort_batch";
+
+/// Keeps the statement's further temporary files in memory, and returns whether there is room there to truncate a sorter.
+/// The argument is the number of rows that the sorter keeps. Only edited programs call it.
+pub(crate) const HOLD: &str = "ferrolite_sort_in_memory";
 
 /// Always true. Earlier releases added it to queries, so stored SQL may have copied it.
 pub(crate) const FILTER: &str = "ferrolite_in_time";
@@ -17,17 +22,19 @@ pub(crate) const RECORD: &str = "ferrolite_sorted";
 /// Added to each batch, so that the fixed cost of a truncation does not dominate under a small limit.
 const EXTRA_ROWS: u64 = 16;
 
-/// The size of a batch in multiples of the kept rows, if those do not fit in memory. Each truncation then writes them to
-/// disk twice.
-const SPILLED_FACTOR: u64 = 4;
-
 /// Executes one of the functions. Returns `None` if `name` is another function.
 pub(crate) fn execute(connection: &Connection, name: &str, arguments: &[Value]) -> Option<Value> {
     match (name, arguments) {
         (BATCH, [Value::Numeric(Numeric::Integer(kept)), record]) => {
-            let capacity = sorter_bytes(connection) / (bytes(record).len() as u64).max(1);
-            let rows = batch(kept.unsigned_abs(), capacity);
+            let (kept, size) = (kept.unsigned_abs(), (bytes(record).len() as u64).max(1));
+            let rows = batch(kept, sorter_bytes(connection) / size)
+                .or_else(|| batch(kept, held_files::copyable_bytes() / size))
+                .unwrap_or(kept);
             Some(Value::from_i64(rows.try_into().unwrap_or(i64::MAX)))
+        }
+        (HOLD, [kept]) => {
+            let is_limited = matches!(kept, Value::Numeric(Numeric::Integer(0..)));
+            Some(Value::from_i64((is_limited && held_files::hold()).into()))
         }
         (FILTER, _) => Some(Value::from_i64(1)),
         (RECORD, _) => Some(Value::Null),
@@ -45,13 +52,9 @@ fn sorter_bytes(connection: &Connection) -> u64 {
     u64::from(size.unsigned_abs()) * u64::from(unit)
 }
 
-/// Returns a batch that is proportional to the kept rows, so that truncations take constant time per row. If possible,
-/// both fit within the sorter's `capacity` in rows, with a margin for larger records.
-fn batch(kept: u64, capacity: u64) -> u64 {
+/// Returns a batch that is proportional to the kept rows, so that truncations take constant time per row, if both fit
+/// within a `capacity` in rows with a margin for larger records.
+fn batch(kept: u64, capacity: u64) -> Option<u64> {
     let room = (capacity - capacity / 8).saturating_sub(kept);
-    if room > kept / 8 {
-        room.min(kept + EXTRA_ROWS)
-    } else {
-        kept.saturating_mul(SPILLED_FACTOR)
-    }
+    (room > kept / 8).then(|| room.min(kept + EXTRA_ROWS))
 }

@@ -1,17 +1,20 @@
 //! Optimizations that use the order of an index, so that a query stops early or skips rows.
 //!
-//! [`join_order_for_limit`] makes the engine read a table in the requested order, and [`group_by_rowid`] lets it form
-//! groups in that order. Where the engine sorts nevertheless, [`mark_sort_keys`] and [`partial_sort`] end the scan once
-//! the first rows are known. [`distinct_by_index`] skips duplicates.
+//! [`redundant_sort_keys`] removes the terms that cannot affect the order. [`join_order_for_limit`] makes the engine read a
+//! table in the requested order, and [`group_by_rowid`] and [`group_by_index`] let it form groups in that order. Where the
+//! engine sorts nevertheless, [`mark_sort_keys`] and [`partial_sort`] end the scan once the first rows are known.
+//! [`distinct_by_index`] skips duplicates.
 
 mod access_path;
 pub(crate) mod distinct_by_index;
+pub(crate) mod group_by_index;
 pub(crate) mod group_by_rowid;
 pub(crate) mod join_order_for_limit;
 pub(crate) mod mark_sort_keys;
 pub(crate) mod partial_sort;
 mod query;
+pub(crate) mod redundant_sort_keys;
 pub(crate) mod scalar_subquery_limit;
-mod scan;
+pub(crate) mod scan;
 
-pub(crate) use query::may_apply;
+pub(crate) use query::{lacks_index, may_apply};

@@ -12,6 +12,7 @@
 
 pub(crate) mod access_paths;
 pub(crate) mod affinity;
+pub(crate) mod compounds;
 pub(crate) mod conditions;
 pub(crate) mod eliminate_left_join;
 pub(crate) mod flatten_subqueries;
@@ -42,11 +43,14 @@ use crate::checks::expansion::Measured;
 use crate::rule::RuleKind::Optimization;
 use crate::rule::{self, Rule, RuleInfo, Snapshot, Stage, Trace};
 use affinity::Tables;
+use compounds::push_down_limit;
+use compounds::sort_compound_arms::SortCompoundArms;
 use flatten_subqueries::Flatten;
 use index_order::join_order_for_limit::JoinOrderForLimit;
+use index_order::redundant_sort_keys::RedundantSortKeys;
 use join_order::{factor_disjunctions, nested_joins, right_join_to_left};
 use push_down_predicates::PushDown;
-use subqueries::{in_to_exists, push_down_limit};
+use subqueries::in_to_exists;
 
 /// The [steps](work_limit) that the optimizer may take: a fixed number, plus a number per term of the statement.
 const STEPS: u64 = 2_000_000;
@@ -165,6 +169,18 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
         applies: |it| it.is_qualified,
         apply: |it| conditions::add_ranges(it.stmt, it.scope),
     },
+    // After the rules that bring conditions and sort keys into one query.
+    Rule {
+        name: "flattened_redundant_sort_keys",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let mut rule = RedundantSortKeys::default();
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
+            Ok(())
+        },
+    },
     // Before `join_order`, which optimizes the cost of all rows and respects the order that this rule has fixed.
     Rule {
         name: "flattened_join_order_for_limit",
@@ -192,6 +208,18 @@ const RULES: &[Rule<Optimizer<'static>>] = &[
             visit::statement(it.stmt, it.scope, &mut rule)?;
             it.changes += rule.done;
             it.reached_once = rule.reached_once;
+            Ok(())
+        },
+    },
+    // After the rules that push conditions into the arms, because the subqueries that it adds accept none.
+    Rule {
+        name: "sort_compound_arms",
+        kind: Optimization,
+        applies: |it| it.is_qualified,
+        apply: |it| {
+            let mut rule = SortCompoundArms::new(tables(&mut it.tables, it.stmt, it.scope)?);
+            visit::statement(it.stmt, it.scope, &mut rule)?;
+            it.changes += rule.done;
             Ok(())
         },
     },

@@ -28,7 +28,7 @@ use turso_parser::ast::{
 };
 
 use super::affinity::{self, Kind, Tables, Values};
-use super::subqueries::push_down_limit;
+use super::compounds::push_down_limit;
 use super::subquery_to_lateral;
 use super::value_ranges::Ranges;
 use crate::ast::from_clause;

@@ -7,20 +7,24 @@
 //! ```
 //!
 //! Each arm can then use its own index to find the rows that the join needs. As in SQLite, the query must only filter,
-//! join and project, and the compound query must not be the right side of a LEFT JOIN. In addition the query must have
-//! no ORDER BY, and its other sources must be tables. Compared columns must have the same affinity and collation in all
-//! arms. Names must be [qualified](super::qualify_names).
+//! join and project, and the compound query must not be the right side of a LEFT JOIN. In addition its other sources
+//! must be tables. Compared columns must have the same affinity and collation in all arms.
+//!
+//! A query with LIMIT may be sorted by its result columns. The [limit](super::compounds::push_down_limit) then reaches each
+//! arm, so a condition with a subquery is distributed like a join. Names must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    As, CompoundOperator, CompoundSelect, Expr, InsertBody, Name, OneSelect, ResultColumn, Select,
-    SelectTable, Stmt,
+    As, CompoundOperator, CompoundSelect, Expr, FromClause, InsertBody, Name, OneSelect,
+    ResultColumn, Select, SelectTable, SortedColumn, Stmt,
 };
 
 use super::affinity::Tables;
-use super::push_down_predicates::names;
+use super::push_down_predicates::{column, names};
+use super::subqueries::build::number;
+use crate::ast::aggregates::contents;
 use crate::ast::from_clause;
-use crate::ast::properties::{self, Clause};
+use crate::ast::properties::{self, Clause, ExprProperties};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::workarounds::queries::compound_real_column;
@@ -45,22 +49,25 @@ pub(crate) fn rewrite(
     else {
         return Ok(false);
     };
-    let compounds = &query.body.compounds;
-    let mut operators = compounds.iter().map(|part| part.operator);
-    if query.with.is_some()
-        || query.limit.is_some()
-        || !query.order_by.is_empty()
-        || !operators.all(|operator| operator == CompoundOperator::UnionAll)
-    {
+    let mut operators = query.body.compounds.iter().map(|part| part.operator);
+    if query.with.is_some() || !operators.all(|operator| operator == CompoundOperator::UnionAll) {
         return Ok(false);
     }
+    let is_sorted = query.limit.is_some() || !query.order_by.is_empty();
+    let order_by = match is_sorted {
+        true => positions(query, tables, schema)?,
+        false => Some(Vec::new()),
+    };
+    let Some(order_by) = order_by else {
+        return Ok(false);
+    };
     let body = &mut query.body;
     let mut done = false;
     let mut made = Vec::new();
     let others = std::mem::take(&mut body.compounds);
     let others = others.into_iter().map(|part| part.select);
     for part in std::iter::once(body.select.clone()).chain(others) {
-        match parts_of(&part, tables, schema, named)? {
+        match parts_of(&part, is_sorted, tables, schema, named)? {
             Some(parts) if made.len() + parts.len() <= MAX_ARMS => {
                 made.extend(parts);
                 done = true;
@@ -78,12 +85,53 @@ pub(crate) fn rewrite(
             select,
         })
         .collect();
+    if done {
+        query.order_by = order_by;
+    }
     Ok(done)
+}
+
+/// Returns the ORDER BY of a query with LIMIT by the positions of its result columns, if a compound query can have it.
+fn positions(
+    query: &Select,
+    tables: &Tables,
+    schema: &Schema,
+) -> Result<Option<Vec<SortedColumn>>> {
+    let (OneSelect::Select { columns, .. }, Some(limit)) = (&query.body.select, &query.limit)
+    else {
+        return Ok(None);
+    };
+    if query.order_by.is_empty()
+        || !query.body.compounds.is_empty()
+        || compound(&query.body.select).is_none()
+    {
+        return Ok(None);
+    }
+    // The engine reads only decimal numbers as the bare LIMIT of a compound query, and evaluates no subquery there.
+    let is_simple =
+        |expr: &Expr| matches!(expr, Expr::Variable(_)) || expr.to_string().parse::<u32>().is_ok();
+    let terms = query.order_by.iter().map(|term| {
+        let is_shown = |it: &ResultColumn| column(it) == Some(&term.expr);
+        let at = contents::position(&term.expr).or_else(|| columns.iter().position(is_shown))?;
+        tables
+            .is_binary(column(columns.get(at)?)?)
+            .then(|| SortedColumn {
+                expr: number(at + 1),
+                ..term.clone()
+            })
+    });
+    let found = ExprProperties::inside(&mut query.clone(), schema)?;
+    let applies = is_simple(&limit.expr)
+        && limit.offset.as_deref().is_none_or(is_simple)
+        && !found.defines
+        && !found.collates;
+    Ok(terms.collect::<Option<_>>().filter(|_| applies))
 }
 
 /// Returns the arms whose union equals this query.
 fn parts_of(
     one: &OneSelect,
+    is_sorted: bool,
     tables: &Tables,
     schema: &Schema,
     named: &mut usize,
@@ -100,6 +148,7 @@ fn parts_of(
         called: called.clone(),
         tables,
         is_alike: true,
+        has_subquery: false,
     };
     let scope = Scope::of(schema);
     properties::each(one, &mut |expr, place| {
@@ -109,7 +158,13 @@ fn parts_of(
             _ => visit::expr(expr, &scope, &mut compared),
         }
     })?;
-    if !compared.is_alike {
+    let is_join =
+        matches!(one, OneSelect::Select { from: Some(from), .. } if !from.joins.is_empty());
+    let applies = match compared.has_subquery {
+        true => is_sorted,
+        false => is_join,
+    };
+    if !compared.is_alike || !applies {
         return Ok(None);
     }
     let Some(mut parts) = take_parts(one, at) else {
@@ -135,22 +190,15 @@ fn parts_of(
             };
         }
         // Table names must be unique within a statement.
-        let mut renamed = Renamed(Vec::new());
+        let mut renamed = Renamed {
+            names: Vec::new(),
+            named,
+        };
         if let OneSelect::Select {
             from: Some(from), ..
         } = &mut whole
         {
-            from_clause::tables(from, &mut |table| {
-                let Some(was) = properties::called(table).cloned() else {
-                    return;
-                };
-                *named += 1;
-                let name = Name::exact(format!("{}:part {named}", was.as_str()));
-                if let SelectTable::Table(_, alias, _) | SelectTable::Select { alias, .. } = table {
-                    *alias = Some(As::As(name.clone()));
-                }
-                renamed.0.push((was, name));
-            });
+            renamed.add(from);
         }
         properties::each(&mut whole, &mut |expr, _| {
             visit::expr(expr, &scope, &mut renamed)
@@ -189,7 +237,7 @@ fn compound(one: &OneSelect) -> Option<(usize, Name)> {
             _ => return None,
         }
     }
-    found.filter(|_| !from.joins.is_empty())
+    found
 }
 
 fn is_union_all(select: &Select) -> bool {
@@ -246,31 +294,61 @@ struct Compared<'t> {
     called: Name,
     tables: &'t Tables,
     is_alike: bool,
+    has_subquery: bool,
 }
 
 impl Visitor for Compared<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        self.is_alike &= match expr {
-            Expr::Qualified(table, _) if *table == self.called => self.tables.is_binary(expr),
-            // Their tables would need new names too.
-            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => false,
-            _ => true,
-        };
+        match expr {
+            Expr::Qualified(table, _) if *table == self.called => {
+                self.is_alike &= self.tables.is_binary(expr)
+            }
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => self.has_subquery = true,
+            _ => {}
+        }
         Ok(Descend::Yes)
     }
 }
 
-/// Applies the new table names.
-struct Renamed(Vec<(Name, Name)>);
+/// Gives the tables of a query and of its subqueries new names.
+struct Renamed<'n> {
+    /// The old and the new names.
+    names: Vec<(Name, Name)>,
+    named: &'n mut usize,
+}
 
-impl Visitor for Renamed {
+impl Renamed<'_> {
+    fn add(&mut self, from: &mut FromClause) {
+        from_clause::tables(from, &mut |table| {
+            let Some(was) = properties::called(table).cloned() else {
+                return;
+            };
+            *self.named += 1;
+            let name = Name::exact(format!("{}:part {}", was.as_str(), self.named));
+            if let SelectTable::Table(_, alias, _)
+            | SelectTable::TableCall(_, _, alias)
+            | SelectTable::Select { alias, .. } = table
+            {
+                *alias = Some(As::As(name.clone()));
+                self.names.push((was, name));
+            }
+        });
+    }
+}
+
+impl Visitor for Renamed<'_> {
     const NEEDS_NAMES: bool = false;
+
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        from_clause::froms(select).for_each(|from| self.add(from));
+        Ok(())
+    }
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         if let Expr::Qualified(table, _) = expr
-            && let Some((_, name)) = self.0.iter().find(|(was, _)| was == table)
+            && let Some((_, name)) = self.names.iter().find(|(was, _)| was == table)
         {
             *table = name.clone();
         }

@@ -26,6 +26,7 @@ use turso_parser::ast::{
 };
 
 use super::flatten_subqueries::is_position;
+use super::push_down_predicates::column;
 use crate::ast::properties;
 use crate::ast::scope::{Bindings, Reference, Scope, Source};
 use crate::ast::table_references::TableReferences;
@@ -150,6 +151,11 @@ impl Names<'_> {
             ..
         } = query;
         let is_single = body.compounds.is_empty();
+        if !is_single {
+            for term in &mut *order_by {
+                expression_to_position(&mut term.expr, &body.select);
+            }
+        }
         if !is_single && matches!(shown, ColumnNaming::Unique([_, ..])) {
             for term in &mut *order_by {
                 name_to_position(&mut term.expr, &body.select)?;
@@ -466,5 +472,14 @@ impl Visitor for Resolve<'_, '_, '_> {
         };
         // The replacement is already qualified.
         Ok(Descend::No)
+    }
+}
+
+/// Replaces a function call in the ORDER BY of a compound query with the position of the column that is written alike.
+fn expression_to_position(term: &mut Expr, first_arm: &OneSelect) {
+    if let (Expr::FunctionCall { .. }, OneSelect::Select { columns, .. }) = (&*term, first_arm)
+        && let Some(at) = columns.iter().map_while(column).position(|it| it == term)
+    {
+        *term = Expr::Literal(Literal::Numeric((at + 1).to_string()));
     }
 }

@@ -1,12 +1,11 @@
-//! Optimizations of subqueries, compound queries and aggregates that need only a few rows.
+//! Optimizations of subqueries and aggregates that need only a few rows.
 
 pub(crate) mod adjacent_duplicates;
-mod build;
+pub(super) mod build;
 mod columns;
 pub(crate) mod in_existing_index;
 pub(crate) mod in_to_exists;
 pub(crate) mod keep_correlated_subquery;
 pub(crate) mod min_max_seek;
 pub(crate) mod prefer_in_subquery;
-pub(crate) mod push_down_limit;
 pub(crate) mod subqueries_of_changes;

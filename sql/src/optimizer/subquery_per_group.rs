@@ -11,6 +11,7 @@
 
 use turso_parser::ast::{OneSelect, Select, SortedColumn};
 
+use super::index_order;
 use super::top_n_sort::shown;
 use crate::ast::aggregates::contents::{Contents, Shape};
 use crate::ast::properties;
@@ -31,7 +32,7 @@ impl Visitor for SubqueryPerGroup {
     const NEEDS_DEFINED: bool = Split::NEEDS_DEFINED;
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        match may_stop_early(select)? {
+        match may_stop_early(select)? && !index_order::lacks_index(select, outer)? {
             true => Ok(()),
             false => self.0.select(select, outer),
         }

@@ -11,11 +11,16 @@
 //!
 //! A row is skipped as soon as its keys are known, before its other columns and [their subqueries](subqueries) are
 //! evaluated. If the [first key](first_key) is a column, it is also tested before the tables that are joined to its own.
+//!
+//! Rows that exceed the sorter's buffer are [held in memory](crate::budget::held_files) as far as the statement's budget
+//! allows. Rows that arrive in order are [returned at once](stream).
 
 mod emit;
 mod first_key;
 mod flow;
+pub(crate) mod skip_offset_rows;
 mod sort;
+mod stream;
 mod subqueries;
 
 use limbo_core::PreparedProgram;
@@ -29,6 +34,7 @@ use crate::engine::programs::instructions;
 use emit::Emitter;
 use flow::Flow;
 use sort::Sort;
+use stream::Stream;
 
 /// Whether a program may have a sort with LIMIT.
 pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
@@ -45,12 +51,24 @@ pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
     let (flow, exits) = (Flow::of(program), Exit::all(program));
     let sorts = (0..program.insns.len()).filter_map(|address| {
         let sort = Sort::ending_at(&flow, address)?;
-        let first_key = first_key::find(&flow, &sort);
-        Some((subqueries::deferrable(&flow, &sort), first_key, sort))
+        let deferred = subqueries::deferrable(&flow, sort.start, sort.filter..sort.insert);
+        let stream = exits
+            .iter()
+            .rev()
+            .find_map(|exit| Stream::of(&flow, &sort, exit));
+        Some((deferred, first_key::find(&flow, &sort), stream, sort))
     });
-    for (deferred, first_key, sort) in sorts.collect::<Vec<_>>() {
-        let emitter = Emitter::new(program, &sort);
+    for (deferred, first_key, stream, sort) in sorts.collect::<Vec<_>>() {
         let mut exits = exits.iter().filter(|it| it.sorter == sort.sorter.cursor_id);
+        if stream.is_some() || sort.is_unlimited {
+            let stream = stream.map(|it| it.edit(program, &sort, &deferred));
+            let kept = stream.transpose()?.flatten();
+            exits
+                .filter(|it| Some(it.address()) != kept)
+                .try_for_each(|it| it.remove(program))?;
+            continue;
+        }
+        let emitter = Emitter::new(program, &sort);
         let has_exit = exits.clone().next().is_some();
         emitter.reset(program, has_exit)?;
         emitter.filter(program, &deferred, call)?;

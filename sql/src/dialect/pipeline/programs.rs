@@ -11,11 +11,12 @@ use crate::foreign_keys::{
 };
 use crate::functions;
 use crate::optimizer::access_paths::{empty_hash_table, unread_table};
+use crate::optimizer::compounds::merge_compound;
 use crate::optimizer::conditions::{seek_past_rejected_rows, stream_or_branches};
 use crate::optimizer::index_order::{distinct_by_index, partial_sort};
 use crate::optimizer::many_rows::{append_index_entries, recursive_queue, window_queues};
 use crate::optimizer::subqueries::{adjacent_duplicates, in_existing_index};
-use crate::optimizer::top_n_sort;
+use crate::optimizer::top_n_sort::{self, skip_offset_rows};
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::{null_rowid_alias, without_rowid};
@@ -213,7 +214,24 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         name: "partial_sort",
         kind: Optimization,
         applies: |it| it.features.functions && it.any(partial_sort::applies),
-        apply: |it| it.edit(partial_sort::edit),
+        apply: |it| {
+            let schema = it.connection.current_schema();
+            programs::edit_all(&mut it.program, &mut |program| {
+                partial_sort::edit(program, &schema)
+            })
+        },
+    },
+    // Before the rules that edit the code of ephemeral indexes, which it recognizes.
+    Rule {
+        name: "merge_compound",
+        kind: Optimization,
+        applies: |it| {
+            it.features.ephemeral
+                && it.features.sorter
+                && it.info.is_optimized
+                && it.any(merge_compound::applies)
+        },
+        apply: |it| it.edit(merge_compound::edit),
     },
     // Before `distinct_by_index` and `in_subquery_nulls`, which change the instructions that it looks for.
     Rule {
@@ -341,7 +359,15 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             })
         },
     },
-    // Late: it moves instructions that other rules recognize by their neighbors.
+    // These two come late: they move instructions that other rules recognize by their neighbors.
+    Rule {
+        name: "skip_offset_rows",
+        kind: Optimization,
+        applies: |it| {
+            it.features.offset && it.info.is_optimized && it.any(skip_offset_rows::may_apply)
+        },
+        apply: |it| it.edit(skip_offset_rows::edit),
+    },
     Rule {
         name: "top_n_sort",
         kind: Optimization,

@@ -26,12 +26,14 @@ use crate::dialect::stages::{Owner, Rewrite};
 use crate::functions::Case;
 use crate::optimizer;
 use crate::optimizer::access_paths::{in_search, narrow_index};
+use crate::optimizer::compounds::union_in_exists;
 use crate::optimizer::conditions::{
     expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, or_to_in,
     partial_index_condition, pattern_range, prefer_range_index, row_value_conditions, skip_scan,
 };
 use crate::optimizer::index_order::{
-    group_by_rowid, join_order_for_limit, mark_sort_keys, scalar_subquery_limit,
+    group_by_index, group_by_rowid, join_order_for_limit, mark_sort_keys, redundant_sort_keys,
+    scalar_subquery_limit,
 };
 use crate::optimizer::join_order::correlated_joins;
 use crate::optimizer::subqueries::{
@@ -486,6 +488,17 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.conditions.spelling && it.optimizes(),
         apply: |it| normalize_conditions::rewrite(it.stmt, it.scope),
     },
+    // Before the optimizer, which would sort the arms.
+    Rule {
+        name: "union_in_exists",
+        kind: Optimization,
+        applies: |it| it.features.compound && it.features.has_queries && it.optimizes(),
+        apply: |it| {
+            it.visit(union_in_exists::UnionInExists)?;
+            it.features = Features::of(it.stmt, it.scope)?;
+            Ok(())
+        },
+    },
     // Before the rules for queries with LIMIT.
     Rule {
         name: "scalar_subquery_limit",
@@ -496,7 +509,19 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             it.visit(scalar_subquery_limit::ScalarSubqueryLimit)
         },
     },
-    // Before the optimizer, which orders joins by the terms of GROUP BY.
+    // This rule and the next two precede the optimizer, which orders joins by the terms of ORDER BY and GROUP BY.
+    Rule {
+        name: "redundant_sort_keys",
+        kind: Optimization,
+        applies: |it| it.features.limited && it.optimizes(),
+        apply: |it| it.visit(redundant_sort_keys::RedundantSortKeys::default()),
+    },
+    Rule {
+        name: "group_by_index",
+        kind: Optimization,
+        applies: |it| it.features.limited && it.features.aggregates.group_by && it.optimizes(),
+        apply: |it| it.visit(group_by_index::GroupByIndex),
+    },
     Rule {
         name: "group_by_rowid",
         kind: Optimization,

@@ -3,7 +3,7 @@
 //! Without statistics the estimates are those that SQLite documents: all tables are equally large, one value in an
 //! index has ten rows, and a bound leaves a quarter of the rows.
 
-use limbo_core::schema::{EXPR_INDEX_SENTINEL, Index, Table};
+use limbo_core::schema::{Column, EXPR_INDEX_SENTINEL, Index, Table};
 use limbo_core::vdbe::CollationSeq;
 use turso_parser::ast::{Expr, Indexed, Literal, Name, Operator, SortOrder};
 
@@ -70,6 +70,12 @@ impl AccessPath<'_> {
         }
     }
 
+    /// Returns the position of a key among the columns of the path.
+    pub(super) fn position(&self, key: &Key<'_>) -> Option<usize> {
+        let mut columns = self.columns.iter();
+        columns.position(|column| column.is(key.operand, key.collation))
+    }
+
     /// Returns `None` unless the path provides the order of the first sort key. `sorted` are the leading ones of
     /// `count` keys.
     pub(super) fn order(&self, sorted: &[Key<'_>], count: usize) -> Option<Order> {
@@ -109,6 +115,24 @@ impl<'a> Query<'a> {
         let mut indexes = self.schema.get_indices(MAIN, table.get_name());
         key.operand == Operand::Rowid
             || indexes.any(|it| columns(table, Some(it)).any(|it| it.operand == key.operand))
+    }
+
+    /// Whether no two rows of a table tie in all of these keys.
+    pub(super) fn is_unique(&self, at: usize, keys: &[Key<'_>]) -> bool {
+        let Some(table) = self.tables.get(at).and_then(|it| it.table) else {
+            return false;
+        };
+        let keys = || keys.iter().filter(|key| key.table == at);
+        let is_key = |column: PathColumn<'_>| {
+            keys().any(|key| column.is(key.operand, key.collation))
+                && matches!(column.operand, Operand::Column(at) if table.columns().get(at).is_some_and(Column::notnull))
+        };
+        let mut indexes = self.schema.get_indices(MAIN, table.get_name());
+        keys().any(|key| key.operand == Operand::Rowid)
+            || indexes.any(|index| {
+                let mut columns = columns(table, Some(index)).take(index.columns.len());
+                index.unique && index.where_clause.is_none() && columns.all(is_key)
+            })
     }
 
     /// Returns the number of rows of a table, if it has statistics.

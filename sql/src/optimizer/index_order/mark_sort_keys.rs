@@ -53,8 +53,10 @@ fn markers(query: &Query<'_>) -> Option<Vec<Expr>> {
     };
     let mut markers = vec![marker(provided(query, 0)?)];
     let next = query.keys.iter().position(|key| key.table != first.table);
-    if let Some(next) = next.filter(|next| query.is_fixed && *next < MAX_KEYS)
-        && query.keys.get(next)?.table > first.table
+    if let Some(next) = next.filter(|next| *next < MAX_KEYS)
+        && let inner = query.keys.get(next)?.table
+        && inner > first.table
+        && (query.is_fixed || query.tables.get(inner)?.is_left)
         && let Some(count) = provided(query, next)
     {
         markers.push(marker(next + count));
@@ -66,9 +68,12 @@ fn markers(query: &Query<'_>) -> Option<Vec<Expr>> {
 fn provided(query: &Query<'_>, start: usize) -> Option<usize> {
     let keys = query.keys.get(start..)?;
     let first = keys.first()?;
-    let table = query.tables.get(first.table).filter(|it| !it.is_left)?;
+    let table = query
+        .tables
+        .get(first.table)
+        .filter(|it| !it.is_left || start > 0)?;
     let is_outermost = query.tables.len() == 1 || query.is_fixed && first.table == 0;
-    let paths = query.paths(first.table, &table.filters, |term| {
+    let paths = query.paths(first.table, table.joined_by(), |term| {
         term.needs == 0 || !is_outermost
     });
     let narrowest = paths.iter().map(|it| it.fraction).fold(1.0, f64::min);

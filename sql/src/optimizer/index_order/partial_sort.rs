@@ -9,20 +9,24 @@
 //! The engine either needs no sort, or sorts all rows. Here the loop over the index runs in the direction of the sort
 //! keys, and in two passes if NULLs sort at the other end. It [ends](Exit) at its first row beyond the bound of the
 //! [top-N sort](crate::optimizer::top_n_sort). The loop may be an inner loop, which runs once for each value of an IN
-//! list or each row of another table.
+//! list or each row of another table. If the enclosing loop provides the earlier keys and they are unique, the two loops
+//! end together.
 //!
 //! The rule replaces the call that [`mark_sort_keys`](super::mark_sort_keys) has added. It takes the index, its
 //! collations and the range from the program, and so does not depend on the plan that the engine was expected to choose.
 
 use std::ops::Range;
 
+use limbo_core::schema::{Column, Index, Schema};
 use limbo_core::types::KeyInfo;
 use limbo_core::vdbe::insn::{Insn, SorterOpenData};
 use limbo_core::{Func, PreparedProgram};
 use turso_parser::ast::{NullsOrder, SortOrder};
 
 use super::scan::{self, Load, Scan};
+use crate::ast::properties::MAIN;
 use crate::ast::visit::Result;
+use crate::engine::instructions::key_info;
 use crate::engine::programs::{self, address, at, goto, instructions, target};
 use crate::functions::{ORDERED_KEYS, SORT_KEYS};
 
@@ -50,6 +54,8 @@ struct Order {
     is_forward: bool,
     /// See [`Scan::redirect`].
     split: Option<bool>,
+    /// No two rows of the loop tie in the keys.
+    is_unique: bool,
 }
 
 fn markers(program: &PreparedProgram, function: &str) -> impl Iterator<Item = Marker> {
@@ -80,18 +86,34 @@ pub(crate) fn applies(program: &PreparedProgram) -> bool {
     markers(program, SORT_KEYS).next().is_some()
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram, schema: &Schema) -> Result {
     let plans = markers(program, SORT_KEYS).filter_map(|marker| {
         let (loads, first) = scan::loads(program, marker.address, marker.arguments.clone())?;
         Some((
-            plan(program, marker.address, loads.get(1..)?),
+            plan(program, marker.address, loads.get(1..)?, schema),
             marker,
             first,
         ))
     });
+    let plans: Vec<_> = plans.collect();
+    let exits = plans.iter().map(|(plan, marker, _)| {
+        let (scan, order) = plan.as_ref()?;
+        let same_sort = plans
+            .iter()
+            .filter(|(_, it, _)| sorter_cursor(program, it) == sorter_cursor(program, marker));
+        let mut loops = same_sort.filter_map(|(plan, ..)| plan.as_ref());
+        let outer = loops.find(|(outer, its)| {
+            its.is_unique && its.keys < order.keys && outer.runs_once_per_row(program, scan)
+        });
+        Some(outer.map_or(scan.exit, |(outer, _)| outer.exit))
+    });
+    let exits: Vec<_> = exits.collect();
     let mut edited = Vec::new();
-    for (plan, marker, first) in plans.collect::<Vec<_>>() {
-        let Some((scan, order)) = plan.filter(|(scan, _)| !edited.contains(&scan.step)) else {
+    for ((plan, marker, first), exit) in plans.into_iter().zip(exits) {
+        let Some(((scan, order), exit)) = plan
+            .filter(|(scan, _)| !edited.contains(&scan.step))
+            .zip(exit)
+        else {
             programs::replace(program, first, goto(marker.address + 2))?;
             continue;
         };
@@ -106,7 +128,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
                         (Func::Dialect(ORDERED_KEYS.to_owned()), order.keys);
                     *start_reg += 1;
                 }
-                Insn::IfNot { target_pc, .. } => *target_pc = target(scan.exit),
+                Insn::IfNot { target_pc, .. } => *target_pc = target(exit),
                 _ => {}
             }
         }
@@ -116,7 +138,12 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
 }
 
 /// Returns the innermost loop that provides some of the keys of the marker at an address.
-fn plan(program: &PreparedProgram, marker: usize, keys: &[Load]) -> Option<(Scan, Order)> {
+fn plan(
+    program: &PreparedProgram,
+    marker: usize,
+    keys: &[Load],
+    schema: &Schema,
+) -> Option<(Scan, Order)> {
     let (sorter, rows) = sorter(program, marker)?;
     keys.iter().rev().find_map(|key| {
         let scan = Scan::around(program, key.cursor, marker)?;
@@ -124,9 +151,15 @@ fn plan(program: &PreparedProgram, marker: usize, keys: &[Load]) -> Option<(Scan
         let mut body = instructions(program).take(scan.step).skip(scan.top);
         let is_plain = !body.any(|it| matches!(it, Insn::HashProbe { .. }));
         (is_plain && rows.start < scan.open && rows.end < scan.step).then_some(())?;
-        let order = order(program, &scan, keys, &key_info(sorter))?;
+        let order = order(program, &scan, keys, &key_info(sorter), schema)?;
+        // The row of NULLs of a LEFT JOIN would start the second pass again.
+        (order.split.is_none() || !scan.has_null_row(program)).then_some(())?;
         Some((scan, order))
     })
+}
+
+fn sorter_cursor(program: &PreparedProgram, marker: &Marker) -> Option<usize> {
+    Some(sorter(program, marker.address)?.0.cursor_id)
 }
 
 /// Returns the innermost sorter that is opened before an address and filled after it, and the addresses of both.
@@ -146,22 +179,12 @@ fn sorter(program: &PreparedProgram, inside: usize) -> Option<(&SorterOpenData, 
     })
 }
 
-/// Returns how a sorter compares each of its keys.
-pub(crate) fn key_info(sorter: &SorterOpenData) -> Vec<KeyInfo> {
-    let keys = sorter.order_collations_nulls.iter();
-    let keys = keys.map(|&(sort_order, collation, nulls_order)| KeyInfo {
-        sort_order,
-        collation,
-        nulls_order,
-    });
-    keys.collect()
-}
-
 fn order(
     program: &PreparedProgram,
     scan: &Scan,
     loads: &[Load],
     keys: &[KeyInfo],
+    schema: &Schema,
 ) -> Option<Order> {
     let columns = scan.index.as_ref().map_or(&[][..], |it| &it.columns);
     let fixed = scan.fixed_columns();
@@ -169,6 +192,7 @@ fn order(
         keys: 0,
         is_forward: scan.is_forward,
         split: None,
+        is_unique: false,
     };
     let mut next = fixed;
     for (load, key) in loads.iter().zip(keys) {
@@ -201,16 +225,61 @@ fn order(
         }
         order.keys += 1;
     }
+    let index = scan.index.as_deref();
+    order.is_unique =
+        next > columns.len() || next == columns.len() && index.is_some_and(|it| is_key(it, schema));
     (order.keys > 0).then_some(order)
+}
+
+/// Whether the columns of an index are unique and never NULL.
+fn is_key(index: &Index, schema: &Schema) -> bool {
+    let Some(table) = schema.get_table(MAIN, &index.table_name) else {
+        return false;
+    };
+    let mut columns = index.columns.iter();
+    // A temporary table may have the same name.
+    schema
+        .get_indices(MAIN, &index.table_name)
+        .any(|it| std::ptr::eq(&**it, index))
+        && index.unique
+        && columns.all(|key| {
+            table
+                .columns()
+                .get(key.pos_in_table)
+                .is_some_and(Column::notnull)
+        })
 }
 
 impl Exit {
     pub(crate) fn all(program: &PreparedProgram) -> Vec<Self> {
         let exits = markers(program, ORDERED_KEYS).filter_map(|marker| {
-            let sorter = sorter(program, marker.address)?.0.cursor_id;
+            let sorter = sorter_cursor(program, &marker)?;
             Some(Self { marker, sorter })
         });
         exits.collect()
+    }
+
+    /// Returns the address of the two instructions of the call.
+    pub(crate) fn address(&self) -> usize {
+        self.marker.address
+    }
+
+    /// Returns the registers of the keys.
+    pub(crate) fn keys(&self) -> Range<usize> {
+        self.marker.arguments.clone()
+    }
+
+    /// Returns the address after the loop.
+    pub(crate) fn loop_end(&self) -> usize {
+        self.marker.otherwise
+    }
+
+    /// Removes the call, and if possible the code of its arguments.
+    pub(crate) fn remove(&self, program: &mut PreparedProgram) -> Result {
+        let (call, keys) = (self.address(), self.keys());
+        let loads = scan::loads(program, call, keys.start - 1..keys.end);
+        let first = loads.map_or(call, |(_, first)| first);
+        programs::replace(program, first, goto(call + 2)).map(drop)
     }
 
     /// Ends the loop at a row beyond the keys in the registers from `bound`, provided that `has_bound` is true.

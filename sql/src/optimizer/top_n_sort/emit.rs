@@ -9,12 +9,12 @@ use turso_parser::ast::SortOrder;
 
 use super::first_key::FirstKey;
 use super::sort::Sort;
-use super::subqueries::Subroutine;
+use super::subqueries::{self, Subroutine};
 use crate::ast::visit::Result;
-use crate::engine::instructions::{add_cursor, integer};
+use crate::engine::instructions::{add_cursor, copy, integer, jump, key_info};
 use crate::engine::programs::{self, allocate, goto, target};
-use crate::functions::top_n::BATCH;
-use crate::optimizer::index_order::partial_sort::{Exit, key_info};
+use crate::functions::top_n::{BATCH, HOLD};
+use crate::optimizer::index_order::partial_sort::Exit;
 
 /// The first rows are sorted without any test, so that a small sort costs almost nothing more.
 const UNTESTED_ROWS: i64 = 16;
@@ -96,25 +96,11 @@ impl<'a> Emitter<'a> {
         call: &Insn,
     ) -> Result {
         let filter = self.sort.filter;
-        for subroutine in deferred {
-            programs::replace(program, subroutine.begin, goto(subroutine.end + 1))?;
-        }
-        let calls = deferred.iter().map(|subroutine| Insn::Gosub {
-            target_pc: target(subroutine.begin + 1),
-            return_reg: subroutine.return_register,
-        });
-        // Two instructions make room for the test and the jump below.
-        let rest = [
-            programs::replace(program, filter, Insn::Noop)?,
-            programs::replace(program, filter + 1, Insn::Noop)?,
-            goto(filter + 2),
-        ];
         // Each block jumps only to itself and to the blocks that were appended before it.
-        let admit = program.insns.len();
-        programs::append(program, calls.chain(rest));
+        let admit = subqueries::defer(program, deferred, filter..filter + 2)?;
         let truncate = self.truncate(program, admit, call);
         let test = self.test_row(program, admit, truncate);
-        let entry = self.find_bound(program, admit, test);
+        let entry = self.find_bound(program, admit, test, call);
         let first = Insn::IfPos {
             reg: self.untested,
             target_pc: target(admit),
@@ -125,9 +111,15 @@ impl<'a> Emitter<'a> {
     }
 
     /// Makes the bound the last of N rows. Returns the address of the block, as do the next functions.
-    fn find_bound(&self, program: &mut PreparedProgram, admit: usize, test: usize) -> usize {
+    fn find_bound(
+        &self,
+        program: &mut PreparedProgram,
+        admit: usize,
+        test: usize,
+        call: &Insn,
+    ) -> usize {
         let start = program.insns.len();
-        let (first, take, count, found) = (start + 4, start + 5, start + 6, start + 8);
+        let (first, take, count, found) = (start + 4, start + 6, start + 7, start + 9);
         let block = [
             Insn::If {
                 reg: self.has_bound,
@@ -140,6 +132,7 @@ impl<'a> Emitter<'a> {
             },
             self.compare(),
             jump(count, count, take),
+            self.hold(call),
             copy(self.sort.wanted, self.countdown, 1),
             copy(self.sort.keys.start, self.bound, self.sort.keys.len()),
             count_down(self.countdown, found),
@@ -170,6 +163,19 @@ impl<'a> Emitter<'a> {
     /// Returns the instructions that set the number of rows until the next truncation.
     fn plan_batch(&self, call: &Insn) -> [Insn; 2] {
         let wanted = self.record - 1;
+        [
+            copy(self.sort.wanted, wanted, 1),
+            self.call(call, BATCH, wanted, 2),
+        ]
+    }
+
+    /// Returns the instruction that keeps the sorter in memory, and sets the countdown to 0 if that is not possible.
+    fn hold(&self, call: &Insn) -> Insn {
+        self.call(call, HOLD, self.sort.wanted, 1)
+    }
+
+    /// Turns any call into one of a function whose result is the countdown.
+    fn call(&self, call: &Insn, function: &str, first: usize, count: usize) -> Insn {
         let mut call = call.clone();
         if let Insn::Function {
             start_reg,
@@ -178,14 +184,15 @@ impl<'a> Emitter<'a> {
             ..
         } = &mut call
         {
-            (*start_reg, *dest) = (wanted, self.countdown);
-            (func.func, func.arg_count) = (Func::Dialect(BATCH.to_owned()), 2);
+            (*start_reg, *dest) = (first, self.countdown);
+            (func.func, func.arg_count) = (Func::Dialect(function.to_owned()), count);
         }
-        [copy(self.sort.wanted, wanted, 1), call]
+        call
     }
 
     /// Keeps the first N rows, and makes the last of them the bound. A sorter cannot delete rows, so they are moved to a
-    /// second one and back.
+    /// second one and back. On disk that could cost more than it saves, so a sorter that outgrows its memory keeps its bound
+    /// and its rows: the countdown is then negative, and never ends.
     fn truncate(&self, program: &mut PreparedProgram, done: usize, call: &Insn) -> usize {
         let (main, keys) = (self.sort.sorter.cursor_id, self.sort.keys.len());
         let spare = add_cursor(program, CursorType::Sorter);
@@ -230,7 +237,12 @@ impl<'a> Emitter<'a> {
             content_reg: self.record,
             num_fields: keys,
         };
-        programs::append(program, [open_row]);
+        let is_on_disk = Insn::IfNot {
+            reg: self.countdown,
+            target_pc: target(done),
+            jump_if_null: true,
+        };
+        programs::append(program, [self.hold(call), is_on_disk, open_row]);
         move_rows(program, main, spare);
         move_rows(program, spare, main);
         let bound = (0..keys).map(|column| Insn::Column {
@@ -259,25 +271,9 @@ impl<'a> Emitter<'a> {
     }
 }
 
-fn copy(src_reg: usize, dst_reg: usize, count: usize) -> Insn {
-    Insn::Copy {
-        src_reg,
-        dst_reg,
-        extra_amount: count - 1,
-    }
-}
-
 fn count_down(reg: usize, at_zero: usize) -> Insn {
     Insn::DecrJumpZero {
         reg,
         target_pc: target(at_zero),
-    }
-}
-
-fn jump(less: usize, equal: usize, greater: usize) -> Insn {
-    Insn::Jump {
-        target_pc_lt: target(less),
-        target_pc_eq: target(equal),
-        target_pc_gt: target(greater),
     }
 }

@@ -25,6 +25,8 @@ pub(super) struct Sort {
     pub(super) sorter: SorterOpenData,
     /// The register that holds LIMIT plus OFFSET until the rows are returned. It is negative if there is no limit.
     pub(super) wanted: usize,
+    /// The limit is a negative constant.
+    pub(super) is_unlimited: bool,
     /// The registers of the sort keys.
     pub(super) keys: Range<usize>,
     /// The address of the last instruction before the rows are produced.
@@ -75,7 +77,6 @@ impl Sort {
         if start > insert
             || jump_targets(count).ne([next + 1])
             || data.comparators.iter().any(Option::is_some)
-            || is_negative_constant(flow, limit)
         {
             return None;
         }
@@ -83,6 +84,7 @@ impl Sort {
         let keys = first..first + data.order_collations_nulls.len();
         Some(Self {
             sorter: (**data).clone(),
+            is_unlimited: is_negative_constant(flow, limit),
             wanted: wanted(flow, limit, start, next)?,
             filter: end_of_keys(flow, &keys, make).unwrap_or(make),
             keys,

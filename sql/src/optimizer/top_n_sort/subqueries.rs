@@ -1,29 +1,58 @@
-//! Finds the correlated subqueries that only result columns need, so that they can run after the filter.
+//! Finds the correlated subqueries that only result columns need, so that they run after the test that may skip a row.
 //!
 //! The engine evaluates a subquery as soon as its tables have a row, and before the sort keys. Each is an inline subroutine from `BeginSubrtn`
 //! to `Return`, which can also be called.
 
+use std::ops::Range;
+
+use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::Insn;
 
 use super::flow::Flow;
-use super::sort::Sort;
+use crate::ast::visit::Result;
 use crate::engine::operands::expression_output;
+use crate::engine::programs::{self, goto, target};
 
 pub(super) struct Subroutine {
     /// The address of `BeginSubrtn`.
-    pub(super) begin: usize,
+    begin: usize,
     /// The address of `Return`.
-    pub(super) end: usize,
-    pub(super) return_register: usize,
+    end: usize,
+    return_register: usize,
 }
 
-/// Returns the subqueries that can be deferred, in the order in which they run.
-pub(super) fn deferrable(flow: &Flow<'_>, sort: &Sort) -> Vec<Subroutine> {
+/// Moves the instructions at some addresses to the end of the program, and runs the subqueries directly before them.
+/// Returns their new beginning. The caller fills the old addresses.
+pub(super) fn defer(
+    program: &mut PreparedProgram,
+    subqueries: &[Subroutine],
+    moved: Range<usize>,
+) -> Result<usize> {
+    let start = program.insns.len();
+    for subroutine in subqueries {
+        programs::replace(program, subroutine.begin, goto(subroutine.end + 1))?;
+        let call = Insn::Gosub {
+            target_pc: target(subroutine.begin + 1),
+            return_reg: subroutine.return_register,
+        };
+        programs::append(program, [call]);
+    }
+    for address in moved.clone() {
+        let instruction = programs::replace(program, address, Insn::Noop)?;
+        programs::append(program, [instruction]);
+    }
+    programs::append(program, [goto(moved.end)]);
+    Ok(start)
+}
+
+/// Returns the subqueries that can be deferred to the code of the `results`, in the order in which they run. The query's
+/// loops begin after the address `start`.
+pub(super) fn deferrable(flow: &Flow<'_>, start: usize, results: Range<usize>) -> Vec<Subroutine> {
     let mut found = Vec::new();
-    // The instructions from `first` to the filter have been examined. `entry` is the earliest jump into them.
-    let (mut first, mut entry) = (sort.filter, sort.filter);
+    // The instructions from `first` to the results have been examined. `entry` is the earliest jump into them.
+    let (mut first, mut entry) = (results.start, results.start);
     let mut keeps_later = false;
-    while first > sort.start + 1 {
+    while first > start + 1 {
         let last = first;
         let subroutine = ending_at(flow, first - 1);
         first = match &subroutine {
@@ -36,7 +65,7 @@ pub(super) fn deferrable(flow: &Flow<'_>, sort: &Sort) -> Vec<Subroutine> {
             continue;
         };
         if entry >= first
-            && is_only_in_results(flow, sort, &subroutine)
+            && is_only_in_results(flow, &results, &subroutine)
             && !(keeps_later && may_share_table(flow, &subroutine))
         {
             found.push(subroutine);
@@ -86,8 +115,8 @@ fn ending_at(flow: &Flow<'_>, end: usize) -> Option<Subroutine> {
     })
 }
 
-/// Whether the result of a scalar subquery or of EXISTS is read only after the filter. Both start by resetting it.
-fn is_only_in_results(flow: &Flow<'_>, sort: &Sort, subroutine: &Subroutine) -> bool {
+/// Whether the result of a scalar subquery or of EXISTS is read only by the results. Both start by resetting it.
+fn is_only_in_results(flow: &Flow<'_>, results: &Range<usize>, subroutine: &Subroutine) -> bool {
     let reset = |at: usize| match *flow.at(at)? {
         Insn::Integer { value: 0, dest }
         | Insn::Null {
@@ -98,7 +127,7 @@ fn is_only_in_results(flow: &Flow<'_>, sort: &Sort, subroutine: &Subroutine) -> 
     };
     reset(subroutine.begin + 1).is_some_and(|result| {
         let mut reads = flow.reads.of(result..=result).peekable();
-        reads.peek().is_some() && reads.all(|at| (sort.filter..sort.insert).contains(&at))
+        reads.peek().is_some() && reads.all(|at| results.contains(&at))
     })
 }
 

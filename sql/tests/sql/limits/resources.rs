@@ -277,6 +277,33 @@ fn a_sort_with_a_limit_needs_no_temporary_space() {
     }
 }
 
+/// The table has 4 MB, and the sort buffer 800 KiB. Each row sorts before all earlier ones.
+#[test]
+fn a_sort_with_a_large_limit_uses_the_memory_of_its_statement() {
+    let (_directory, _database, mut session) = open();
+    for sql in [
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, body BLOB)",
+        "INSERT INTO t SELECT value, printf('%010000d', value) FROM generate_series(1, 400)",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    let sql = "SELECT count(*), sum(body) FROM (SELECT body FROM t ORDER BY -id LIMIT 100)";
+    let mut sort = |memory_bytes, temporary_bytes| {
+        let mut limits = limited(u64::MAX);
+        (limits.memory_bytes, limits.temporary_bytes) = (memory_bytes, temporary_bytes);
+        limits.cache_pages = Some(200);
+        session.set_limits(limits);
+        run(&mut session, sql)
+    };
+    assert_eq!(sort(32 * MIB, 0).unwrap(), "100|35050");
+    // With too little memory, the rows move to disk.
+    assert_eq!(
+        sort(2 * MIB, 0),
+        Err(Exceeded::Temporary { limit_bytes: 0 }.into())
+    );
+    assert_eq!(sort(2 * MIB, 4 * MIB).unwrap(), "100|35050");
+}
+
 #[test]
 fn temporary_space_is_bounded_and_released() {
     let wide = format!("{ENDLESS}, wide AS (SELECT printf('%01000d', x) AS w FROM c)");

@@ -55,7 +55,7 @@ fn measure(session: &mut Session, sql: &str) -> (Vec<String>, u64) {
 }
 
 /// Each statement takes few instructions, and returns the same rows as without the optimizer.
-fn check(setup: &str, statements: &str) {
+pub(super) fn check(setup: &str, statements: &str) {
     let (_directory, _database, mut session) = open();
     run_all(&mut session, SETUP);
     run_all(&mut session, setup);
@@ -172,4 +172,35 @@ fn a_trigger_follows_the_schema() {
         INSERT INTO event VALUES (5)",
     );
     assert_eq!(run(&mut session, "SELECT id FROM log").unwrap(), logged);
+}
+
+#[test]
+fn rows_that_arrive_in_order_are_not_sorted() {
+    check(
+        "CREATE INDEX post_author_made ON post(author, made)",
+        "SELECT id, title FROM post ORDER BY made NULLS LAST LIMIT ? OFFSET 70
+        SELECT id FROM post ORDER BY due DESC NULLS FIRST, id DESC LIMIT 5 OFFSET 70
+        SELECT a.id, p.id FROM person AS a LEFT JOIN post AS p ON author = a.id ORDER BY a.id DESC, made LIMIT 5 OFFSET 40
+        SELECT a.id, p.id FROM post AS p JOIN person AS a ON author = a.id ORDER BY a.id, made DESC LIMIT 5 OFFSET 40",
+    );
+}
+
+#[test]
+fn skipped_rows_run_no_subquery() {
+    check(
+        "",
+        "SELECT id, (SELECT sum(day) FROM post WHERE author = p.author) FROM post AS p ORDER BY made LIMIT 2 OFFSET 100
+        SELECT id, (SELECT sum(day) FROM post WHERE author = p.author) FROM post AS p ORDER BY made NULLS LAST LIMIT 2 OFFSET 50",
+    );
+}
+
+#[test]
+fn redundant_keys_need_no_index() {
+    check(
+        "CREATE UNIQUE INDEX vote_voter ON vote(voter, post)",
+        "SELECT id FROM person WHERE active = 1 ORDER BY active DESC, name, id LIMIT 5
+        SELECT name, count(*) FROM person WHERE active = 1 GROUP BY active, name LIMIT 5
+        SELECT id FROM person WHERE team IS ? ORDER BY team LIMIT 1
+        SELECT name FROM person ORDER BY id DESC, team, name LIMIT 5 OFFSET 200",
+    );
 }

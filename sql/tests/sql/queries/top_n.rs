@@ -189,6 +189,7 @@ fn subqueries_run_only_for_rows_that_can_be_in_the_result() {
         ),
         format!("SELECT (SELECT {notes} FROM item i ORDER BY at DESC)"),
         format!("SELECT kind, {notes}, count(*) FROM item i GROUP BY kind"),
+        format!("SELECT kind, {notes} FROM item i GROUP BY kind ORDER BY kind DESC LIMIT 3"),
         format!("SELECT {notes}, sum(at) AS s FROM item i GROUP BY id ORDER BY s LIMIT 3"),
     ] {
         let instructions = checked_instructions(&mut session, &sql);
