@@ -20,5 +20,6 @@ pub(crate) mod row_values;
 pub(crate) mod short_circuit;
 pub(crate) mod subquery_column_names;
 pub(crate) mod upsert_subquery;
+pub(crate) mod vacuum_schema;
 pub(crate) mod view_columns;
 pub(crate) mod view_dml;

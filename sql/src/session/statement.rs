@@ -219,10 +219,11 @@ impl Statement {
         guard::frees_space(self.inner.get_sql())
     }
 
-    /// Returns whether the statement is VACUUM, which writes [all pages in use](crate::Database::used_bytes) again.
+    /// Returns whether the statement is a VACUUM of the database, which writes
+    /// [all pages in use](crate::Database::used_bytes) again.
     #[must_use]
     pub fn is_vacuum(&self) -> bool {
-        self.kind == Kind::Vacuum
+        self.kind == Kind::Vacuum && self.needs_write_lock()
     }
 
     /// Returns whether the statement may change the schema.

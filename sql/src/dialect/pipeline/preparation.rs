@@ -4,7 +4,7 @@ use turso_parser::ast::Stmt;
 
 use crate::ast::patterns;
 use crate::checks::{statements, trigger_definition};
-use crate::compat::instead_of_triggers;
+use crate::compat::{instead_of_triggers, vacuum_schema};
 use crate::context::settings;
 use crate::dialect::schema_features::SchemaFeatures;
 use crate::dialect::stages::Preparation;
@@ -30,6 +30,12 @@ pub(in crate::dialect) const PREPARATION: &[Rule<Preparation<'static>>] = &[
         kind: Compatibility,
         applies: |it| matches!(it.stmt, Stmt::CreateTrigger { .. }),
         apply: |it| trigger_definition::unqualify(it.stmt),
+    },
+    Rule {
+        name: "vacuum_schema",
+        kind: Compatibility,
+        applies: |it| matches!(it.stmt, Stmt::Vacuum { name: Some(_), .. }),
+        apply: |it| vacuum_schema::rewrite(it.stmt),
     },
     // Before every rule that resolves a name: a temporary object hides a permanent one.
     Rule {
