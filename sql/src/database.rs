@@ -19,6 +19,7 @@ use crate::engine::environment::Environment;
 use crate::engine::first_page::ensure_first_page;
 use crate::engine::io::EngineIo;
 use crate::engine::page_caches::{Caches, Share};
+use crate::engine::reader;
 use crate::engine::write_lock::{WriteLock, WriteQueue};
 use crate::error::{Error, code};
 use crate::import_check;
@@ -201,6 +202,18 @@ impl Database {
     /// # Errors
     /// Returns [`Error::Closed`] if the database is closed, an I/O error if the sync fails, or the engine's error.
     pub fn checkpoint(&self, frame: u64) -> Result<u64, Error> {
+        // Unindexed pages would overwrite the later frames.
+        let commits = self.io.view.unindexed_commits();
+        for commit in commits.into_iter().filter(|commit| *commit < frame) {
+            let done = self.checkpoint_through(commit)?;
+            if done < commit {
+                return Ok(done);
+            }
+        }
+        self.checkpoint_through(frame)
+    }
+
+    fn checkpoint_through(&self, frame: u64) -> Result<u64, Error> {
         if frame <= self.io.view.backfilled() {
             return Ok(self.io.view.backfilled());
         }
@@ -240,10 +253,13 @@ impl Database {
             .gate
             .open(|| connection.checkpoint(mode))
             .map_err(|error| self.explain(error))?;
+        // The engine has verified that no reader has an earlier snapshot.
+        let done = result.wal_total_backfilled;
+        let copied = self.io.backfill_unindexed(done);
+        copied.map_err(|error| self.explain(error))?;
         self.io.file.sync().map_err(|error| {
             Error::statement(code::IOERR, format!("sync of the database file: {error}"))
         })?;
-        let done = result.wal_total_backfilled;
         self.io.view.set_backfilled(done);
         Ok(done)
     }
@@ -373,11 +389,19 @@ pub(crate) fn open_engine(
 
 /// Makes a connection that shares the engine's schema, with whatever [statistics] that has.
 pub(crate) fn connect(engine: &Arc<Engine>) -> Result<Arc<Connection>, limbo_core::LimboError> {
-    let connection = crate::ddl::statistics::skipping(|| engine.connect(ConnectOpts::new()))?;
+    let connection = crate::ddl::statistics::skipping(|| connect_with_statistics(engine))?;
+    let _reader = reader::enter(&connection);
     connection.wal_auto_actions_disable();
     // Only the PRAGMA resizes the cache; changing the setting alone would have no effect.
     connection.execute(format!("PRAGMA cache_size = {CONNECTION_CACHE_KIB}"))?;
     Ok(connection)
+}
+
+fn connect_with_statistics(
+    engine: &Arc<Engine>,
+) -> Result<Arc<Connection>, limbo_core::LimboError> {
+    let _reader = reader::leave();
+    engine.connect(ConnectOpts::new())
 }
 
 #[cfg(test)]

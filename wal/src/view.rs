@@ -20,7 +20,8 @@
 //! Pages that are not yet in the log are kept in memory up to a limit. The rest are *spilled* to a temporary file that
 //! is never synced or recovered ([`WalView::with_spill`]). A transaction of any size thus needs at most that limit plus
 //! the per-frame cost, which is 15 MB for 1 GB of 4 KiB pages. [`WalView::take`] returns a transaction without its
-//! pages, which are then streamed into the log.
+//! pages, which are then streamed into the log. A [rewrite](WalView::rewrite_database) of the whole database has no
+//! per-frame cost, because most of its pages [have no frames](WalView::write_unindexed).
 //!
 //! A long-running reader pins frames, not pages; the pages that it reads are in the log or the database file. It
 //! prevents the engine from restarting the WAL, so every frame written meanwhile keeps its 60 bytes, and the log cannot
@@ -59,6 +60,7 @@ mod spill;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod unindexed;
 mod write;
 
 use frames::{Body, Frames, Slot};

@@ -8,8 +8,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Weak};
 
 use limbo_core::schema::Schema;
-use limbo_core::{ConnectOpts, Connection, Database as Engine, LimboError, NamespaceId};
+use limbo_core::{Connection, Database as Engine, LimboError, NamespaceId};
 use parking_lot::Mutex;
+
+use crate::engine::reader;
 
 /// The last shared schema that received statistics, and the hash of their rows.
 #[derive(Default)]
@@ -34,7 +36,7 @@ impl Statistics {
         if is_loaded(&before) {
             return Ok(connection);
         }
-        drop(engine.connect(ConnectOpts::new())?);
+        drop(super::connect_with_statistics(engine)?);
         let connection = super::connect(engine)?;
         let after = connection.current_schema();
         // The engine ignores a failure to load them, and another session may have changed the schema.
@@ -50,6 +52,7 @@ fn hash_of_rows(connection: &Arc<Connection>) -> Option<u64> {
     connection
         .current_schema()
         .get_btree_table(NamespaceId::ROOT, "sqlite_stat1")?;
+    let _reader = reader::enter(connection);
     let mut hasher = DefaultHasher::new();
     let query = connection.prepare("SELECT * FROM sqlite_stat1");
     let read = query.ok()?.run_with_row_callback(|row| {

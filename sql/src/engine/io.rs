@@ -23,6 +23,7 @@ use limbo_core::{
 };
 
 use super::environment::Environment;
+use super::reader;
 use crate::budget::{self, held_files, temp_files};
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -66,7 +67,7 @@ fn from_io(error: &std::io::Error, what: &'static str) -> LimboError {
     failure(error.kind(), what)
 }
 
-fn from_view(error: &ViewError) -> LimboError {
+pub(crate) fn from_view(error: &ViewError) -> LimboError {
     match error {
         ViewError::Closed => failure(ErrorKind::NotConnected, "the database was closed"),
         ViewError::Spill(error) => failure(error.kind(), "no space for a large transaction"),
@@ -132,6 +133,21 @@ impl EngineIo {
             .frame_count()
             .saturating_sub(self.view.backfilled());
         self.file.len().unwrap_or(0) + frames * u64::from(self.view.page_size())
+    }
+
+    /// Copies the unindexed pages of the transactions up to frame `last` into the database file, without a sync.
+    pub(crate) fn backfill_unindexed(&self, last: u64) -> Result<()> {
+        for page in self.view.unindexed_pages(1, last) {
+            let page = page.map_err(|error| from_view(&error))?;
+            let pos = u64::from(page.page_no - 1) * u64::from(self.view.page_size());
+            let written = self
+                .view
+                .while_open(|| self.file.write_at(pos, &page.image));
+            written
+                .map_err(|error| from_view(&error))?
+                .map_err(|error| from_io(&error, "write to the database file"))?;
+        }
+        Ok(())
     }
 
     pub(crate) fn main_file(&self) -> Arc<dyn File> {
@@ -229,6 +245,24 @@ struct MainFile {
     view: Arc<WalView>,
 }
 
+impl MainFile {
+    /// Reads a page, or the header, as it is in the snapshot of the current [`reader`].
+    fn read(&self, pos: u64, bytes: &mut [u8]) -> Result<usize> {
+        let page_no = u32::try_from(pos / u64::from(self.view.page_size()) + 1).unwrap_or(0);
+        let is_unindexed = self.view.read_unindexed(page_no, reader::last_frame, bytes);
+        if is_unindexed.map_err(|error| from_view(&error))? {
+            return Ok(bytes.len());
+        }
+        let read = self.view.while_open(|| self.file.read_at(pos, bytes));
+        let read = read
+            .map_err(|error| from_view(&error))?
+            .map_err(|error| from_io(&error, "read of the database file"))?;
+        // The engine does not maintain the pointer map, so it must not see that there is one.
+        hide_pointer_map(pos, bytes);
+        Ok(read)
+    }
+}
+
 impl File for MainFile {
     fn lock_file(&self, _exclusive: bool) -> Result<()> {
         // The node locks the whole data directory.
@@ -240,19 +274,7 @@ impl File for MainFile {
     }
 
     fn pread(&self, pos: u64, c: Completion) -> Result<Completion> {
-        let buffer = c.as_read();
-        let read_at = || {
-            let bytes = buffer.buf().as_mut_slice();
-            let read = self.file.read_at(pos, bytes)?;
-            // The engine does not maintain the pointer map, so it must not see that there is one.
-            hide_pointer_map(pos, bytes);
-            Ok(read)
-        };
-        let read = self
-            .view
-            .while_open(read_at)
-            .map_err(|error| from_view(&error))
-            .and_then(|read| read.map_err(|error| from_io(&error, "read of the database file")));
+        let read = self.read(pos, c.as_read().buf().as_mut_slice());
         let n = read.map_err(|error| failed(&c, error))?;
         account_for(&c)?;
         c.complete(count(n)?);

@@ -8,6 +8,7 @@ pub(crate) mod io;
 pub(crate) mod operands;
 pub(crate) mod page_caches;
 pub(crate) mod programs;
+pub(crate) mod reader;
 pub(crate) mod scans;
 pub(crate) mod session_dependence;
 pub(crate) mod write_lock;

@@ -6,6 +6,7 @@ use ferrolite_sql_text::lexer::Scanner;
 
 use super::{Session, Statement};
 use crate::budget::{self, Limits, Stoppable};
+use crate::engine::reader;
 use crate::error::Error;
 
 /// The tokens of a statement of at least this size are counted before it is compiled.
@@ -63,10 +64,13 @@ impl Session {
         self.budget.had_large_values()
     }
 
-    /// Makes the session's budget current on this thread.
-    pub(super) fn enter_budget(&self) -> budget::Scope {
-        self.budget
-            .enter(self.max_value_bytes.load(Ordering::Relaxed))
+    /// Makes the session's budget and connection current on this thread.
+    pub(super) fn enter(&self) -> (budget::Scope, reader::Scope) {
+        let max_value_bytes = self.max_value_bytes.load(Ordering::Relaxed);
+        (
+            self.budget.enter(max_value_bytes),
+            reader::enter(&self.connection),
+        )
     }
 
     /// Checks that there is time and memory to compile the statement `sql`.

@@ -33,6 +33,7 @@ use crate::budget::{self, Budget};
 use crate::database::Database;
 use crate::dialect::{self, SessionContext, ViewTriggers, changed_objects};
 use crate::engine::page_caches::Share;
+use crate::engine::reader;
 use crate::engine::write_lock::WriteLock;
 use crate::error::{Error, code};
 use crate::error_messages::{self, unique};
@@ -119,7 +120,7 @@ impl Session {
         if self.database.is_closed() {
             return Err(Error::Closed);
         }
-        let _budget = self.enter_budget();
+        let _current = self.enter();
         self.budget.begin_compilation(allowance);
         let prepared = self.prepare_first(sql, allowance.is_some());
         // A rewrite may have recovered from the stop.
@@ -269,7 +270,7 @@ impl Session {
             return Err(Error::Busy);
         }
         self.cache.wake(&self.connection);
-        let _budget = self.enter_budget();
+        let _current = self.enter();
         let begins_write = needs_lock && statement.inner.row().is_none();
         let stepped = match self.step_admitted(statement, needs_lock) {
             Err(error) if begins_write => self.retry_after_checkpoint(statement, error),
@@ -305,7 +306,7 @@ impl Session {
         let result = if is_query {
             let _nested = was_open.then(|| Nested::query(&self.connection));
             self.advance(statement)
-        } else if statement.kind == Kind::Vacuum {
+        } else if statement.is_vacuum() {
             self.vacuum()
         } else if let Some((table, is_temporary)) = self.to_be_emptied(statement) {
             self.empty_and_drop(&table, is_temporary, statement)
@@ -516,6 +517,7 @@ impl Session {
 
     /// Reads a page of the session's snapshot. Returns `false` if there is no such page.
     pub(crate) fn read_page(&self, page_no: u32, page: &mut [u8]) -> Result<bool, Error> {
+        let _reader = reader::enter(&self.connection);
         self.connection
             .try_wal_watermark_read_page(page_no, page, None)
             .map_err(|error| self.database.explain(error))
@@ -528,6 +530,7 @@ impl Session {
     /// # Errors
     /// Returns the engine's error if the rowid cannot be set.
     pub fn restore_counters(&self, rowid: i64, changes: i64, total: i64) -> Result<(), Error> {
+        let _reader = reader::enter(&self.connection);
         // Inserting a row is the only way to set the engine's last rowid.
         for sql in [
             "CREATE TEMP TABLE IF NOT EXISTS ferrolite_taken_over(rowid INTEGER PRIMARY KEY)",

@@ -3,6 +3,8 @@
 //! The engine's own VACUUM is not used: it builds the copy in memory, rewrites the schema text, and excludes readers.
 //! Here one connection reads the pages of the current snapshot, and another appends the pages of the copy to the WAL as
 //! they are produced. No SQL runs for any row or schema object, and the only temporary file is the view's spill file.
+//! Most pages of a large copy are [unindexed](ferrolite_wal::view::WalView::write_unindexed), so the memory that it
+//! needs does not depend on its size.
 //!
 //! The writing connection then loads the new schema and commits. For all sessions, including the one that runs VACUUM,
 //! this is an ordinary schema change by another session. Readers keep their snapshots, and any failure before the
@@ -15,6 +17,8 @@ use ferrolite_pager::validate::PageReader;
 
 use super::{Session, Step};
 use crate::apply::FrameWriter;
+use crate::engine::io::from_view;
+use crate::engine::reader;
 use crate::error::{Error, code};
 use crate::page_snapshot::PageSnapshot;
 use crate::schema::schema_rows::{begun, reload_schema};
@@ -32,6 +36,7 @@ impl Session {
             return Err(Error::statement(code::ERROR, message));
         }
         let writer = budget::unstoppable(|| self.database.connect())?;
+        let _reader = reader::enter(&writer.connection);
         let rewrite = || {
             begun(&writer.connection, "BEGIN IMMEDIATE", || {
                 self.write_copy(&writer)?;
@@ -55,9 +60,15 @@ impl Session {
             snapshot: budget::unstoppable(|| self.database.copy())?,
             page_size: self.database.view().page_size(),
         };
+        // The engine updates its cache only for frames.
+        writer.connection.get_pager().clear_page_cache(false);
         let mut frames = FrameWriter::new(&writer.connection)?;
         let write = |page_no, page: &[u8]| {
-            let written = frames.append(page_no, 0, page);
+            let written = match self.database.view().write_unindexed(page_no, page) {
+                Ok(true) => Ok(()),
+                Ok(false) => frames.append(page_no, 0, page),
+                Err(error) => Err(from_view(&error)),
+            };
             written.map_err(|error| io::Error::other(self.explain_write(error)))
         };
         let original: &dyn PageReader = &original;

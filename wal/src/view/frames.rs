@@ -14,11 +14,12 @@
 //! journal. When a frame is dropped, its image is therefore also correct for the frame that it replaced, and moves back
 //! to that frame. Likewise, reading a dead frame of an open transaction returns the page's latest image.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 
 use super::spill::{Spill, SpillLocation};
+use super::unindexed::Unindexed;
 use super::{FRAME_HEADER_BYTES, FrameLocation, ViewError, WAL_HEADER_BYTES};
 
 /// Slots per chunk. The list is chunked so that growing it never copies slots.
@@ -80,8 +81,9 @@ pub(super) struct Frames {
     image_bytes: u64,
     /// The file for pages that exceed the memory limit.
     pub spill: Option<Spill>,
-    /// The open transaction is exempt from the size limit.
-    pub is_unlimited: bool,
+    /// While the open transaction rewrites the database: the pages that had frames before it.
+    pub rewriting: Option<HashSet<u32>>,
+    pub unindexed: Unindexed,
 }
 
 impl Frames {
@@ -124,6 +126,11 @@ impl Frames {
 
     pub fn image_bytes(&self) -> u64 {
         self.image_bytes
+    }
+
+    /// Returns the index of the open transaction's first frame.
+    pub fn open_from(&self) -> usize {
+        self.open_from
     }
 
     /// Returns the number of pages that the open transaction has changed.
@@ -197,6 +204,7 @@ impl Frames {
 
     /// Removes the slots from `nth` onwards. Returns the number of commit frames among them.
     pub fn truncate(&mut self, nth: usize) -> u64 {
+        self.unindexed.remove(nth..usize::MAX, self.spill.as_mut());
         let mut commits = 0;
         while self.len() > nth {
             if self.len() == self.open_from {
@@ -271,6 +279,7 @@ impl Frames {
         self.open_from = 0;
         self.forget_pages();
         self.image_bytes = 0;
+        self.unindexed = Unindexed::default();
         if let Some(spill) = &mut self.spill {
             spill.clear();
         }

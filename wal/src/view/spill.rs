@@ -17,6 +17,16 @@ pub(super) struct SpillLocation {
     write: u64,
 }
 
+impl SpillLocation {
+    /// Returns the location that [`Spill::append`] returns `pages` calls later, if nothing else is written in between.
+    pub fn after(self, pages: u32) -> Self {
+        Self {
+            slot: self.slot + u64::from(pages),
+            write: self.write + u64::from(pages),
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Spill {
     file: Arc<dyn BackendFile>,
@@ -24,6 +34,8 @@ pub(super) struct Spill {
     /// Number of slots allocated so far.
     end: u64,
     free: Vec<u64>,
+    /// Number of slots that are neither in use nor in `free`.
+    abandoned: u64,
     writes: u64,
     /// Set if truncating the file failed. The file is then no longer used.
     failed: Option<io::ErrorKind>,
@@ -36,6 +48,7 @@ impl Spill {
             page_size: page_size as u64,
             end: 0,
             free: Vec::new(),
+            abandoned: 0,
             writes: 0,
             failed: None,
         }
@@ -48,7 +61,7 @@ impl Spill {
     /// Returns the size of the pages in the file, in bytes.
     #[cfg(test)]
     pub fn bytes(&self) -> u64 {
-        (self.end - self.free.len() as u64) * self.page_size
+        (self.end - self.free.len() as u64 - self.abandoned) * self.page_size
     }
 
     /// Returns the memory used by the free list, in bytes.
@@ -63,10 +76,19 @@ impl Spill {
 
     /// Writes a page to a free slot.
     pub fn write(&mut self, page: &[u8]) -> io::Result<SpillLocation> {
+        let slot = self.free.pop().unwrap_or(self.end);
+        self.write_to(slot, page)
+    }
+
+    /// Writes a page to a new slot at the end of the file.
+    pub fn append(&mut self, page: &[u8]) -> io::Result<SpillLocation> {
+        self.write_to(self.end, page)
+    }
+
+    fn write_to(&mut self, slot: u64, page: &[u8]) -> io::Result<SpillLocation> {
         if let Some(failed) = self.failed {
             return Err(failed.into());
         }
-        let slot = self.free.pop().unwrap_or(self.end);
         self.end = self.end.max(slot + 1);
         self.writes += 1;
         let written = SpillLocation {
@@ -85,7 +107,17 @@ impl Spill {
     /// Frees a slot.
     pub fn free(&mut self, location: SpillLocation) {
         self.free.push(location.slot);
-        if self.free.len() as u64 == self.end {
+        self.clear_if_unused();
+    }
+
+    /// Frees a number of slots without listing them, so they are not reused.
+    pub fn abandon(&mut self, slots: u64) {
+        self.abandoned += slots;
+        self.clear_if_unused();
+    }
+
+    fn clear_if_unused(&mut self) {
+        if self.free.len() as u64 + self.abandoned == self.end {
             self.clear();
         }
     }
@@ -97,5 +129,6 @@ impl Spill {
         }
         self.end = 0;
         self.free = Vec::new();
+        self.abandoned = 0;
     }
 }

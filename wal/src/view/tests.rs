@@ -675,3 +675,46 @@ proptest! {
         prop_assert_eq!(file.len().unwrap(), 0);
     }
 }
+
+#[test]
+fn unindexed_pages_are_visible_from_their_transaction_on() {
+    let file = MemBackend::new().open("spill", true).unwrap();
+    let view = WalView::new(PAGE as u32, 1 << 20, Box::new(Named)).with_spill(Arc::clone(&file), 0);
+    view.write_at(0, &[7; WAL_HEADER_BYTES]).unwrap();
+    view.write_at(at(1), &frame(5, 9, 1)).unwrap();
+    view.take().unwrap();
+    let write = |page_no: u32| {
+        view.write_unindexed(page_no, &[page_no as u8; PAGE])
+            .unwrap()
+    };
+    assert!(!write(3), "no rewrite is open");
+    view.rewrite_database(|| {
+        assert!(!write(2), "the transaction has no frame yet");
+        view.write_at(at(2), &frame(2, 0, 2)).unwrap();
+        assert_eq!(
+            [3, 4, 5, 7, 6, 1].map(write),
+            [true, true, false, true, false, false]
+        );
+        assert!(view.write_at(at(3), &frame(4, 0, 0)).is_err());
+        view.write_at(at(3), &frame(1, 7, 1)).unwrap();
+    });
+    let read = |page_no, last_frame| {
+        let mut page = [0; PAGE];
+        let is_read = view.read_unindexed(page_no, || last_frame, &mut page);
+        is_read.ok().map(|is_read| is_read.then_some(page[0]))
+    };
+    assert_eq!(read(4, Some(1)), Some(None));
+    assert_eq!(read(4, Some(3)), Some(Some(4)));
+    assert_eq!(read(7, Some(3)), Some(Some(7)));
+    assert_eq!(read(4, None), None);
+    assert_eq!(read(6, None), Some(None));
+    let taken = view.take().unwrap();
+    let numbers: Vec<u32> = pages(&view, &taken).iter().map(|it| it.page_no).collect();
+    assert_eq!((numbers, taken.pages), (vec![3, 4, 7, 2, 1], 5));
+    assert_eq!(view.unindexed_commits(), [3]);
+    view.set_backfilled(1);
+    assert_eq!(read(4, Some(3)), Some(Some(4)));
+    view.set_backfilled(3);
+    assert_eq!(read(4, Some(3)), Some(None));
+    assert_eq!(file.len().unwrap(), 0);
+}

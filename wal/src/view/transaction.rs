@@ -29,7 +29,7 @@ pub struct TakenTransaction {
 /// A page that a transaction has changed.
 #[derive(Clone, PartialEq, Eq)]
 pub struct StagedPage {
-    /// Number of the frame that holds this image.
+    /// Number of the frame that holds this image, or 0 if the page is [unindexed](WalView::write_unindexed).
     pub frame: u64,
     /// Number of the page, from 1.
     pub page_no: u32,
@@ -81,11 +81,12 @@ impl WalView {
             last_frame: last as u64,
             db_size,
             page_size: self.page_size(),
-            pages: seen.len() as u64,
+            pages: seen.len() as u64 + frames.unindexed.pages(first..last),
         })
     }
 
-    /// Returns the latest image of each page that a taken transaction changed, in frame order. Pages are read lazily.
+    /// Returns the latest image of each page that a taken transaction changed: first the unindexed pages, and then
+    /// the others in frame order. Pages are read lazily.
     ///
     /// # Errors
     /// An item is [`ViewError::Closed`] if the view is closed, or [`ViewError::Read`] if the page cannot be read.
@@ -93,11 +94,13 @@ impl WalView {
         &self,
         transaction: &TakenTransaction,
     ) -> impl Iterator<Item = Result<StagedPage, ViewError>> + '_ {
-        (transaction.first_frame..=transaction.last_frame).filter_map(|frame| {
+        let (first, last) = (transaction.first_frame, transaction.last_frame);
+        let indexed = (first..=last).filter_map(|frame| {
             self.while_open(|| self.page_of(frame))
                 .flatten()
                 .transpose()
-        })
+        });
+        self.unindexed_pages(first, last).chain(indexed)
     }
 
     /// Returns the page of a frame, or `None` if the frame is dead.
@@ -141,15 +144,16 @@ impl WalView {
         }
     }
 
-    /// Records that frames `1..=frame` are durable in the database file.
+    /// Records that frames `1..=frame`, and the unindexed pages of their transactions, are durable in the database file.
     pub fn set_backfilled(&self, frame: u64) {
-        let mut frames = self.frames.lock();
+        let frames = &mut *self.frames.lock();
         let to = usize::try_from(frame)
             .unwrap_or(usize::MAX)
             .min(frames.taken);
         for nth in frames.backfilled..to {
             frames.set(nth, Body::File);
         }
+        frames.unindexed.remove(0..to, frames.spill.as_mut());
         frames.backfilled = frames.backfilled.max(to);
     }
 }

@@ -23,24 +23,6 @@ impl WalView {
         self.while_open(|| self.write_open(pos, data))?
     }
 
-    /// Runs `transaction`, in which the engine rewrites the whole database and then commits or rolls back. The caller
-    /// must hold the write lock.
-    ///
-    /// Such a transaction cannot be split, so the size limit does not apply if the view has a
-    /// [spill file](Self::with_spill). After a rollback, its memory and spill space are freed immediately, and not only
-    /// by the next transaction.
-    pub fn rewrite_database<T>(&self, transaction: impl FnOnce() -> T) -> T {
-        {
-            let mut frames = self.frames.lock();
-            frames.is_unlimited = frames.spill.is_some();
-        }
-        let result = transaction();
-        let mut frames = self.frames.lock();
-        frames.is_unlimited = false;
-        frames.discard_open();
-        result
-    }
-
     fn write_open(&self, pos: u64, data: &[u8]) -> Result<(), ViewError> {
         let mut frames = self.frames.lock();
         if pos == 0 {
@@ -99,11 +81,16 @@ impl WalView {
             body: Body::File,
         };
         slot.header.copy_from_slice(header);
+        let open = frames.open_from()..usize::MAX;
+        if frames.unindexed.contains(open, slot.page_no()) {
+            return Err(ViewError::Refused("a frame for an unindexed page"));
+        }
         let replaced = frames
             .latest(slot.page_no())
             .and_then(|nth| frames.get(nth));
         let pages = frames.open_pages() + usize::from(replaced.is_none());
-        if !frames.is_unlimited && pages as u64 * self.frame_bytes() as u64 > self.limit_bytes {
+        let is_limited = frames.rewriting.is_none();
+        if is_limited && pages as u64 * self.frame_bytes() as u64 > self.limit_bytes {
             return Err(ViewError::TooLarge {
                 limit_bytes: self.limit_bytes,
             });

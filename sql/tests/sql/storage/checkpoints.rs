@@ -103,7 +103,7 @@ fn an_open_query_keeps_its_rows() {
 }
 
 /// Supplies the frames that a checkpoint moves to the file while a reader still refers to them.
-struct FilePages(Arc<PageFile>);
+pub(super) struct FilePages(pub(super) Arc<PageFile>);
 
 impl PageSource for FilePages {
     fn read_from_log(&self, _: u32, _: FrameLocation, _: &mut [u8]) -> io::Result<()> {

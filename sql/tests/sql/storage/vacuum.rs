@@ -1,13 +1,15 @@
 //! VACUUM compacts the file in one transaction, and changes nothing else that a client can observe.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ferrolite_pager::{PageFile, validate};
 use ferrolite_sql::error::code;
-use ferrolite_sql::{Database, Error, Session, Step, ValueRef};
+use ferrolite_sql::{Database, Error, PageSnapshot, Session, Step, ValueRef};
 use ferrolite_wal::backend::{Backend, BackendFile, FaultBackend};
-use ferrolite_wal::view::{NoPages, WalView};
+use ferrolite_wal::view::WalView;
 
+use super::checkpoints::FilePages;
 use crate::support::{open, play, reopened, run};
 
 /// The table that is dropped moves the root pages of all others.
@@ -174,7 +176,7 @@ struct Spilling {
     spill: Arc<dyn BackendFile>,
     database: Arc<Database>,
     session: Session,
-    _directory: tempfile::TempDir,
+    directory: tempfile::TempDir,
 }
 
 impl Spilling {
@@ -183,7 +185,7 @@ impl Spilling {
         let file = Arc::new(PageFile::open(&directory.path().join("a")).unwrap());
         let disk = FaultBackend::new();
         let spill = disk.open("spill", true).unwrap();
-        let view = WalView::new(4096, 100 << 12, Box::new(NoPages));
+        let view = WalView::new(4096, 100 << 12, Box::new(FilePages(Arc::clone(&file))));
         let view = view.with_spill(Arc::clone(&spill), 4 << 12);
         let database = Database::open("a", file, Arc::new(view)).unwrap();
         let mut session = database.connect().unwrap();
@@ -200,8 +202,18 @@ impl Spilling {
             spill,
             database,
             session,
-            _directory: directory,
+            directory,
         }
+    }
+
+    fn run(&mut self, sql: &str) -> String {
+        run(&mut self.session, sql).unwrap()
+    }
+
+    /// Returns whether the checkpoint is complete.
+    fn checkpoint(&self) -> bool {
+        let frames = self.database.view().frame_count();
+        self.database.checkpoint(frames) == Ok(frames)
     }
 
     /// Runs a VACUUM that must fail, and checks that it leaves nothing behind.
@@ -242,9 +254,9 @@ fn a_full_disk_changes_nothing() {
 #[test]
 fn an_interrupt_changes_nothing() {
     let mut node = Spilling::new();
-    let view = Arc::clone(node.database.view());
+    let spill = Arc::clone(&node.spill);
     node.session
-        .interrupt_when(move || view.staged_frames() > 200);
+        .interrupt_when(move || spill.len().unwrap() > 200 << 12);
     assert_eq!(node.fail(), Error::Interrupted);
     node.session.interrupt_when(|| false);
     node.assert_usable();
@@ -254,11 +266,102 @@ fn an_interrupt_changes_nothing() {
 fn closing_the_database_ends_it() {
     let mut node = Spilling::new();
     let view = Arc::clone(node.database.view());
+    let spill = Arc::clone(&node.spill);
     node.session.interrupt_when(move || {
-        if view.staged_frames() > 200 {
+        if spill.len().unwrap() > 200 << 12 {
             view.close();
         }
         false
     });
     assert_eq!(node.fail(), Error::Closed);
+}
+
+/// Each frame takes memory in the engine and in the view.
+#[test]
+fn the_number_of_frames_does_not_depend_on_the_size() {
+    let mut node = Spilling::new();
+    node.run("VACUUM");
+    assert!(node.database.view().frame_count() < 10);
+    assert!(node.checkpoint());
+    assert_eq!(node.spill.len().unwrap(), 0);
+    let report = validate::file(&node.directory.path().join("a")).unwrap();
+    assert!(report.is_sound(), "{report:?}");
+}
+
+fn pages(snapshot: &PageSnapshot) -> BTreeMap<u32, Vec<u8>> {
+    let read = |page_no| {
+        let mut page = vec![0; 4096];
+        snapshot.read(page_no, &mut page).unwrap();
+        (page_no, page)
+    };
+    (1..=snapshot.pages()).map(read).collect()
+}
+
+#[test]
+fn the_transaction_has_each_page_once() {
+    let mut node = Spilling::new();
+    node.run("UPDATE t SET a = randomblob(3000) WHERE rowid % 7 = 0");
+    node.run("DELETE FROM t WHERE rowid < 20");
+    let mut vacuum = node.session.prepare("VACUUM").unwrap().unwrap();
+    let lock = node.database.write_queue().try_take().unwrap();
+    node.session.take_write_lock(lock);
+    assert_eq!(node.session.step(&mut vacuum), Ok(Step::Done));
+    let mut replicated = BTreeMap::new();
+    node.session.settle(|transaction| {
+        assert_eq!(transaction.pages, u64::from(transaction.db_size));
+        for page in node.database.view().pages_of(&transaction) {
+            let page = page.unwrap();
+            assert!(
+                replicated
+                    .insert(page.page_no, page.image.to_vec())
+                    .is_none()
+            );
+        }
+    });
+    assert!(replicated == pages(&node.database.copy().unwrap()));
+    assert!(node.checkpoint());
+    assert!(replicated == pages(&node.database.copy().unwrap()));
+}
+
+/// Each VACUUM moves all rows to other pages. The readers have cached none of them.
+#[test]
+fn snapshots_of_several_copies_coexist_with_checkpoints() {
+    const SUMS: &str = "SELECT count(*), sum(rowid), sum(rowid * length(a)) FROM t";
+    let mut node = Spilling::new();
+    node.run("CREATE TABLE analyzed AS SELECT 1");
+    node.run("ANALYZE");
+    let mut readers = Vec::new();
+    for round in 1..=3 {
+        for sql in [
+            &format!("DELETE FROM t WHERE rowid <= {round} * 9"),
+            "VACUUM",
+            &format!("UPDATE t SET a = zeroblob(2500 + rowid) WHERE rowid % 30 = {round}"),
+        ] {
+            let mut reader = node.database.connect().unwrap();
+            run(&mut reader, "BEGIN").unwrap();
+            run(&mut reader, "SELECT * FROM analyzed").unwrap();
+            readers.push((reader, node.run(SUMS)));
+            node.run(sql);
+        }
+    }
+    let latest = node.run(SUMS);
+    for (mut reader, sums) in readers {
+        assert!(!node.checkpoint());
+        assert_eq!(run(&mut reader, SUMS).unwrap(), sums);
+        assert_eq!(run(&mut reader, "PRAGMA integrity_check").unwrap(), "ok");
+        let mut new = node.database.connect().unwrap();
+        assert_eq!(run(&mut new, SUMS).unwrap(), latest);
+    }
+    node.session = reopened(&node.directory, &node.database).connect().unwrap();
+    assert_eq!(node.run(SUMS), latest);
+    assert_eq!(node.run("PRAGMA integrity_check"), "ok");
+}
+
+#[test]
+fn one_checkpoint_copies_a_vacuum_and_later_changes() {
+    let mut node = Spilling::new();
+    node.run("VACUUM");
+    node.run("UPDATE t SET a = 1 WHERE rowid % 10 = 0");
+    node.session = reopened(&node.directory, &node.database).connect().unwrap();
+    assert_eq!(node.run("SELECT count(*) FROM t WHERE a = 1"), "30");
 }
