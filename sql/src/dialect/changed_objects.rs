@@ -102,7 +102,7 @@ impl Affected {
 
     pub(super) fn contains(&self, table: &str) -> bool {
         let names = self.0.as_ref();
-        names.is_none_or(|names| names.contains(&table.to_ascii_lowercase()))
+        names.is_none_or(|names| names.iter().any(|name| name.eq_ignore_ascii_case(table)))
     }
 }
 
@@ -116,10 +116,8 @@ fn dependents(schema: &Schema, names: BTreeSet<String>) -> Option<BTreeSet<Strin
         } = &**it;
         (table_name, sql)
     });
-    let mut definitions: Vec<_> = views
-        .chain(triggers)
-        .map(|(owner, sql)| (owner, sql.to_ascii_lowercase()))
-        .collect();
+    let mut definitions: Vec<_> = views.chain(triggers).collect();
+    let mut lowercase = String::new();
     let (mut found, mut pending) = (BTreeSet::new(), Vec::from_iter(names));
     while let Some(name) = pending.pop() {
         let name = name.to_ascii_lowercase();
@@ -131,7 +129,9 @@ fn dependents(schema: &Schema, names: BTreeSet<String>) -> Option<BTreeSet<Strin
         }
         pending.extend(parents(schema, &name));
         let mentioning = definitions.extract_if(.., |(_, sql)| {
-            sql.contains(&name) && schema_text::mentions(sql, &name)
+            lowercase.clone_from(sql);
+            lowercase.make_ascii_lowercase();
+            lowercase.contains(&name) && schema_text::mentions(&lowercase, &name)
         });
         pending.extend(mentioning.map(|(owner, _)| owner.to_owned()));
         found.insert(name);

@@ -12,6 +12,7 @@
 //! A session with a [`Trace`] rewrites the triggers for itself. The trace does not apply to tables and indexes, whose
 //! expressions must agree with the stored rows and index entries.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
@@ -135,7 +136,7 @@ fn exchange(
     trace: Option<&Trace>,
 ) -> Result<bool> {
     let schema = connection.current_schema();
-    let triggers = rewritten_triggers(&schema, affected, trace);
+    let mut triggers = rewritten_triggers(&schema, affected, trace);
     let indexes = rewritten_indexes(&schema, affected);
     // With a second reference, the change would copy the schema.
     drop(schema);
@@ -143,13 +144,13 @@ fn exchange(
         return Ok(false);
     }
     connection.with_schema_mut(|schema| {
-        for (name, trigger) in triggers {
-            if let Some(kept) = schema.trigger_mut(MAIN, &name) {
+        for kept in schema.triggers_mut(MAIN) {
+            if let Some(trigger) = triggers.remove(&kept.name) {
                 *kept = Arc::new(trigger);
             }
         }
         for index in indexes {
-            let mut kept = schema.indexes_mut(MAIN);
+            let mut kept = schema.indices_of_table_mut(MAIN, &index.table_name);
             if let Some(kept) = kept.find(|kept| kept.name == index.name) {
                 *kept = Arc::new(index);
             }
@@ -163,7 +164,7 @@ fn rewritten_triggers(
     schema: &Schema,
     affected: &Affected,
     trace: Option<&Trace>,
-) -> Vec<(String, Trigger)> {
+) -> HashMap<String, Trigger> {
     // Internal triggers are written for the engine as it is.
     let declared = schema
         .triggers(MAIN)

@@ -1,11 +1,12 @@
 //! The stage of the [pipeline](super::pipeline) that corrects the engine's in-memory description of a table.
 //!
-//! The corrections depend on other tables, so they are recomputed from the declared form after each schema change.
+//! The corrections depend on other tables, so they are recomputed from the declared form after each schema change. They
+//! apply only to tables with foreign keys or generated columns.
 
 use std::sync::Arc;
 
 use limbo_core::NamespaceId;
-use limbo_core::schema::{BTreeTable, Schema};
+use limbo_core::schema::{BTreeTable, Schema, Table};
 
 use super::pipeline::TABLES;
 use crate::ast::visit::Result;
@@ -30,11 +31,17 @@ impl Stage for Described<'static> {
 /// Returns the tables that lack a correction or have an outdated one, in their corrected form.
 pub(super) fn corrected(schema: &Schema, trace: Option<&Trace>) -> Result<Vec<Arc<BTreeTable>>> {
     let mut changed = Vec::new();
-    for kept in schema.tables(NamespaceId::ROOT).filter_map(|it| it.btree()) {
-        let table = as_declared(&kept);
+    for kept in schema.tables(NamespaceId::ROOT) {
+        let Table::BTree(kept) = &**kept else {
+            continue;
+        };
+        if kept.foreign_keys.is_empty() && !kept.has_virtual_columns {
+            continue;
+        }
+        let table = as_declared(kept);
         let mut described = Described { table, schema };
         rule::run(TABLES, &mut described, trace)?;
-        changed.extend(Some(described.table).filter(|table| !is_same(table, &kept)));
+        changed.extend(Some(described.table).filter(|table| !is_same(table, kept)));
     }
     Ok(changed)
 }

@@ -119,8 +119,7 @@ pub(crate) fn remove(
 
 fn put(connection: &Arc<Connection>, table: Arc<BTreeTable>) -> Result {
     connection.with_schema_mut(|schema| {
-        let mut tables = schema.tables_mut(MAIN);
-        if let Some((_, known)) = tables.find(|(_, known)| known.get_name() == table.name) {
+        if let Some(known) = schema.table_mut(MAIN, &table.name) {
             *known = Arc::new(Table::BTree(table));
         }
     })
@@ -167,10 +166,12 @@ pub(crate) fn change(
     another: impl Fn(&BTreeTable, &ForeignKey) -> Option<ForeignKey>,
 ) -> Result {
     let concerned = |schema: &Schema| {
-        let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
-        tables.any(|table| {
+        schema.tables(MAIN).any(|table| {
+            let Table::BTree(table) = &**table else {
+                return false;
+            };
             let mut keys = table.foreign_keys.iter();
-            keys.any(|key| another(&table, key).is_some())
+            keys.any(|key| another(table, key).is_some())
         })
     };
     if !concerned(&client.connection.current_schema()) {

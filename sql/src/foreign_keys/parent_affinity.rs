@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ferrolite_sql_text::literal;
-use limbo_core::schema::{Column, ForeignKey, ResolvedFkRef, Schema, Trigger};
+use limbo_core::schema::{Column, ForeignKey, ResolvedFkRef, Schema, Table, Trigger};
 use limbo_core::{Connection, Dialect as _, LimboError, NamespaceId, SqliteDialect};
 use turso_parser::ast::{Cmd, RefAct, Stmt};
 
@@ -136,6 +136,10 @@ fn exchange(connection: &Arc<Connection>, wanted: Vec<Trigger>) -> Result<bool> 
 
 /// The triggers that the schema needs.
 pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
+    let has_keys = |table: &Table| matches!(table, Table::BTree(it) if !it.foreign_keys.is_empty());
+    if !schema.tables(MAIN).any(|table| has_keys(table)) {
+        return Ok(Vec::new());
+    }
     let mut triggers = deferred_violations::triggers(schema)?;
     triggers.extend(own_old_key::triggers(schema)?);
     triggers.extend(quoted_names::triggers(schema)?);
