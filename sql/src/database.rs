@@ -1,5 +1,6 @@
 //! An open database: the engine on top of a page file and a view of the log.
 
+mod schema_copies;
 mod statistics;
 
 use std::fmt;
@@ -28,6 +29,8 @@ use crate::session::Session;
 use crate::value::ValueRef;
 use statistics::Statistics;
 
+pub(crate) use schema_copies::SchemaCopies;
+
 /// The default size of a connection's page cache in KiB, negated as `PRAGMA cache_size` expects it. Sessions get less
 /// when there are many; see [`Caches`].
 const CONNECTION_CACHE_KIB: i32 = -2000;
@@ -49,6 +52,7 @@ struct Running {
     checkpointer: Mutex<Arc<Connection>>,
     understood: Arc<RewrittenSchemas>,
     statistics: Statistics,
+    schema_copies: SchemaCopies,
 }
 
 impl fmt::Debug for Database {
@@ -160,6 +164,12 @@ impl Database {
         connection.set_foreign_keys_enabled(true);
         let client = SessionContext::new(connection, Arc::clone(&running.understood));
         Ok(Session::new(Arc::clone(self), client))
+    }
+
+    /// Commits a session's schema change, and publishes a [shallow copy](SchemaCopies) of its schema.
+    pub(crate) fn commit_schema_change(&self, client: &SessionContext) -> Result<(), Error> {
+        let running = self.running()?;
+        Ok(running.schema_copies.commit(&running.engine, client)?)
     }
 
     /// Returns a new session's share of the page cache limit.
@@ -368,6 +378,7 @@ impl Running {
             checkpointer: Mutex::new(connection),
             understood,
             statistics,
+            schema_copies: SchemaCopies::default(),
         })
     }
 }

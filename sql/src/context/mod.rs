@@ -194,6 +194,19 @@ impl SessionContext {
         }
     }
 
+    /// Forgets that a connection's schema is rewritten if no other connection has it, so that it can change in place.
+    pub(crate) fn release_schema(&self, connection: &Connection) {
+        let schema = connection.current_schema();
+        if Arc::strong_count(&schema) > 2 {
+            return;
+        }
+        self.rewritten.remove(&schema);
+        let mut last = self.last.lock();
+        if Weak::as_ptr(&last) == Arc::as_ptr(&schema) {
+            *last = Weak::new();
+        }
+    }
+
     /// Makes a session with a trace rewrite the stored ASTs again before its next write.
     pub(crate) fn forget_rewritten(&self) {
         *self.last.lock() = Weak::new();

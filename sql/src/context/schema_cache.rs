@@ -72,6 +72,11 @@ impl RewrittenSchemas {
         known.retain(|known| known.strong_count() > 0);
         known.push(Arc::downgrade(schema));
     }
+
+    pub(crate) fn remove(&self, schema: &Arc<Schema>) {
+        let mut known = self.schemas.lock();
+        known.retain(|known| Weak::as_ptr(known) != Arc::as_ptr(schema));
+    }
 }
 
 /// A value that is computed once for each version of the schema. Its type is private to the rule that owns the cache.

@@ -1,6 +1,7 @@
 //! Tests of when the engine's schema is copied.
 #![allow(clippy::unwrap_used)]
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Barrier};
 
 use ferrolite_pager::PageFile;
@@ -104,6 +105,8 @@ fn a_transaction_copies_the_schema_once() {
         "CREATE TABLE v(a UNIQUE, b REFERENCES v(a))",
         "CREATE INDEX i ON v(b)",
         "CREATE TRIGGER g AFTER INSERT ON u BEGIN SELECT \"x\"; END",
+        "CREATE VIEW w AS SELECT a + 1 FROM u",
+        "INSERT INTO u VALUES (1)",
         "DROP TRIGGER g",
         "DROP INDEX i",
         "COMMIT",
@@ -111,4 +114,95 @@ fn a_transaction_copies_the_schema_once() {
         run(&mut session, &[sql]);
         assert!(Arc::ptr_eq(&first, &table(&session)), "{sql}");
     }
+}
+
+/// Returns a session that has made the last schema changes in a database of 100 tables.
+fn with_large_schema(database: &Arc<Database>) -> Session {
+    let mut session = database.connect().unwrap();
+    for nth in 0..103 {
+        run(&mut session, &[&format!("CREATE TABLE t{nth}(a)")]);
+    }
+    session
+}
+
+fn describe(session: &Session) -> BTreeSet<String> {
+    let schema = session.connection().current_schema();
+    let tables = schema.table_names(ROOT).map(|name| {
+        let root = schema.get_btree_table(ROOT, name).map(|it| it.root_page);
+        let indexes: Vec<_> = schema.get_indices(ROOT, name).collect();
+        format!("{name} {root:?} {indexes:?}")
+    });
+    let views = schema.views(ROOT).map(|it| format!("{it:?}"));
+    let triggers = schema.triggers(ROOT).map(|it| format!("{it:?}"));
+    let sequences = schema.sequences_by_name(ROOT).keys().cloned();
+    let objects = tables.chain(views).chain(triggers).chain(sequences);
+    objects.chain([schema.schema_version.to_string()]).collect()
+}
+
+#[test]
+fn a_series_of_changes_does_not_copy_a_large_schema() {
+    let directory = tempfile::tempdir().unwrap();
+    let database = open(&directory);
+    let mut session = with_large_schema(&database);
+    let table = |session: &Session| {
+        let schema = session.connection().current_schema();
+        schema.get_btree_table(ROOT, "t0").unwrap()
+    };
+    let first = table(&session);
+    for sql in [
+        "CREATE TABLE Parent(a UNIQUE, b INTEGER PRIMARY KEY)",
+        "CREATE TABLE child(a TEXT REFERENCES Parent(b))",
+        "CREATE INDEX I ON PARENT(a + 1)",
+        "CREATE INDEX j ON parent(a)",
+        "CREATE VIEW V AS SELECT a + 1 FROM Parent",
+        "CREATE TRIGGER G AFTER INSERT ON Child BEGIN SELECT \"x\"; END",
+        "INSERT INTO t1 VALUES (1)",
+        "CREATE TABLE IF NOT EXISTS t1(b)",
+        "DROP VIEW v",
+        "CREATE TABLE v(a)",
+        "DROP TABLE v",
+        "CREATE VIEW j2 AS SELECT 1",
+        "DROP TRIGGER g",
+        "DROP INDEX i",
+        "CREATE VIEW i AS SELECT 1",
+        "DROP TABLE child",
+        "DROP TABLE t2",
+    ] {
+        run(&mut session, &[sql]);
+        let other = database.connect().unwrap();
+        assert_eq!(describe(&other), describe(&session), "{sql}");
+        assert!(Arc::ptr_eq(&first, &table(&session)), "{sql}");
+        assert!(Arc::ptr_eq(&first, &table(&other)), "{sql}");
+    }
+}
+
+#[test]
+fn a_change_in_a_series_leaves_other_snapshots_and_failures_alone() {
+    let directory = tempfile::tempdir().unwrap();
+    let database = open(&directory);
+    let mut session = with_large_schema(&database);
+    let idle = database.connect().unwrap();
+    let before = describe(&idle);
+    run(
+        &mut session,
+        &[
+            "CREATE TABLE p(a INTEGER PRIMARY KEY AUTOINCREMENT)",
+            "CREATE TABLE c(a REFERENCES p)",
+            "INSERT INTO p VALUES (1)",
+            "INSERT INTO c VALUES (1), (1)",
+            "DROP TABLE t1",
+            "CREATE INDEX i ON t2(a)",
+        ],
+    );
+    let expected = describe(&session);
+    for sql in ["CREATE UNIQUE INDEX j ON c(a)", "DROP TABLE p"] {
+        let mut statement = session.prepare(sql).unwrap().unwrap();
+        session.take_write_lock(database.write_queue().try_take().unwrap());
+        assert!(session.step(&mut statement).is_err(), "{sql}");
+        session.settle(drop);
+        assert!(!session.in_transaction());
+        assert_eq!(describe(&session), expected, "{sql}");
+    }
+    assert_eq!(describe(&database.connect().unwrap()), expected);
+    assert_eq!(describe(&idle), before);
 }

@@ -27,11 +27,12 @@ use crate::dialect;
 use crate::error::Error;
 use crate::parser::schema_text;
 use crate::schema::schema_rows::{
-    Row, begun, has_counters, last_row, nested, put, remove, rows, table_name, temporary_rows,
+    Row, begun, has_counters, last_row, nested, put, remove, table_name, temporary_rows,
 };
 use crate::schema::sqlite_sequence;
 use crate::step::Step;
 use alter_table::Alteration;
+use new_objects::Loaded;
 
 pub(crate) use stored_text::is_equivalent_renamed;
 
@@ -147,12 +148,13 @@ impl Definition {
         };
         let done = act()?;
         let put = match self {
-            Self::Create { .. } => rows(connection, last.0)
-                .and_then(|new| {
-                    new_objects::load(connection, &new)?;
-                    self.put_new(client, &new)
-                })
-                .and_then(|()| self.put_new(client, &temporary_rows(connection, last.1)?)),
+            Self::Create { .. } => match new_objects::load(connection, last.0) {
+                Ok(Loaded::Rejected(error)) => return Err(error.into()),
+                Ok(Loaded::Rows(new)) => self
+                    .put_new(client, &new)
+                    .and_then(|()| self.put_new(client, &temporary_rows(connection, last.1)?)),
+                Err(error) => Err(error),
+            },
             Self::Drop {
                 kind,
                 name,

@@ -1,4 +1,4 @@
-//! Loads a new table, index or trigger into the session's schema without copying that schema.
+//! Loads a new table, index, view or trigger into the session's schema without copying that schema.
 //!
 //! ```sql
 //! CREATE TABLE t1000(a, b)
@@ -21,7 +21,7 @@ use crate::context::temporary::ROOT;
 use crate::dialect::{Dialect, StatementInfo};
 use crate::engine::instructions::numbered;
 use crate::engine::programs;
-use crate::schema::schema_rows::Row;
+use crate::schema::schema_rows::{self, Row};
 
 /// Returns the address of the `ParseSchema` that ends the program of a CREATE in the main schema.
 pub(crate) fn final_load(program: &PreparedProgram, info: &StatementInfo) -> Option<usize> {
@@ -30,7 +30,8 @@ pub(crate) fn final_load(program: &PreparedProgram, info: &StatementInfo) -> Opt
     };
     let mut rest = numbered(program).skip_while(|(_, it)| !matches!(it, Insn::ParseSchema { .. }));
     let (address, load) = rest.next()?;
-    let (_, following) = rest.find(|(_, it)| !matches!(it, Insn::Close { .. }))?;
+    let (_, following) =
+        rest.find(|(_, it)| !matches!(it, Insn::Close { .. } | Insn::SetCookie { .. }))?;
     let is_plain = matches!(
         load,
         Insn::ParseSchema {
@@ -50,8 +51,27 @@ pub(crate) fn edit(program: &mut PreparedProgram, info: &StatementInfo) -> Resul
     }
 }
 
-/// Loads the rows that a CREATE has added to the main schema, unless its program has done so.
-pub(super) fn load(connection: &Arc<Connection>, new: &[Row]) -> Result {
+/// The outcome of [`load`].
+pub(super) enum Loaded {
+    /// The new rows.
+    Rows(Vec<Row>),
+    /// The engine cannot determine the columns of the new view. Its row is deleted, so the transaction can continue.
+    Rejected(LimboError),
+}
+
+/// Loads the rows that a CREATE has added to the main schema after the rowid `last`, unless its program has done so.
+pub(super) fn load(connection: &Arc<Connection>, last: i64) -> Result<Loaded> {
+    let new = schema_rows::rows(connection, last)?;
+    match (load_rows(connection, &new), new.as_slice()) {
+        (Err(error @ LimboError::ParseError(_)), [view]) if view.kind == "view" => {
+            schema_rows::remove(connection, "view", &view.name, false)?;
+            Ok(Loaded::Rejected(error))
+        }
+        (loaded, _) => loaded.map(|()| Loaded::Rows(new)),
+    }
+}
+
+fn load_rows(connection: &Arc<Connection>, new: &[Row]) -> Result {
     let first = new.first();
     let Some(first) = first.filter(|row| is_missing(&connection.current_schema(), row)) else {
         return Ok(());
@@ -68,6 +88,7 @@ fn is_missing(schema: &Schema, row: &Row) -> bool {
     let is_it = |name: &str| name.eq_ignore_ascii_case(&row.name);
     match row.kind.as_str() {
         "table" => schema.get_table(ROOT, &row.name).is_none(),
+        "view" => schema.get_view(ROOT, &row.name).is_none(),
         "index" => !schema
             .get_indices(ROOT, &row.table)
             .any(|it| is_it(&it.name)),

@@ -230,7 +230,7 @@ pub(crate) fn reload_schema(connection: &Arc<Connection>) -> Result {
 }
 
 /// Runs `act` in the open transaction, or in a new one that the statement `begin` starts. If `act` starts with a
-/// [nested] statement, `begin` must be `BEGIN IMMEDIATE`.
+/// [nested] statement, `begin` must be `BEGIN IMMEDIATE`. A new transaction is committed unless `act` has done so.
 pub(crate) fn begun<T>(
     connection: &Arc<Connection>,
     begin: &str,
@@ -241,7 +241,9 @@ pub(crate) fn begun<T>(
     }
     connection.execute(begin)?;
     let done = act().and_then(|done| {
-        connection.execute("COMMIT")?;
+        if !connection.get_auto_commit() {
+            connection.execute("COMMIT")?;
+        }
         Ok(done)
     });
     if done.is_err() && !connection.get_auto_commit() {

@@ -13,6 +13,7 @@ mod limits;
 pub(crate) mod migrate_without_rowid;
 mod rule_trace;
 mod savepoints;
+mod schema_change;
 mod self_referencing;
 mod settings;
 mod snapshot_upgrade;
@@ -25,13 +26,13 @@ mod vacuum;
 
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
 
 use limbo_core::{Connection, LimboError, StepResult};
 
 use crate::budget::{self, Budget};
 use crate::database::Database;
-use crate::dialect::{self, SessionContext, ViewTriggers, changed_objects};
+use crate::dialect::{self, SessionContext, ViewTriggers};
 use crate::engine::page_caches::Share;
 use crate::engine::reader;
 use crate::engine::write_lock::WriteLock;
@@ -56,6 +57,8 @@ pub struct Session {
     /// The budget's limit for values, which each step needs.
     max_value_bytes: AtomicUsize,
     temporary_journal_lost: AtomicBool,
+    /// The schema version after the session's last CREATE or DROP.
+    last_schema_change: AtomicU32,
     lock: Option<WriteLock>,
     transaction: Transaction,
     savepoints: Savepoints,
@@ -79,6 +82,7 @@ impl Session {
             budget: Arc::default(),
             max_value_bytes: AtomicUsize::new(0),
             temporary_journal_lost: AtomicBool::new(false),
+            last_schema_change: AtomicU32::new(0),
             versions: Versions::new(database.view().commits()),
             connection: Arc::clone(&client.connection),
             client,
@@ -417,36 +421,32 @@ impl Session {
         if statement.kind == Kind::Control && self.savepoints.ends_with(statement.inner.get_sql()) {
             self.check_pending_keys()?;
         }
-        let Some(definition) = statement.findings.definition.clone() else {
-            let has_returned_rows = statement.inner.row().is_some();
-            let step = match self.run_self_referencing(statement)? {
-                Some(step) => step,
-                None => match self.advance_atomically(statement) {
-                    Err(error) if !has_returned_rows => self.retry_failed(statement, error)?,
-                    stepped => stepped?,
-                },
-            };
-            if step == Step::Done {
-                // The statement may be committed already.
-                budget::unstoppable(|| self.update_sequences(statement))?;
-            }
-            // With deferred actions, all orphans are recorded. Otherwise the recorded keys may now be incomplete.
-            if statement.findings.has_deferred_actions
-                && (statement.writes_temporary()
-                    || !dialect::has_deferred_actions(&self.connection.current_schema()))
-            {
-                self.client.pending_keys.mark_incomplete();
-            }
+        if let Some(step) = self.continue_schema_changes(statement)? {
             return Ok(step);
+        }
+        if statement.findings.definition.is_some() {
+            return self.change_schema(statement);
+        }
+        let has_returned_rows = statement.inner.row().is_some();
+        let step = match self.run_self_referencing(statement)? {
+            Some(step) => step,
+            None => match self.advance_atomically(statement) {
+                Err(error) if !has_returned_rows => self.retry_failed(statement, error)?,
+                stepped => stepped?,
+            },
         };
-        let explain = |error| self.explain_write(error);
-        definition.run(&self.client, explain, || {
-            let done = self.advance(statement);
-            if done.is_err() {
-                statement.inner.reset_best_effort();
-            }
-            done
-        })
+        if step == Step::Done {
+            // The statement may be committed already.
+            budget::unstoppable(|| self.update_sequences(statement))?;
+        }
+        // With deferred actions, all orphans are recorded. Otherwise the recorded keys may now be incomplete.
+        if statement.findings.has_deferred_actions
+            && (statement.writes_temporary()
+                || !dialect::has_deferred_actions(&self.connection.current_schema()))
+        {
+            self.client.pending_keys.mark_incomplete();
+        }
+        Ok(step)
     }
 
     fn update_sequences(&self, statement: &mut Statement) -> Result<(), Error> {
@@ -462,16 +462,10 @@ impl Session {
     }
 
     fn advance(&self, statement: &mut Statement) -> Result<Step, Error> {
-        if statement.findings.changed.is_none() {
-            return self.advance_engine(statement);
+        match statement.findings.changed {
+            Some(_) => self.advance_recording(statement),
+            None => self.advance_engine(statement),
         }
-        let before = changed_objects::take(&self.client);
-        self.client.clear_schema_caches();
-        let step = self.advance_engine(statement)?;
-        if let (Some(before), Some(names)) = (before, &statement.findings.changed) {
-            changed_objects::record(&self.client, before, names);
-        }
-        Ok(step)
     }
 
     fn advance_engine(&self, statement: &mut Statement) -> Result<Step, Error> {

@@ -138,3 +138,18 @@ fn an_update_that_keeps_the_size_of_its_values_splits_no_page() {
     assert_eq!(say("PRAGMA page_count"), pages);
     assert_eq!(say("SELECT count(*) FROM t WHERE n = id + 1"), "3001");
 }
+
+/// SQLite accepts the view, and fails only when it is used.
+#[test]
+fn a_view_that_cannot_be_loaded_does_not_end_the_transaction() {
+    play(
+        "CREATE TABLE t(a)
+        BEGIN
+        INSERT INTO t VALUES (1)
+        CREATE VIEW V AS SELECT * FROM t JOIN t AS u USING (b) => !cannot join using column b
+        CREATE VIEW w AS SELECT * FROM t
+        COMMIT
+        SELECT * FROM w => 1
+        SELECT name FROM sqlite_schema => t w",
+    );
+}

@@ -1,0 +1,172 @@
+//! Shallow copies of a large schema, so that a series of schema changes does not copy all of its objects each time.
+//!
+//! A commit shares the session's schema with all other sessions, and the engine makes a deep copy of a shared schema
+//! before it changes it. The session therefore commits without publishing its schema, and can change it in place again.
+//! What is published instead is a copy that shares the tables, indexes, triggers and views with it.
+//!
+//! The engine publishes only the schema of a connection, and that connection must not share it while it is updated. Two
+//! connections, which run no statements, therefore take turns: one holds the published copy, and the other the previous
+//! copy, in which only the objects of the last two changes have to be replaced.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use limbo_core::schema::Schema;
+use limbo_core::{Connection, Database as Engine};
+use parking_lot::Mutex;
+
+use crate::ast::visit::Result;
+use crate::context::SessionContext;
+use crate::context::temporary::ROOT;
+use crate::engine::reader;
+
+/// With fewer tables, a deep copy costs less than the rest of a schema change.
+const MIN_TABLES: usize = 100;
+
+/// The connections that hold the copies. The one that was used last is at the back.
+#[derive(Default)]
+pub(crate) struct SchemaCopies(Mutex<VecDeque<Arc<Connection>>>);
+
+impl SchemaCopies {
+    /// Returns whether the schema is large enough for shallow copies.
+    pub(crate) fn are_useful(schema: &Schema) -> bool {
+        schema.tables(ROOT).count() >= MIN_TABLES
+    }
+
+    /// Commits a transaction that has changed the schema, whose stored ASTs must be rewritten.
+    pub(crate) fn commit(&self, engine: &Arc<Engine>, client: &SessionContext) -> Result {
+        let connection = &client.connection;
+        let Some(publisher) = self.updated(engine, client)? else {
+            return connection.execute("COMMIT");
+        };
+        client.release_schema(connection);
+        // A commit publishes only a newer version.
+        let version = connection.with_schema_mut(|it| std::mem::take(&mut it.schema_version))?;
+        let own = address(&connection.current_schema());
+        client.mark_rewritten(&publisher.current_schema());
+        connection.execute("COMMIT")?;
+        publisher.publish_schema_if_newer();
+        if address(&connection.current_schema()) == own {
+            connection.with_schema_mut(|schema| schema.schema_version = version)?;
+            client.mark_rewritten(&connection.current_schema());
+        }
+        Ok(())
+    }
+
+    /// Returns a connection with a copy of the session's schema, or `None` if the schema cannot be copied this way.
+    fn updated(
+        &self,
+        engine: &Arc<Engine>,
+        client: &SessionContext,
+    ) -> Result<Option<Arc<Connection>>> {
+        let mut connections = self.0.lock();
+        let connection = match connections.len() {
+            2 => connections.pop_front(),
+            _ => connect(engine)?,
+        };
+        let Some(connection) = connection else {
+            return Ok(None);
+        };
+        client.release_schema(&connection);
+        let original = client.connection.current_schema();
+        connection.with_schema_mut(|copy| update(copy, &original))??;
+        connections.push_back(Arc::clone(&connection));
+        Ok(Some(connection))
+    }
+}
+
+/// Returns a new connection, or `None` if the engine cannot parse some view. It has no way to list such views, so a copy
+/// would not lose one that is dropped.
+fn connect(engine: &Arc<Engine>) -> Result<Option<Arc<Connection>>> {
+    let connection = super::connect(engine)?;
+    let _reader = reader::enter(&connection);
+    let query = "SELECT name FROM sqlite_schema WHERE type = 'view'";
+    let views = connection.prepare(query)?.run_collect_rows()?;
+    connection.get_pager().clear_page_cache(false);
+    let schema = connection.current_schema();
+    let mut names = views.iter().flatten().filter_map(|name| name.to_text());
+    let are_parsed = names.all(|name| schema.get_view(ROOT, name).is_some());
+    Ok(are_parsed.then_some(connection))
+}
+
+/// Makes `copy` hold the objects of `original`.
+fn update(copy: &mut Schema, original: &Schema) -> Result {
+    let wanted = addresses(original);
+    let mut names: BTreeSet<String> = differing(copy, &wanted).collect();
+    names.extend(differing(original, &addresses(copy)));
+    for name in &names {
+        copy.remove_table(ROOT, name);
+        copy.take_indices(ROOT, name);
+        copy.take_triggers(ROOT, name);
+        if original.get_view(ROOT, name).is_none() && copy.get_view(ROOT, name).is_some() {
+            copy.remove_view(ROOT, name)?;
+        }
+    }
+    for name in names {
+        add_objects(copy, original, name)?;
+    }
+    copy.set_sequences(ROOT, original.sequences_by_name(ROOT).clone());
+    copy.analyze_stats.clone_from(&original.analyze_stats);
+    copy.schema_version = original.schema_version;
+    debug_assert!(addresses(copy) == wanted, "the copy has other objects");
+    Ok(())
+}
+
+/// Adds a table or view of `original` to `copy`, with its indexes and triggers.
+fn add_objects(copy: &mut Schema, original: &Schema, name: String) -> Result {
+    if let Some(view) = original.get_view(ROOT, &name) {
+        if copy.get_view(ROOT, &name).is_none() {
+            copy.add_view(ROOT, (*view).clone())?;
+        }
+        if let Some(copied) = copy.view_mut(ROOT, &name) {
+            *copied = view;
+        }
+    }
+    let indexes = original.indices_including_backing(ROOT, &name);
+    let indexes: VecDeque<_> = indexes.cloned().collect();
+    if !indexes.is_empty() {
+        copy.insert_indices(ROOT, name.clone(), indexes);
+    }
+    let triggers = original.get_triggers_for_table(ROOT, &name);
+    let triggers: VecDeque<_> = triggers.cloned().collect();
+    if !triggers.is_empty() {
+        copy.insert_triggers(ROOT, name.clone(), triggers);
+    }
+    if let Some(table) = original.get_table(ROOT, &name) {
+        copy.register_table_root_page(&name, &table);
+        copy.insert_table(ROOT, name, table);
+    }
+    Ok(())
+}
+
+fn address<T>(object: &Arc<T>) -> usize {
+    Arc::as_ptr(object).addr()
+}
+
+/// Returns the sorted addresses of all objects. A shared object is never changed, so its address identifies it.
+fn addresses(schema: &Schema) -> Vec<usize> {
+    let mut addresses: Vec<usize> = schema.tables(ROOT).map(address).collect();
+    addresses.extend(schema.views(ROOT).map(|(_, view)| address(view)));
+    addresses.extend(schema.indexes(ROOT).map(address));
+    addresses.extend(schema.triggers(ROOT).map(address));
+    addresses.sort_unstable();
+    addresses
+}
+
+/// Returns the names of the tables and views to which an object belongs whose address is not `known`, in lowercase.
+fn differing<'a>(schema: &'a Schema, known: &'a [usize]) -> impl Iterator<Item = String> + 'a {
+    let is_other = move |address| known.binary_search(&address).is_err();
+    let tables = schema.table_names(ROOT).zip(schema.tables(ROOT));
+    let tables = tables.filter_map(move |(name, it)| is_other(address(it)).then_some(name));
+    let views = schema.views(ROOT);
+    let views = views.filter_map(move |(name, it)| is_other(address(it)).then_some(name));
+    let indexes = schema.indexes(ROOT).filter(move |it| is_other(address(it)));
+    let triggers = schema
+        .triggers(ROOT)
+        .filter(move |it| is_other(address(it)));
+    tables
+        .chain(views)
+        .chain(indexes.map(|it| it.table_name.as_str()))
+        .chain(triggers.map(|it| it.table_name.as_str()))
+        .map(str::to_ascii_lowercase)
+}

@@ -1,0 +1,75 @@
+//! Runs the statements that change the schema.
+
+use std::sync::atomic::Ordering;
+
+use super::{Session, Statement, Step};
+use crate::context::settings;
+use crate::database::SchemaCopies;
+use crate::dialect::{self, changed_objects};
+use crate::error::Error;
+use crate::schema::schema_rows::begun;
+
+impl Session {
+    /// Runs a CREATE or DROP of a permanent object outside a transaction with [shallow copies](SchemaCopies) of the
+    /// schema, if the session has also made the previous change. Returns `None` if it has not run the statement.
+    pub(super) fn continue_schema_changes(
+        &self,
+        statement: &mut Statement,
+    ) -> Result<Option<Step>, Error> {
+        if statement.findings.changed.is_none()
+            || !self.connection.get_auto_commit()
+            || !self.has_write_lock()
+            || statement.writes_temporary()
+            || self.client.is_on(settings::DEFER_FOREIGN_KEYS)
+        {
+            return Ok(None);
+        }
+        let version = self.connection.current_schema().schema_version;
+        if version != self.last_schema_change.load(Ordering::Relaxed)
+            || !SchemaCopies::are_useful(&self.connection.current_schema())
+        {
+            return Ok(None);
+        }
+        begun(&self.connection, "BEGIN", || {
+            let step = self.change_schema(statement)?;
+            dialect::after_change(&self.client)?;
+            if self.connection.current_schema().schema_version != version {
+                self.database.commit_schema_change(&self.client)?;
+            }
+            Ok(Some(step))
+        })
+    }
+
+    /// Runs the statement, together with its [definition](crate::ddl::Definition) if it has one.
+    pub(super) fn change_schema(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let definition = statement.findings.definition.clone();
+        let mut act = || {
+            let done = self.advance(statement);
+            if done.is_err() {
+                statement.inner.reset_best_effort();
+            }
+            done
+        };
+        match definition {
+            Some(it) => it.run(&self.client, |error| self.explain_write(error), act),
+            None => act(),
+        }
+    }
+
+    /// Steps a CREATE or DROP, and records the objects that it changes.
+    pub(super) fn advance_recording(&self, statement: &mut Statement) -> Result<Step, Error> {
+        let version = self.connection.current_schema().schema_version;
+        let before = changed_objects::take(&self.client);
+        self.client.clear_schema_caches();
+        self.client.release_schema(&self.connection);
+        let step = self.advance_engine(statement)?;
+        if let (Some(before), Some(names)) = (before, &statement.findings.changed) {
+            changed_objects::record(&self.client, before, names);
+        }
+        let after = self.connection.current_schema().schema_version;
+        if after != version {
+            self.last_schema_change.store(after, Ordering::Relaxed);
+        }
+        Ok(step)
+    }
+}
