@@ -35,8 +35,6 @@ pub(super) struct ProgramFeatures {
     pub(super) subroutines: bool,
     /// A sorter.
     pub(super) sorter: bool,
-    /// An OFFSET.
-    pub(super) offset: bool,
 }
 
 impl ProgramFeatures {
@@ -53,7 +51,6 @@ impl ProgramFeatures {
         distinct: true,
         subroutines: true,
         sorter: true,
-        offset: true,
     };
 
     pub(super) fn of(program: &PreparedProgram) -> Self {
@@ -74,7 +71,6 @@ impl ProgramFeatures {
                 Insn::HashDistinct { .. } => found.distinct = true,
                 Insn::BeginSubrtn { .. } | Insn::InitCoroutine { .. } => found.subroutines = true,
                 Insn::SorterOpen { .. } => found.sorter = true,
-                Insn::OffsetLimit { .. } => found.offset = true,
                 _ => {}
             }
         }

@@ -11,10 +11,12 @@ pub(crate) mod expression_in_subquery;
 pub(crate) mod keyset_bound;
 pub(crate) mod long_in_list;
 pub(crate) mod normalize_conditions;
+pub(crate) mod not_null_range;
 pub(crate) mod or_to_in;
 pub(crate) mod partial_index_condition;
 pub(crate) mod pattern_range;
 pub(crate) mod prefer_range_index;
+pub(crate) mod row_in_subquery;
 pub(crate) mod row_value_conditions;
 pub(crate) mod seek_past_rejected_rows;
 mod single_table;
@@ -22,15 +24,17 @@ pub(crate) mod skip_scan;
 pub(crate) mod stream_or_branches;
 
 use limbo_core::schema::{Index, IndexColumn, Schema};
+use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{
     Expr, FromClause, JoinConstraint, Literal, Name, OneSelect, Operator, Select, SelectTable,
     Stmt, UnaryOperator, Update,
 };
 
+use super::subqueries::build::number;
 use crate::ast::patterns::is_literal_or_parameter;
 use crate::ast::properties::{self, ExprProperties, MAIN, bracketed};
 use crate::ast::row_values::unwrapped;
-use crate::ast::scope::{ResolvedColumn, Scope};
+use crate::ast::scope::{Origin, ResolvedColumn, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{chains, work_limit};
 use crate::functions::{self, Case};
@@ -50,6 +54,8 @@ pub(crate) struct Usage {
     pub(crate) pattern: bool,
     pub(crate) or: bool,
     pub(crate) long_list: bool,
+    /// IS NOT NULL, or a NOT that may become one.
+    pub(crate) not_null: bool,
     /// An inequality or BETWEEN.
     pub(crate) range: bool,
     /// The number of comparisons of any kind.
@@ -59,6 +65,8 @@ pub(crate) struct Usage {
 impl Usage {
     pub(crate) fn add(&mut self, expr: &Expr) {
         self.spelling |= normalize_conditions::may_apply(expr);
+        self.not_null |=
+            not_null_operand(expr).is_some() || matches!(expr, Expr::Unary(UnaryOperator::Not, _));
         self.range |= matches!(
             expr,
             Expr::Between { .. }
@@ -337,6 +345,29 @@ fn is_value(expr: &Expr) -> bool {
         Expr::Unary(UnaryOperator::Negative, operand) => is_literal_or_parameter(operand),
         expr => is_literal_or_parameter(expr),
     }
+}
+
+/// Returns the operand of IS NOT NULL.
+pub(super) fn not_null_operand(condition: &Expr) -> Option<&Expr> {
+    match condition {
+        Expr::NotNull(operand) => Some(unwrapped(operand)),
+        Expr::Binary(operand, Operator::IsNot, null) if **null == Expr::Literal(Literal::Null) => {
+            Some(unwrapped(operand))
+        }
+        _ => None,
+    }
+}
+
+/// Returns the lowest value that a column can contain, unless it cannot contain NULL.
+pub(super) fn lower_bound(origin: &Origin) -> Option<Expr> {
+    let column = origin.table.columns().get(origin.column?)?;
+    if column.notnull() || column.is_rowid_alias() || column.is_generated() {
+        return None;
+    }
+    Some(match column.affinity() {
+        Affinity::Text => Expr::Literal(Literal::String("''".to_owned())),
+        _ => Expr::Unary(UnaryOperator::Negative, number("9e999")),
+    })
 }
 
 /// Whether an operand may be evaluated once more.

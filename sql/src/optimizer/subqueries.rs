@@ -2,9 +2,11 @@
 
 pub(crate) mod adjacent_duplicates;
 pub(super) mod build;
-mod columns;
+pub(super) mod columns;
+pub(crate) mod defer_subqueries;
 pub(crate) mod in_existing_index;
 pub(crate) mod in_to_exists;
+pub(crate) mod keep_correlated_exists;
 pub(crate) mod keep_correlated_subquery;
 pub(crate) mod min_max_seek;
 pub(crate) mod prefer_in_subquery;

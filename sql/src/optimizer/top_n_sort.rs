@@ -17,11 +17,10 @@
 
 mod emit;
 mod first_key;
-mod flow;
-pub(crate) mod skip_offset_rows;
+pub(super) mod flow;
 mod sort;
 mod stream;
-mod subqueries;
+pub(super) mod subqueries;
 
 use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::Insn;

@@ -11,7 +11,8 @@
 //! - It scans after every failed probe, so the time is the product of the two row counts.
 //!
 //! The compiled program is edited to compute all values first. It scans only if one of them is NULL or the index
-//! contains NULL, which it determines once each time the index is filled.
+//! contains NULL, which it determines once each time the index is filled. It never scans for a row
+//! that is a condition, where NULL and false have the same effect.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -133,11 +134,28 @@ pub(crate) fn replace_probes(
     Ok(())
 }
 
+/// Whether the result of IN only decides a jump that does not distinguish NULL from false.
+fn is_condition(program: &PreparedProgram, probe: &Probe) -> bool {
+    let code = programs::address(probe.absent).and_then(|it| program.insns.get(it..it + 4));
+    matches!(code, Some([
+        (Insn::Integer { value: 0, dest }, _),
+        (Insn::Goto { .. }, _),
+        (Insn::Null { .. }, _),
+        (Insn::IfNot { reg, jump_if_null: true, .. } | Insn::If { reg, jump_if_null: false, .. }, _),
+    ]) if reg == dest)
+}
+
 fn replace_probe(program: &mut PreparedProgram, probe: &Probe, is_complete: usize) -> Result {
     let Probe {
         cursor_id, absent, ..
     } = *probe;
-    let (scan, value) = (target(probe.scan), programs::allocate(program, 1));
+    let skips_scan = probe.values.len() > 1 && is_condition(program, probe);
+    let scan = if skips_scan {
+        absent
+    } else {
+        target(probe.scan)
+    };
+    let value = programs::allocate(program, 1);
     let scan_if_null = |reg| Insn::IsNull {
         reg,
         target_pc: scan,
@@ -148,13 +166,18 @@ fn replace_probe(program: &mut PreparedProgram, probe: &Probe, is_complete: usiz
     };
     programs::replace(program, probe.address, goto(program.insns.len()))?;
     programs::append(program, probe.values.clone().map(scan_if_null));
+    let found = Insn::Found {
+        cursor_id,
+        target_pc: probe.found,
+        record_reg: probe.values.start,
+        num_regs: probe.values.len(),
+    };
+    if skips_scan {
+        programs::append(program, [found, Insn::Goto { target_pc: absent }]);
+        return Ok(());
+    }
     let lookup = [
-        Insn::Found {
-            cursor_id,
-            target_pc: probe.found,
-            record_reg: probe.values.start,
-            num_regs: probe.values.len(),
-        },
+        found,
         Insn::If {
             reg: is_complete,
             target_pc: absent,

@@ -19,7 +19,7 @@ pub(crate) struct Source {
     pub(crate) new_name: Option<Name>,
     pub(super) columns: Columns,
     /// Its columns must be qualified, as with NEW, OLD and `excluded`.
-    pub(super) is_row: bool,
+    pub(crate) is_row: bool,
     /// Columns that USING or NATURAL has merged with those of a table further left. `*` omits them.
     pub(crate) merged: Vec<String>,
     /// The tables inside it, if it is a parenthesized join with an alias. They can still qualify a column.

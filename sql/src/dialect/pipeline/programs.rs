@@ -15,8 +15,8 @@ use crate::optimizer::compounds::merge_compound;
 use crate::optimizer::conditions::{seek_past_rejected_rows, stream_or_branches};
 use crate::optimizer::index_order::{distinct_by_index, partial_sort};
 use crate::optimizer::many_rows::{append_index_entries, recursive_queue, window_queues};
-use crate::optimizer::subqueries::{adjacent_duplicates, in_existing_index};
-use crate::optimizer::top_n_sort::{self, skip_offset_rows};
+use crate::optimizer::subqueries::{adjacent_duplicates, defer_subqueries, in_existing_index};
+use crate::optimizer::top_n_sort;
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::{null_rowid_alias, without_rowid};
@@ -359,15 +359,7 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             })
         },
     },
-    // These two come late: they move instructions that other rules recognize by their neighbors.
-    Rule {
-        name: "skip_offset_rows",
-        kind: Optimization,
-        applies: |it| {
-            it.features.offset && it.info.is_optimized && it.any(skip_offset_rows::may_apply)
-        },
-        apply: |it| it.edit(skip_offset_rows::edit),
-    },
+    // Late: it moves instructions that other rules recognize by their neighbors.
     Rule {
         name: "top_n_sort",
         kind: Optimization,
@@ -376,6 +368,15 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             let call = functions::call_template(it.connection)?;
             programs::edit_all(&mut it.program, &mut |one| top_n_sort::edit(one, call))
         },
+    },
+    // After `top_n_sort`, which defers subqueries further.
+    Rule {
+        name: "defer_subqueries",
+        kind: Optimization,
+        applies: |it| {
+            it.features.subroutines && it.info.is_optimized && it.any(defer_subqueries::may_apply)
+        },
+        apply: |it| it.edit(defer_subqueries::edit),
     },
     // These two come last: other rules do not know the control flow that they add.
     Rule {

@@ -28,8 +28,9 @@ use crate::optimizer;
 use crate::optimizer::access_paths::{in_search, narrow_index};
 use crate::optimizer::compounds::union_in_exists;
 use crate::optimizer::conditions::{
-    expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, or_to_in,
-    partial_index_condition, pattern_range, prefer_range_index, row_value_conditions, skip_scan,
+    expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, not_null_range,
+    or_to_in, partial_index_condition, pattern_range, prefer_range_index, row_in_subquery,
+    row_value_conditions, skip_scan,
 };
 use crate::optimizer::index_order::{
     group_by_index, group_by_rowid, join_order_for_limit, mark_sort_keys, redundant_sort_keys,
@@ -37,7 +38,8 @@ use crate::optimizer::index_order::{
 };
 use crate::optimizer::join_order::correlated_joins;
 use crate::optimizer::subqueries::{
-    keep_correlated_subquery, min_max_seek, prefer_in_subquery, subqueries_of_changes,
+    keep_correlated_exists, keep_correlated_subquery, min_max_seek, prefer_in_subquery,
+    subqueries_of_changes,
 };
 use crate::optimizer::{interrupt_points, prefer_filter_index, subquery_per_group};
 use crate::rule::Rule;
@@ -555,7 +557,19 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         },
         apply: |it| subqueries_of_changes::rewrite(it.stmt, it.scope, it.measured, it.trace),
     },
-    // This rule and the next follow the optimizer, which replaces views with their tables.
+    // This rule and the next three follow the optimizer, which replaces views with their tables.
+    Rule {
+        name: "row_in_subquery",
+        kind: Optimization,
+        applies: |it| it.features.row_values && !it.features.right_join && it.optimizes(),
+        apply: |it| row_in_subquery::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "keep_correlated_exists",
+        kind: Optimization,
+        applies: |it| it.features.has_queries && it.features.conditions.range && it.optimizes(),
+        apply: |it| it.visit(keep_correlated_exists::KeepCorrelatedExists),
+    },
     Rule {
         name: "keep_correlated_subquery",
         kind: Optimization,
@@ -596,6 +610,12 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
                 && it.features.conditions.searches(it.stmt, it.scope.schema)
         },
         apply: |it| partial_index_condition::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "not_null_range",
+        kind: Optimization,
+        applies: |it| it.features.conditions.not_null && it.optimizes(),
+        apply: |it| not_null_range::rewrite(it.stmt, it.scope),
     },
     // After the rules that flatten the subqueries in FROM.
     Rule {

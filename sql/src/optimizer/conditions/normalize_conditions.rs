@@ -92,6 +92,15 @@ fn simplified(condition: &Expr, scope: &Scope<'_>) -> Option<Expr> {
                 Some(compare(left, negated(*operator)?, right))
             }
             Expr::NotNull(operand) => Some(compare(operand, Operator::Is, &null)),
+            Expr::IsNull(operand) => Some(Expr::NotNull(operand.clone())),
+            Expr::Binary(left, Operator::Is, right) if **right == null => {
+                Some(compare(left, Operator::IsNot, right))
+            }
+            Expr::InSelect { lhs, not, rhs } => Some(Expr::InSelect {
+                lhs: lhs.clone(),
+                not: !not,
+                rhs: rhs.clone(),
+            }),
             _ => None,
         },
         Expr::Binary(left, operator, right) if operator.is_comparison() => {

@@ -9,9 +9,9 @@
 //! The engine uses a partial index only if the statement repeats its condition, so that is added in the index's spelling.
 
 use limbo_core::schema::Index;
-use turso_parser::ast::{Expr, Literal, Operator, Stmt};
+use turso_parser::ast::{Expr, Stmt};
 
-use super::{conjuncts, each_filter, own_column};
+use super::{conjuncts, each_filter, not_null_operand, own_column};
 use crate::ast::patterns::is_column;
 use crate::ast::properties::MAIN;
 use crate::ast::row_values::unwrapped;
@@ -28,17 +28,7 @@ pub(crate) fn excludes_null(index: &Index) -> bool {
 /// Returns the conjuncts of an index's condition that test for a value other than NULL, each with its operand.
 fn not_null_terms(index: &Index) -> impl Iterator<Item = (&Expr, &Expr)> {
     let terms = index.where_clause.iter().flat_map(|it| conjuncts(it));
-    terms.filter_map(|term| Some((term, tested(term)?)))
-}
-
-fn tested(condition: &Expr) -> Option<&Expr> {
-    match condition {
-        Expr::NotNull(operand) => Some(unwrapped(operand)),
-        Expr::Binary(operand, Operator::IsNot, null) if **null == Expr::Literal(Literal::Null) => {
-            Some(unwrapped(operand))
-        }
-        _ => None,
-    }
+    terms.filter_map(|term| Some((term, not_null_operand(term)?)))
 }
 
 /// Returns the columns that a condition compares in a way that an index can serve. Such a condition is not true if
@@ -68,7 +58,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         let mut added = Vec::new();
         let not_null = terms
             .iter()
-            .flat_map(|it| compared(it).into_iter().chain(tested(it)));
+            .flat_map(|it| compared(it).into_iter().chain(not_null_operand(it)));
         for operand in not_null {
             let column = own_column(operand, scope);
             let Some(table) = column.as_ref().and_then(|it| it.source.table()) else {

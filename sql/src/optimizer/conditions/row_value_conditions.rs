@@ -4,39 +4,43 @@
 //! … WHERE (a, b) = (?, ?)             … WHERE a = ?1 AND b = ?2
 //! … WHERE (a, b) > (?, ?)             … WHERE a >= ?1 AND (a, b) > (?1, ?2)
 //! … WHERE (a, b) IN ((1, 2), (3, 4))  … WHERE a IN (1, 3) AND b IN (2, 4) AND (a, b) IN ((1, 2), (3, 4))
-//! … WHERE (a, b) IN (SELECT p, q FROM u)  … WHERE a IN (SELECT p FROM u) AND b IN (SELECT q FROM u) AND (a, b) IN (…)
 //! ```
 //!
 //! The engine uses no index for a row, so a lookup by a composite key, or a page of keyset pagination, would read the
 //! whole table. An inequality of longer rows is also preceded by those of their prefixes, by which the search
-//! [skips](super::seek_past_rejected_rows) rows.
+//! [skips](super::seek_past_rejected_rows) rows. A long list becomes VALUES, whose rows are [looked up](super::row_in_subquery)
+//! one by one.
 
 use turso_parser::ast::{Expr, OneSelect, Operator, Select, Stmt};
 
-use super::{MAX_COPIED_TERMS, compare, each_filter, is_copyable, is_value, own_column};
+use super::long_in_list::MIN_VALUES;
+use super::{compare, each_filter, is_copyable, is_value};
 use crate::ast::chains;
 use crate::ast::patterns::is_column;
-use crate::ast::properties::{self, ExprProperties, MAIN, bracketed};
-use crate::ast::row_values::{unwrapped, values, written_width};
-use crate::ast::scope::{Origin, Scope};
-use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::properties::{self, bracketed};
+use crate::ast::row_values::{unwrapped, values};
+use crate::ast::scope::Scope;
+use crate::ast::visit::Result;
 use crate::checks::boolean_columns::word;
 
 /// The number of leading values of a row for which conditions are derived from an inequality or a subquery.
-const MAX_PREFIX: usize = 4;
+pub(super) const MAX_PREFIX: usize = 4;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     each_filter(stmt, scope, &mut |terms, scope| {
-        terms.iter_mut().try_for_each(|term| condition(term, scope))
+        let mut all = terms.iter_mut();
+        all.try_for_each(|term| replace_comparisons(term, &mut |it| self::terms(it, scope)))
     })
 }
 
-/// Rewrites the comparisons that AND and OR combine.
-fn condition(whole: &mut Expr, scope: &Scope<'_>) -> Result {
+/// Replaces each comparison that AND and OR combine by the conjuncts that `replacement` returns for it, if any.
+pub(super) fn replace_comparisons(
+    whole: &mut Expr,
+    replacement: &mut dyn FnMut(&Expr) -> Result<Vec<Expr>>,
+) -> Result {
     let mut rest = vec![whole];
     while let Some(expr) = rest.pop() {
-        let terms = terms(expr, scope)?;
-        if let Some(conjunction) = chains::chain(terms, Operator::And) {
+        if let Some(conjunction) = chains::chain(replacement(expr)?, Operator::And) {
             *expr = *bracketed(conjunction);
             continue;
         }
@@ -73,16 +77,26 @@ fn terms(comparison: &Expr, scope: &Scope<'_>) -> Result<Vec<Expr>> {
             lhs,
             not: false,
             rhs,
-        } => lists(lhs, rhs.iter().map(|row| values(row))),
+        } => match long_list(rhs) {
+            Some(rhs) => {
+                let (lhs, not) = (lhs.clone(), false);
+                return Ok(vec![Expr::InSelect {
+                    lhs,
+                    not,
+                    rhs: Box::new(rhs),
+                }]);
+            }
+            None => lists(lhs, rhs.iter().map(|row| values(row))),
+        },
         Expr::InSelect {
             lhs,
             not: false,
             rhs,
         } => match &rhs.body.select {
-            OneSelect::Values(rows) if rhs.body.compounds.is_empty() => {
+            OneSelect::Values(rows) if is_short_list(rhs) => {
                 lists(lhs, rows.iter().map(|row| Some(row.as_slice())))
             }
-            _ => projections(values(lhs).unwrap_or_default(), rhs, scope)?,
+            _ => Vec::new(),
         },
         _ => Vec::new(),
     };
@@ -121,64 +135,25 @@ fn bounds(
     Ok(bounds)
 }
 
-/// Returns `column IN (SELECT …)` for each indexed column of a row that is compared with the rows of a plain query.
-fn projections(row: &[Box<Expr>], query: &Select, scope: &Scope<'_>) -> Result<Vec<Expr>> {
-    let is_indexed = |value: &Expr| {
-        let origin = own_column(value, scope).and_then(|column| column.origin());
-        origin.is_some_and(|Origin { table, column }| {
-            let mut keys = scope
-                .schema
-                .get_indices(MAIN, table.get_name())
-                .flat_map(|it| &it.columns);
-            let declared = column.and_then(|at| table.columns().get(at));
-            declared.is_none_or(|it| it.is_rowid_alias())
-                || keys.any(|key| Some(key.pos_in_table) == column)
-        })
-    };
-    let indexed = row.iter().enumerate().filter(|(_, it)| is_indexed(it));
-    let indexed: Vec<_> = indexed.take(MAX_PREFIX).collect();
-    if indexed.is_empty() || written_width(query) != Some(row.len()) {
-        return Ok(Vec::new());
-    }
-    let mut query = query.clone();
-    query.order_by.clear();
-    if let OneSelect::Select { distinctness, .. } = &mut query.body.select {
-        *distinctness = None;
-    }
-    let mut aliases = AliasUse(false);
-    visit::select(&mut query, scope, &mut aliases)?;
-    let inside = ExprProperties::inside(&mut query, scope.schema)?;
-    if aliases.0
-        || inside.volatile
-        || inside.size > MAX_COPIED_TERMS
-        || !properties::is_plain(&mut query, scope.schema)?
-    {
-        return Ok(Vec::new());
-    }
-    let projections = indexed.into_iter().map(|(nth, column)| {
-        let mut rhs = Box::new(query.clone());
-        if let OneSelect::Select { columns, .. } = &mut rhs.body.select {
-            *columns = vec![columns.swap_remove(nth)];
-        }
-        Expr::InSelect {
-            lhs: Box::new(unwrapped(column).clone()),
-            not: false,
-            rhs,
-        }
-    });
-    Ok(projections.collect())
+/// Whether a query is VALUES with a few rows of literals and parameters.
+pub(super) fn is_short_list(query: &Select) -> bool {
+    query.body.compounds.is_empty()
+        && matches!(&query.body.select, OneSelect::Values(rows)
+            if rows.len() < MIN_VALUES && rows.iter().flatten().all(|it| is_value(it)))
 }
 
-/// Looks for a reference to a result alias.
-struct AliasUse(bool);
-
-impl Visitor for AliasUse {
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Expr::Id(name) | Expr::Name(name) = &*expr {
-            self.0 |= scope.is_alias(name.as_str()) && own_column(expr, scope).is_none();
-        }
-        Ok(Descend::Yes)
+/// Converts a long list of rows of literals and parameters to VALUES.
+fn long_list(list: &[Box<Expr>]) -> Option<Select> {
+    if list.len() < MIN_VALUES {
+        return None;
     }
+    let rows = list.iter().map(|row| {
+        let row = values(row).filter(|row| row.iter().all(|it| is_value(it)));
+        row.map(<[_]>::to_vec)
+    });
+    Some(properties::alone(OneSelect::Values(
+        rows.collect::<Option<_>>()?,
+    )))
 }
 
 /// Returns `column IN (…)` for each column of a row that is compared with literals and parameters only.

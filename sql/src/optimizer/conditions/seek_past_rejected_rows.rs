@@ -16,6 +16,7 @@
 //! A seek costs as much as several steps, so the cursor first advances a few times. If that reaches the target, the
 //! loop does without seeks for a number of rows that doubles each time.
 
+mod index_loop;
 mod rejections;
 
 use limbo_core::PreparedProgram;
@@ -25,7 +26,8 @@ use limbo_core::vdbe::insn::{CmpInsFlags, Insn};
 
 use crate::engine::instructions::{at_mut, integer};
 use crate::engine::programs::{self, allocate, append, goto, target};
-use rejections::{Boundary, IndexLoop, Rejection};
+use index_loop::IndexLoop;
+use rejections::{Boundary, Rejection};
 
 /// The number of steps that precede a seek.
 const STEPS_BEFORE_SEEK: i64 = 4;

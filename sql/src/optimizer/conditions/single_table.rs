@@ -50,12 +50,7 @@ pub(super) fn choose_indexes(stmt: &mut Stmt, outer: &Scope<'_>, choose: Choose)
     {
         let mut scope = Scope::within(outer);
         scope.add_target(tbl_name);
-        *indexed = choose(&SingleTable {
-            scope: &scope,
-            condition,
-            query: None,
-            has_limit: false,
-        })?;
+        *indexed = choose(&SingleTable::changed(&scope, condition))?;
     }
     Ok(())
 }
@@ -129,6 +124,16 @@ impl<'a> Constraint<'a> {
 }
 
 impl<'a> SingleTable<'a> {
+    /// The table of an UPDATE or DELETE.
+    pub(super) fn changed(scope: &'a Scope<'a>, condition: &'a Expr) -> Self {
+        Self {
+            scope,
+            condition,
+            query: None,
+            has_limit: false,
+        }
+    }
+
     pub(super) fn indexes(&self) -> impl Iterator<Item = &'a Index> {
         let tables = self.scope.sources.iter().filter_map(|it| it.table());
         let schema = self.scope.schema;

@@ -71,7 +71,7 @@ fn convert(from: &mut FromClause, condition: &Expr, outer: &Scope<'_>) -> Option
     let may_be_first =
         |name: &str| searched.contains(name) && (!is_full || rejected.contains(name));
     let swaps = may_be_first(right);
-    if !swaps && !(is_full && may_be_first(left)) {
+    if !(swaps || is_full && may_be_first(left)) {
         return None;
     }
     let join = from.joins.first_mut()?;

@@ -15,17 +15,17 @@ pub(super) fn own<'s>(expr: &Expr, scope: &'s Scope<'_>) -> Option<ResolvedColum
 
 /// What the column names in an expression refer to, including those in its subqueries.
 #[derive(Default)]
-pub(super) struct References {
+pub(in crate::optimizer) struct References {
     /// A table of the query that contains the expression.
-    pub(super) own: bool,
-    /// A table of an enclosing query.
-    pub(super) outer: bool,
-    /// A result alias, or something that cannot be resolved.
-    pub(super) unknown: bool,
+    pub(in crate::optimizer) own: bool,
+    /// A table of an enclosing query. NEW and OLD are constants.
+    pub(in crate::optimizer) outer: bool,
+    /// A result alias of that query, or something that cannot be resolved.
+    pub(in crate::optimizer) unknown: bool,
 }
 
 impl References {
-    pub(super) fn of(expr: &mut Expr, scope: &Scope<'_>) -> Result<Self> {
+    pub(in crate::optimizer) fn of(expr: &mut Expr, scope: &Scope<'_>) -> Result<Self> {
         let mut collect = Collect {
             query: scope,
             found: Self::default(),
@@ -38,6 +38,13 @@ impl References {
 struct Collect<'s> {
     query: &'s Scope<'s>,
     found: References,
+}
+
+impl Collect<'_> {
+    fn is_inner_alias(&self, expr: &Expr, scope: &Scope<'_>) -> bool {
+        matches!(expr, Expr::Id(name) | Expr::Name(name)
+            if scope.means_alias(name.as_str()) && !self.query.is_alias(name.as_str()))
+    }
 }
 
 impl Visitor for Collect<'_> {
@@ -55,7 +62,10 @@ impl Visitor for Collect<'_> {
             {
                 self.found.own = true;
             }
-            Some(column) => self.found.outer |= self.query.has(column.source),
+            Some(column) => {
+                self.found.outer |= !column.source.is_row && self.query.has(column.source)
+            }
+            None if self.is_inner_alias(expr, scope) => {}
             None => self.found.unknown = true,
         }
         Ok(Descend::No)
@@ -94,4 +104,22 @@ pub(super) fn led_by<'s>(origin: &Origin, schema: &'s Schema) -> Vec<&'s Index> 
 /// Whether a column is the rowid, or the first column of a complete index.
 pub(super) fn is_indexed(origin: &Origin, schema: &Schema) -> bool {
     is_rowid(origin) || !led_by(origin, schema).is_empty()
+}
+
+/// Whether a condition compares an indexed column with something other than the rows of a subquery.
+pub(in crate::optimizer) fn may_use_index(term: &Expr, scope: &Scope<'_>) -> bool {
+    let is_searched = |expr: &Expr| {
+        let origin = own(expr, scope).and_then(|column| column.origin());
+        origin.is_some_and(|origin| is_indexed(&origin, scope.schema))
+    };
+    match term {
+        Expr::Binary(left, operator, right) if operator.is_comparison() => {
+            is_searched(left) || is_searched(right)
+        }
+        Expr::IsNull(lhs)
+        | Expr::NotNull(lhs)
+        | Expr::Between { lhs, .. }
+        | Expr::InList { lhs, .. } => is_searched(lhs),
+        _ => false,
+    }
 }

@@ -20,9 +20,8 @@
 //! before the argument prevents that.
 
 use limbo_core::schema::{Index, IndexColumn};
-use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{
-    As, CompoundOperator, CompoundSelect, Expr, FromClause, Literal, Name, OneSelect, Operator,
+    As, CompoundOperator, CompoundSelect, Expr, FromClause, Name, OneSelect, Operator,
     ResultColumn, Select, SelectTable, SortOrder, SortedColumn, Stmt, UnaryOperator,
 };
 
@@ -36,6 +35,7 @@ use crate::ast::scope::{Origin, Scope, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::compat::aggregates::split;
 use crate::functions::{self, Extreme};
+use crate::optimizer::conditions::lower_bound;
 
 /// The result column of the inner query.
 const VALUE: &str = "ferrolite_extreme";
@@ -404,18 +404,6 @@ fn arms(
         properties::both(Some(Box::new(equal)), others.clone()).map(|it| *it)
     });
     Ok(arms.collect())
-}
-
-/// Returns the lowest value that a column can contain, unless it cannot contain NULL.
-fn lower_bound(origin: &Origin) -> Option<Expr> {
-    let column = origin.table.columns().get(origin.column?)?;
-    if column.notnull() || column.is_rowid_alias() || column.is_generated() {
-        return None;
-    }
-    Some(match column.affinity() {
-        Affinity::Text => Expr::Literal(Literal::String("''".to_owned())),
-        _ => Expr::Unary(UnaryOperator::Negative, number("9e999")),
-    })
 }
 
 impl Call {

@@ -14,7 +14,7 @@
 
 use turso_parser::ast::{Expr, OneSelect, Operator, Select, SelectTable, Stmt, Update};
 
-use super::columns::{self, References, own};
+use super::columns::{self, References, may_use_index, own};
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
 use crate::ast::tables::finds_one_row;
@@ -103,24 +103,6 @@ fn hide_others(condition: &mut Expr, scope: &Scope<'_>) {
             *condition = properties::not_indexed(std::mem::take(condition));
         }
         _ => {}
-    }
-}
-
-/// Whether a condition compares an indexed column with something other than the rows of a subquery.
-fn may_use_index(term: &Expr, scope: &Scope<'_>) -> bool {
-    let is_indexed = |expr: &Expr| {
-        let origin = own(expr, scope).and_then(|column| column.origin());
-        origin.is_some_and(|origin| columns::is_indexed(&origin, scope.schema))
-    };
-    match term {
-        Expr::Binary(left, operator, right) if operator.is_comparison() => {
-            is_indexed(left) || is_indexed(right)
-        }
-        Expr::IsNull(lhs)
-        | Expr::NotNull(lhs)
-        | Expr::Between { lhs, .. }
-        | Expr::InList { lhs, .. } => is_indexed(lhs),
-        _ => false,
     }
 }
 

@@ -6,14 +6,17 @@
 //! ```
 //!
 //! Each subquery is optimized as a statement of its own. A correlated one has names that cannot be resolved there, and
-//! remains unchanged. So does one that reads a table of the statement's WITH, which could be mistaken for one of the schema.
+//! remains unchanged. The statement's WITH moves into the subquery that uses it. If there are several, or that one is
+//! correlated, the WITH stays, and the subqueries that read it remain unchanged too, because its tables could be mistaken
+//! for tables of the schema.
 
-use turso_parser::ast::{Name, OneSelect, Select, Stmt};
+use turso_parser::ast::{Expr, Name, OneSelect, Select, Stmt, With};
 
+use super::columns::References;
 use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::table_references::TableReferences;
-use crate::ast::visit::{self, Result, Visitor};
+use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::expansion::Measured;
 use crate::optimizer;
 use crate::rule::Trace;
@@ -32,7 +35,8 @@ pub(crate) fn rewrite(
     trace: Option<&Trace>,
 ) -> Result {
     let mut changed = stmt.clone();
-    let with = properties::with_of(stmt).and_then(|it| it.as_ref());
+    move_with(&mut changed, scope)?;
+    let with = properties::with_of(&mut changed).and_then(|it| it.as_ref());
     let defined = with.into_iter().flat_map(|it| &it.ctes);
     let mut rule = Subqueries {
         defined: defined.map(|it| it.tbl_name.clone()).collect(),
@@ -46,6 +50,59 @@ pub(crate) fn rewrite(
         *stmt = changed;
     }
     Ok(())
+}
+
+/// Moves the statement's WITH into an uncorrelated subquery that has all references to it, if there is one.
+fn move_with(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let Some(with) = properties::with_of(stmt).and_then(Option::take) else {
+        return Ok(());
+    };
+    let references = TableReferences::in_statement(stmt, scope.schema)?;
+    let mut visitor = MoveWith {
+        statement: scope,
+        references: count(&with, &references),
+        with: Some(with),
+    };
+    visit::statement(stmt, scope, &mut visitor)?;
+    if let Some(place) = properties::with_of(stmt) {
+        *place = visitor.with;
+    }
+    Ok(())
+}
+
+/// Returns the number of references to the tables of a WITH.
+fn count(with: &With, references: &TableReferences) -> usize {
+    with.ctes.iter().map(|it| references.of(&it.tbl_name)).sum()
+}
+
+struct MoveWith<'s> {
+    statement: &'s Scope<'s>,
+    /// `None` once it has been moved.
+    with: Option<With>,
+    references: usize,
+}
+
+impl Visitor for MoveWith<'_> {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let (Expr::Subquery(query) | Expr::Exists(query) | Expr::InSelect { rhs: query, .. }) =
+            expr
+        else {
+            return Ok(Descend::Yes);
+        };
+        if let Some(with) = &self.with
+            && scope.depth_below(self.statement) == 0
+            && query.with.is_none()
+            && count(with, &TableReferences::within(query, scope.schema)?) == self.references
+        {
+            let mut moved = query.clone();
+            moved.with = Some(with.clone());
+            let names = References::of(&mut Expr::Exists(moved), scope)?;
+            if !names.own && !names.outer && !names.unknown {
+                query.with = self.with.take();
+            }
+        }
+        Ok(Descend::No)
+    }
 }
 
 struct Subqueries<'s> {

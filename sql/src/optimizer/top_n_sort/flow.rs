@@ -12,11 +12,14 @@ use crate::engine::programs;
 
 /// Pairs of a key and the address of an instruction.
 #[derive(Default)]
-pub(super) struct Addresses(BTreeSet<(usize, usize)>);
+pub(in crate::optimizer) struct Addresses(BTreeSet<(usize, usize)>);
 
 impl Addresses {
     /// Returns the addresses for some keys. Those of each key are in ascending order.
-    pub(super) fn of(&self, keys: RangeInclusive<usize>) -> impl DoubleEndedIterator<Item = usize> {
+    pub(in crate::optimizer) fn of(
+        &self,
+        keys: RangeInclusive<usize>,
+    ) -> impl DoubleEndedIterator<Item = usize> {
         let range = (*keys.start(), 0)..=(*keys.end(), usize::MAX);
         let pairs = (!keys.is_empty()).then(|| self.0.range(range));
         pairs.into_iter().flatten().map(|(_, address)| *address)
@@ -27,14 +30,14 @@ impl Addresses {
     }
 }
 
-pub(super) struct Flow<'a> {
+pub(in crate::optimizer) struct Flow<'a> {
     pub(super) program: &'a PreparedProgram,
     /// Jumps by their targets.
-    pub(super) jumps: Addresses,
+    pub(in crate::optimizer) jumps: Addresses,
     /// Instructions of expressions by the registers that they write.
     pub(super) writes: Addresses,
     /// Copies and tests by the registers that they read. The result of a subquery is read in no other way.
-    pub(super) reads: Addresses,
+    pub(in crate::optimizer) reads: Addresses,
     /// Instructions that open, position or fill a cursor, by cursor.
     cursors: Addresses,
     /// Whether the program has a `ResetOnce`.
@@ -42,7 +45,7 @@ pub(super) struct Flow<'a> {
 }
 
 impl<'a> Flow<'a> {
-    pub(super) fn of(program: &'a PreparedProgram) -> Self {
+    pub(in crate::optimizer) fn of(program: &'a PreparedProgram) -> Self {
         let [mut jumps, mut writes, mut reads, mut cursors]: [Addresses; 4] = Default::default();
         let mut resets_once = false;
         for (address, instruction) in numbered(program) {
@@ -80,7 +83,7 @@ impl<'a> Flow<'a> {
         }
     }
 
-    pub(super) fn at(&self, address: usize) -> Option<&'a Insn> {
+    pub(in crate::optimizer) fn at(&self, address: usize) -> Option<&'a Insn> {
         programs::at(self.program, address)
     }
 

@@ -13,12 +13,12 @@ use crate::ast::visit::Result;
 use crate::engine::operands::expression_output;
 use crate::engine::programs::{self, goto, target};
 
-pub(super) struct Subroutine {
+pub(in crate::optimizer) struct Subroutine {
     /// The address of `BeginSubrtn`.
-    begin: usize,
+    pub(in crate::optimizer) begin: usize,
     /// The address of `Return`.
-    end: usize,
-    return_register: usize,
+    pub(in crate::optimizer) end: usize,
+    pub(in crate::optimizer) return_register: usize,
 }
 
 /// Moves the instructions at some addresses to the end of the program, and runs the subqueries directly before them.
@@ -79,7 +79,7 @@ pub(super) fn deferrable(flow: &Flow<'_>, start: usize, results: Range<usize>) -
 
 /// Whether an instruction is part of a condition or opens an inner loop. The enclosing loops then stay on the rows that
 /// an earlier subquery refers to, which is not so after an aggregate or a window function.
-fn keeps_outer_rows(instruction: &Insn) -> bool {
+pub(in crate::optimizer) fn keeps_outer_rows(instruction: &Insn) -> bool {
     expression_output(instruction).is_some()
         || matches!(
             instruction,
@@ -99,7 +99,7 @@ fn keeps_outer_rows(instruction: &Insn) -> bool {
         )
 }
 
-fn ending_at(flow: &Flow<'_>, end: usize) -> Option<Subroutine> {
+pub(in crate::optimizer) fn ending_at(flow: &Flow<'_>, end: usize) -> Option<Subroutine> {
     let Insn::Return {
         return_reg,
         can_fallthrough: true,
@@ -132,7 +132,7 @@ fn is_only_in_results(flow: &Flow<'_>, results: &Range<usize>, subroutine: &Subr
 }
 
 /// Whether a subquery may materialize a common table expression that a later one reads.
-fn may_share_table(flow: &Flow<'_>, subroutine: &Subroutine) -> bool {
+pub(in crate::optimizer) fn may_share_table(flow: &Flow<'_>, subroutine: &Subroutine) -> bool {
     let mut addresses = subroutine.begin..subroutine.end;
     addresses.any(|at| matches!(flow.at(at), Some(Insn::OpenEphemeral { .. })))
 }

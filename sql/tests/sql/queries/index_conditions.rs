@@ -5,7 +5,7 @@ use ferrolite_sql::{Session, Step, ValueRef};
 
 use crate::support::{open, run};
 
-const RULES: [&str; 13] = [
+const RULES: [&str; 14] = [
     "expression_in_subquery",
     "keyset_bound",
     "long_in_list",
@@ -15,6 +15,7 @@ const RULES: [&str; 13] = [
     "pattern_range",
     "prefer_range_index",
     "ranges_for_join_order",
+    "row_in_subquery",
     "row_value_conditions",
     "seek_past_rejected_rows",
     "skip_scan",

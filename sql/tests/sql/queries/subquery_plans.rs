@@ -7,8 +7,10 @@ use crate::support::{open, run};
 const SCHEMA: &str = "CREATE TABLE t(id INTEGER PRIMARY KEY, kind INT, at INT, gone INT, name TEXT)
     CREATE TABLE u(id INTEGER PRIMARY KEY, t_id INT, kind INT)
     CREATE TABLE log(n)
+    CREATE TABLE pair(a INT, b INT, PRIMARY KEY (a, b)) WITHOUT ROWID
     INSERT INTO t WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) SELECT i, i % 4, i * 7 % 1009, iif(i % 100, NULL, i), 'n' || i FROM n
     INSERT INTO u SELECT id, id / 2 * 3, id % 250 FROM t
+    INSERT INTO pair SELECT kind, at FROM t
     CREATE INDEX t_kind ON t(kind, at)
     CREATE INDEX t_at ON t(at)
     CREATE INDEX t_gone ON t(gone DESC)
@@ -152,5 +154,98 @@ fn a_duplicate_in_an_index_takes_three_instructions() {
         "adjacent_duplicates",
         3_200,
         "SELECT count(*) FROM u WHERE id < 5 AND kind NOT IN (SELECT kind FROM t WHERE kind > 0)",
+    );
+}
+
+#[test]
+fn a_row_in_a_subquery_is_looked_up() {
+    let list = (1..=16).map(|it| format!("({}, {})", it % 4, it * 7));
+    let list = list.collect::<Vec<_>>().join(", ");
+    let statements = format!(
+        "SELECT sum(id) FROM t WHERE (kind, at) IN (SELECT kind, max(id) * 7 FROM u WHERE id < 4 GROUP BY kind)
+        SELECT sum(b) FROM pair WHERE (b, a) IN (SELECT at, kind FROM t ORDER BY id DESC LIMIT 3)
+        SELECT sum(b) FROM pair WHERE (a, b) IN (SELECT value ->> 0, value ->> 1 FROM json_each('[[1, 7], [2, null]]'))
+        SELECT sum(b) FROM pair WHERE (a, b) IN ({list})
+        SELECT sum(id) FROM live WHERE (id, at) IN (SELECT id, id * 7 FROM u WHERE kind = 7)
+        SELECT sum(id) FROM t WHERE kind = 1 AND (at, name) IN (SELECT id * 7, 'n' || id FROM u WHERE kind = 5)
+        SELECT sum(t.id) FROM u JOIN t ON t.id = u.id WHERE (t.kind, t.at) IN (SELECT 1, 7 UNION SELECT 2, 14)
+        SELECT sum(id) FROM u WHERE kind = 5 AND (id * 7, 1) NOT IN (SELECT b, a FROM pair)
+        SELECT t.id FROM u JOIN t ON t.id = u.id WHERE (t.kind, t.at) IN (SELECT 1, id * 7 FROM u WHERE kind = 5) ORDER BY t.id LIMIT 5
+        WITH k(a, b) AS (VALUES (1, 7)) DELETE FROM pair WHERE (a, b) IN k RETURNING b
+        UPDATE t SET at = 0 WHERE (kind, at) IN (SELECT a, b FROM pair ORDER BY a, b LIMIT 1) RETURNING id"
+    );
+    check("row_in_subquery", FEW, &statements);
+}
+
+/// A set with NULL was scanned for each row that it did not contain.
+#[test]
+fn a_condition_on_a_row_does_not_search_for_null() {
+    check(
+        "row_in_subquery",
+        40_000,
+        "SELECT count(*) FROM u WHERE (+id, +kind) IN (SELECT gone, kind FROM t WHERE id > 0 UNION ALL SELECT NULL, 1)
+        SELECT count(*) FROM u WHERE (+id, +kind) IN (SELECT at, gone FROM t)",
+    );
+}
+
+#[test]
+fn few_rows_probe_a_filtered_subquery() {
+    check(
+        "in_to_exists",
+        200,
+        "SELECT id FROM u WHERE kind = 7 AND id NOT IN (SELECT DISTINCT t_id FROM u WHERE t_id IS NOT NULL)
+        SELECT id FROM u WHERE kind = 7 AND NOT t_id IN (SELECT id FROM t WHERE name > 'n5')
+        SELECT id FROM t WHERE id = 7 AND gone NOT IN (SELECT id FROM u WHERE t_id <> 3)",
+    );
+}
+
+#[test]
+fn a_subquery_extends_the_search_of_an_index() {
+    check(
+        "in_to_exists",
+        400,
+        "SELECT sum(b) FROM pair WHERE a = 1 AND b IN (SELECT id FROM u WHERE id < 9)",
+    );
+}
+
+#[test]
+fn exists_stops_at_the_first_match_of_an_inequality() {
+    check(
+        "keep_correlated_exists",
+        200,
+        "SELECT sum(id) FROM u WHERE kind = 7 AND EXISTS (SELECT 1 FROM t WHERE t.name > u.t_id)
+        SELECT sum(id) FROM t WHERE id < 4 AND NOT EXISTS (SELECT 1 FROM t AS other WHERE t.name < other.name)",
+    );
+}
+
+#[test]
+fn changes_search_for_values_that_are_not_null() {
+    check(
+        "not_null_range",
+        FEW,
+        "UPDATE t SET name = '' WHERE gone IS NOT NULL
+        DELETE FROM t WHERE NOT (gone IS NULL)",
+    );
+}
+
+#[test]
+fn unused_subqueries_do_not_run() {
+    check(
+        "defer_subqueries",
+        FEW,
+        "SELECT id FROM t WHERE id < 4 AND (kind > 0 OR EXISTS (SELECT 1 FROM u WHERE +t_id = t.name))
+        SELECT CASE WHEN id = 3 THEN (SELECT count(*) FROM u WHERE id < t.id * 9) END FROM t WHERE id < 30
+        SELECT (SELECT count(*) FROM u WHERE kind = t.id) FROM t LEFT JOIN u ON u.t_id = t.id ORDER BY t.id LIMIT 3 OFFSET 35
+        SELECT id, (SELECT count(*) FROM u WHERE t_id = t.id) FROM t ORDER BY at DESC LIMIT 2 OFFSET 100
+        SELECT EXISTS (SELECT 1 FROM u WHERE t_id = t.id), (SELECT max(b) FROM pair WHERE a = kind) FROM t LIMIT 80, 2",
+    );
+}
+
+#[test]
+fn the_with_of_a_change_is_optimized() {
+    check(
+        "subqueries_of_changes",
+        FEW,
+        "WITH every AS (SELECT id, kind FROM u) DELETE FROM t WHERE id IN (SELECT id FROM every WHERE kind = 7) RETURNING id",
     );
 }

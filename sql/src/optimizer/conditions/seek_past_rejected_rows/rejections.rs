@@ -7,13 +7,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use limbo_core::schema::{Index, IndexColumn, Schema};
+use limbo_core::schema::{IndexColumn, Schema};
 use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::affinity::Affinity;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Func, PreparedProgram};
 use turso_parser::ast::SortOrder;
 
+use super::index_loop::{IndexLoop, body, index_loops};
 use crate::ast::properties::MAIN;
 use crate::engine::instructions::{index_of, numbered};
 use crate::engine::programs::{self, address};
@@ -22,46 +23,6 @@ use crate::workarounds::in_subquery_nulls;
 
 /// The number of rejections in one loop that are edited.
 const MAX_REJECTIONS: usize = 8;
-
-/// A loop over the entries of an index.
-#[derive(Clone)]
-pub(super) struct IndexLoop {
-    pub(super) cursor_id: usize,
-    pub(super) is_forward: bool,
-    /// The address at which it continues with each row.
-    pub(super) start: usize,
-    /// The address of its `Next` or `Prev`.
-    pub(super) end: usize,
-    index: Arc<Index>,
-}
-
-impl IndexLoop {
-    /// Whether the loop visits the values of a column in ascending order. The rowid follows the declared columns.
-    pub(super) fn is_ascending(&self, column: usize) -> bool {
-        let key = self.index.columns.get(column);
-        self.is_forward == key.is_none_or(|key| key.order == SortOrder::Asc)
-    }
-
-    /// Builds the instruction that reads a column of the current entry.
-    pub(super) fn read(&self, column: usize, dest: usize) -> Insn {
-        let cursor_id = self.cursor_id;
-        match column < self.index.columns.len() {
-            true => Insn::Column {
-                cursor_id,
-                column,
-                dest,
-                default: None,
-            },
-            false => Insn::IdxRowId { cursor_id, dest },
-        }
-    }
-
-    /// Returns the definition of a column. That of the first stands in for the rowid, which has no collation.
-    fn key(&self, column: usize) -> Option<&IndexColumn> {
-        let columns = &self.index.columns;
-        columns.get(column).or(columns.first())
-    }
-}
 
 /// A jump to the next row that depends only on the first columns of the index.
 pub(super) struct Rejection {
@@ -125,54 +86,6 @@ pub(super) fn find(program: &PreparedProgram, schema: &Schema) -> Vec<(IndexLoop
         found.extend(rejections.map(|rejection| (index_loop.clone(), rejection)));
     }
     found
-}
-
-/// Returns the address of the first instruction for each row. A loop that [has been reversed](crate::optimizer::index_order)
-/// starts in appended code, which tests for the end of the range and then jumps there.
-fn body(program: &PreparedProgram, index_loop: &IndexLoop) -> usize {
-    let start = index_loop.start;
-    let jump = match programs::at(program, start) {
-        Some(Insn::IdxGT { .. } | Insn::IdxGE { .. } | Insn::IdxLT { .. } | Insn::IdxLE { .. }) => {
-            start + 1
-        }
-        _ => start,
-    };
-    match programs::at(program, jump) {
-        Some(Insn::Goto { target_pc }) if start > index_loop.end => {
-            address(*target_pc).unwrap_or(start)
-        }
-        _ => start,
-    }
-}
-
-fn index_loops(program: &PreparedProgram) -> impl Iterator<Item = IndexLoop> {
-    numbered(program).filter_map(|(end, instruction)| {
-        let (cursor_id, start, is_forward) = match *instruction {
-            Insn::Next {
-                cursor_id,
-                pc_if_next,
-                ..
-            } => (cursor_id, pc_if_next, true),
-            Insn::Prev {
-                cursor_id,
-                pc_if_prev,
-                ..
-            } => (cursor_id, pc_if_prev, false),
-            _ => return None,
-        };
-        let index = index_of(program, cursor_id)?;
-        let is_plain = !index.ephemeral
-            && index.has_rowid
-            && index.index_method.is_none()
-            && index.columns.iter().all(|key| key.nulls_order.is_none());
-        Some(IndexLoop {
-            cursor_id,
-            is_forward,
-            start: address(start).filter(|_| is_plain)?,
-            end,
-            index: Arc::clone(index),
-        })
-    })
 }
 
 /// What a register holds.

@@ -96,7 +96,12 @@ pub(super) fn comparisons(condition: &Expr) -> Vec<Comparison<'_>> {
         }
         Expr::InSelect {
             lhs, not: false, ..
-        } => vec![of(lhs, Test::List(LISTED), None)],
+        } => {
+            let row = crate::ast::row_values::values(lhs).unwrap_or(std::slice::from_ref(lhs));
+            row.iter()
+                .map(|it| of(it, Test::List(LISTED), None))
+                .collect()
+        }
         _ => Vec::new(),
     }
 }
