@@ -6,13 +6,16 @@
 //!
 //! The engine looks up every row in a hash table. If the result columns are the leading columns of the index that is
 //! scanned, all rows up to the next value are duplicates too. A seek costs as much as several steps, so it follows only
-//! a number of duplicates in a row.
+//! a number of duplicates in a row. Those are recognized by a comparison with the previous row, which is cheaper than the
+//! lookup.
 
 use limbo_core::PreparedProgram;
-use limbo_core::vdbe::insn::{HashDistinctData, Insn};
+use limbo_core::vdbe::affinity::Affinity;
+use limbo_core::vdbe::insn::{CmpInsFlags, HashDistinctData, Insn};
 
 use super::scan::{self, Bound, Scan};
 use crate::ast::visit::Result;
+use crate::engine::instructions::{copy, integer};
 use crate::engine::programs::{self, address, at, goto, instructions, target};
 
 /// The number of consecutive duplicates after which the scan seeks.
@@ -97,15 +100,31 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
             scan,
             columns,
         } = found;
-        let [left, key] = [1, columns].map(|count| programs::allocate(program, count));
-        let restart = Insn::Integer {
-            value: MAX_DUPLICATES,
-            dest: left,
+        let (keys, key_count) = (data.key_start_reg, data.num_keys);
+        let [left, key, previous] =
+            [1, columns, key_count].map(|count| programs::allocate(program, count));
+        let restart = integer(MAX_DUPLICATES, left);
+        let forget = Insn::Null {
+            dest: previous,
+            dest_end: None,
         };
-        programs::insert_before(program, scan.open, [restart.clone()])?;
+        programs::insert_before(program, scan.open, [restart.clone(), forget])?;
         let start = program.insns.len();
-        data.target_pc = target(start + 3);
+        let lookup = start + key_count + 1;
+        let duplicate = lookup + 4;
         programs::replace(program, test, goto(start))?;
+        let comparisons = data.collations.iter().take(key_count).enumerate();
+        let comparisons = comparisons.map(|(offset, collation)| Insn::Ne {
+            lhs: keys + offset,
+            rhs: previous + offset,
+            target_pc: target(lookup),
+            flags: CmpInsFlags::default()
+                .with_affinity(Affinity::Blob)
+                .jump_if_null(),
+            collation: *collation,
+        });
+        programs::append(program, comparisons);
+        data.target_pc = target(duplicate);
         let count = Insn::IfPos {
             reg: left,
             target_pc: target(scan.step),
@@ -114,6 +133,8 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         programs::append(
             program,
             [
+                goto(duplicate),
+                copy(keys, previous, key_count),
                 Insn::HashDistinct { data },
                 restart.clone(),
                 goto(test + 1),
