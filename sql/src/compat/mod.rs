@@ -2,6 +2,7 @@
 
 pub(crate) mod aggregates;
 pub(crate) mod case_sensitive_like;
+pub(crate) mod case_sensitive_triggers;
 pub(crate) mod constant_index_keys;
 pub(crate) mod dates_in_definitions;
 pub(crate) mod declared_types;

@@ -24,6 +24,8 @@ pub(crate) struct StatementInfo {
     pub(crate) keeps_rowid: bool,
     /// The session has not switched the optimizer off.
     pub(crate) is_optimized: bool,
+    /// The session has switched `case_sensitive_like` on.
+    pub(crate) is_like_case_sensitive: bool,
     /// A change that the session applies itself, instead of running the statement.
     pub(crate) triggers: Option<ViewTriggers>,
     /// The schema change that the statement makes.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::compat::case_sensitive_triggers;
 use crate::compat::queries::uncorrelated_upsert_subquery;
 use crate::ddl::new_objects;
 use crate::dialect::stages::Compiled;
@@ -109,6 +110,16 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         kind: Workaround,
         applies: |it| it.writes(not_null::has_check_errors),
         apply: |it| it.edit(not_null::edit_errors),
+    },
+    Rule {
+        name: "case_sensitive_triggers",
+        kind: Compatibility,
+        applies: |it| {
+            it.info.is_like_case_sensitive
+                && (it.program.change_cnt_on || it.program.readonly)
+                && it.any(case_sensitive_triggers::applies)
+        },
+        apply: |it| it.edit(case_sensitive_triggers::edit),
     },
     Rule {
         name: "restrict_code",

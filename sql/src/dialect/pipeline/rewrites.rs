@@ -938,7 +938,10 @@ pub(in crate::dialect) const SESSION: &[Rule<Rewrite<'static>>] = &[
         name: "case_sensitive_like",
         kind: Compatibility,
         applies: |it| it.is_on(settings::CASE_SENSITIVE_LIKE),
-        apply: |it| it.visit(case_sensitive_like::CaseSensitive),
+        apply: |it| {
+            it.info.is_like_case_sensitive = true;
+            it.visit(case_sensitive_like::CaseSensitive)
+        },
     },
     // After the rules that change the statement's conflict clause.
     Rule {
