@@ -75,10 +75,11 @@ impl<'a> Query<'a> {
 
     fn key(&self, term: &'a Expr, descends: bool, nulls: Option<NullsOrder>) -> Option<Key<'a>> {
         let shown = top_n_sort::shown(core(term), self.columns)?;
-        let (expr, has_plus) = match core(shown) {
-            Expr::Unary(UnaryOperator::Positive, inner) => (core(inner), true),
+        let (inner, has_plus) = match core(shown) {
+            Expr::Unary(UnaryOperator::Positive, inner) => (&**inner, true),
             expr => (expr, false),
         };
+        let expr = core(inner);
         // Whether such a name refers to the alias or to the column depends on the clause.
         let uses = self.uses(expr).filter(|uses| !uses.may_use_alias)?;
         let (table, operand) = self.operand(expr, uses.tables)?;
@@ -88,7 +89,9 @@ impl<'a> Query<'a> {
             true => NullsOrder::First,
             false => NullsOrder::Last,
         };
-        let collation = explicit_collation(term).or_else(|| explicit_collation(shown));
+        let collation = [term, shown, inner]
+            .into_iter()
+            .find_map(explicit_collation);
         Some(Key {
             table,
             operand,
