@@ -11,6 +11,7 @@ use limbo_core::schema::{Index, IndexColumn, Schema, Table};
 use turso_parser::ast::{As, Expr, Literal, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
 use super::value_ranges::compares;
+use crate::ast::aggregates::contents;
 use crate::ast::from_clause;
 use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::{Scope, is_rowid};
@@ -95,7 +96,7 @@ impl Tables {
         };
         let origins = |one: &OneSelect, at: usize| match one {
             OneSelect::Select { columns, .. } => match columns.get(at) {
-                Some(ResultColumn::Expr(expr, _)) => self.origins(expr),
+                Some(ResultColumn::Expr(expr, _)) => self.origins(expr).filter(|_| !collates(expr)),
                 _ => None,
             },
             OneSelect::Values(_) => None,
@@ -238,6 +239,12 @@ impl Tables {
             collation,
         }])
     }
+}
+
+/// Whether an expression may take its collation from a COLLATE in one of its operands.
+fn collates(expr: &Expr) -> bool {
+    !matches!(expr, Expr::Qualified(..))
+        && !matches!(contents::explicit_collation(&mut expr.clone()), Ok(None))
 }
 
 /// Whether an expression of kind `other` that equals one of kind `one` also equals every value that the latter equals.

@@ -11,6 +11,7 @@ use turso_parser::ast::{
 use super::columns::{self, Key};
 use super::merge_compound;
 use super::nesting::{self, unlimited};
+use crate::ast::aggregates::contents;
 use crate::ast::patterns::is_literal_or_parameter;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
@@ -18,6 +19,7 @@ use crate::ast::{from_clause, row_values};
 use crate::optimizer::affinity::Tables;
 use crate::optimizer::push_down_predicates::column;
 use crate::optimizer::subqueries::build::limit;
+use crate::workarounds::expression_indexes::is_same;
 
 /// A row passes through up to one merge for each arm.
 const MAX_MERGED_ARMS: usize = 16;
@@ -59,7 +61,7 @@ impl<'t> Arms<'t> {
         schema: &Schema,
     ) -> Result<Option<Self>> {
         for arm in properties::members(compound) {
-            if !is_plain(arm, tables, schema)? {
+            if !is_plain(arm, tables, schema)? || repeats_group_term(arm) {
                 return Ok(None);
             }
         }
@@ -243,6 +245,37 @@ fn results(arm: &OneSelect) -> Vec<&Expr> {
         }
         OneSelect::Values(_) => Vec::new(),
     }
+}
+
+/// Whether an arm's GROUP BY has a term twice. The engine then applies the directions of ORDER BY to the wrong terms.
+fn repeats_group_term(arm: &OneSelect) -> bool {
+    let OneSelect::Select {
+        group_by: Some(group_by),
+        ..
+    } = arm
+    else {
+        return false;
+    };
+    let values = results(arm);
+    let mut earlier: Vec<&Expr> = Vec::new();
+    group_by.exprs.iter().any(|term| {
+        let shown = contents::position(term).and_then(|at| values.get(at).copied());
+        let term = properties::without_collation(shown.unwrap_or(term));
+        let is_repeated = earlier.iter().any(|it| is_same(it, term));
+        earlier.push(term);
+        is_repeated
+    })
+}
+
+/// Whether a compound query sorts by a key as a query that reads it does. The reader takes the collation from the first
+/// arm, even if that returns a constant.
+pub(super) fn sorts_like_reader(compound: &Select, key: &Key, tables: &Tables) -> bool {
+    let value = |arm| results(arm).get(key.column).copied();
+    let is_binary = |it| columns::collation(it, tables).is_some_and(|name| name == "BINARY");
+    let mut others = compound.body.compounds.iter().map(|arm| &arm.select);
+    key.collation.is_some()
+        || !value(&compound.body.select).is_some_and(is_literal_or_parameter)
+        || others.all(|arm| value(arm).is_some_and(is_binary))
 }
 
 /// Whether an arm reads no common table expression, and has no volatile function and no nested COLLATE in its result. The

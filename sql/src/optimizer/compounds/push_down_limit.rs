@@ -16,7 +16,7 @@ use limbo_core::schema::Schema;
 use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{Expr, Limit, OneSelect, Operator, Select, SelectTable, UnaryOperator};
 
-use super::arms::Arms;
+use super::arms::{Arms, sorts_like_reader};
 use super::columns::{self, Key};
 use super::nesting::unlimited;
 use crate::ast::aggregates::contents;
@@ -125,7 +125,7 @@ fn push_into_from(
         match expr {
             Expr::Qualified(table, name) if table == alias.name() => {
                 let at = columns::position(name, &select.body.select, tables)?;
-                Some(Key::new(at, term))
+                Some(Key::new(at, term)).filter(|key| sorts_like_reader(select, key, tables))
             }
             _ => None,
         }

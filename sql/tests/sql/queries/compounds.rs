@@ -72,3 +72,53 @@ fn an_insert_does_not_read_its_own_rows() {
         assert_eq!(count.unwrap(), "6");
     }
 }
+
+/// Checks the value that each query returns. The order of the strings depends on the collation.
+fn check_values(queries: &[(&str, &str)]) {
+    let (_directory, _database, mut session) = open();
+    for sql in [
+        "CREATE TABLE t(id INTEGER PRIMARY KEY, a INT, s TEXT, n TEXT COLLATE NOCASE)",
+        "INSERT INTO t VALUES (1, 1, 'a', 'a'), (2, 1, 'B', 'C'), (3, 2, 'c', 'e'), (4, 2, 'D', 'G')",
+    ] {
+        run(&mut session, sql).unwrap();
+    }
+    for (sql, expected) in queries {
+        assert_eq!(run(&mut session, sql).unwrap(), *expected, "{sql}");
+    }
+}
+
+#[test]
+fn a_column_of_a_subquery_has_the_collation_of_its_operand() {
+    check_values(&[
+        (
+            "SELECT count(*) FROM (SELECT x FROM (SELECT trim(s COLLATE NOCASE) AS x FROM t) INTERSECT SELECT s FROM t)",
+            "4",
+        ),
+        (
+            "SELECT count(*) FROM (SELECT s FROM t EXCEPT SELECT x FROM (SELECT s COLLATE NOCASE || '' AS x FROM t))",
+            "0",
+        ),
+    ]);
+}
+
+#[test]
+fn a_reader_sorts_by_the_collation_of_the_first_arm() {
+    check_values(&[(
+        "SELECT unicode(x) FROM (SELECT 'Z' AS x UNION ALL SELECT n FROM t) ORDER BY x LIMIT 1",
+        "67",
+    )]);
+}
+
+#[test]
+fn an_arm_may_repeat_a_term_of_group_by() {
+    check_values(&[
+        (
+            "SELECT count(*) FROM (SELECT a, id FROM t GROUP BY a, a, id INTERSECT SELECT a, id FROM t ORDER BY 1, 2 DESC)",
+            "4",
+        ),
+        (
+            "SELECT count(*) FROM (SELECT a, id FROM t EXCEPT SELECT a, id FROM t GROUP BY 1, 2, t.a ORDER BY 1, 2 DESC)",
+            "0",
+        ),
+    ]);
+}
