@@ -4,6 +4,7 @@
 
 pub(crate) mod grouped_subquery;
 pub(crate) mod inner_aggregates;
+pub(crate) mod repeated_group_term;
 pub(crate) mod ungrouped_bare_columns;
 pub(crate) mod window_collation;
 pub(crate) mod window_subquery;

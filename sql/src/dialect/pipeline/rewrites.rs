@@ -46,7 +46,8 @@ use crate::rule::Rule;
 use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
 use crate::schema::{autoincrement, without_rowid};
 use crate::workarounds::aggregates::{
-    grouped_subquery, inner_aggregates, ungrouped_bare_columns, window_collation, window_subquery,
+    grouped_subquery, inner_aggregates, repeated_group_term, ungrouped_bare_columns,
+    window_collation, window_subquery,
 };
 use crate::workarounds::conflicts::upsert_resolution::Allowed;
 use crate::workarounds::conflicts::{update_order, upsert_resolution, upsert_target};
@@ -774,6 +775,12 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Compatibility,
         applies: |it| it.features.aggregates.group_by && it.features.aggregates.subquery,
         apply: |it| it.visit(outer_group_terms::OuterGroupTerms::default()),
+    },
+    Rule {
+        name: "repeated_group_term",
+        kind: Workaround,
+        applies: |it| it.features.aggregates.group_by,
+        apply: |it| it.visit(repeated_group_term::RepeatedGroupTerm),
     },
     Rule {
         name: "grouped_subquery",

@@ -11,7 +11,6 @@ use turso_parser::ast::{
 use super::columns::{self, Key};
 use super::merge_compound;
 use super::nesting::{self, unlimited};
-use crate::ast::aggregates::contents;
 use crate::ast::patterns::is_literal_or_parameter;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::visit::Result;
@@ -19,7 +18,7 @@ use crate::ast::{from_clause, row_values};
 use crate::optimizer::affinity::Tables;
 use crate::optimizer::push_down_predicates::column;
 use crate::optimizer::subqueries::build::limit;
-use crate::workarounds::expression_indexes::is_same;
+use crate::workarounds::aggregates::repeated_group_term;
 
 /// A row passes through up to one merge for each arm.
 const MAX_MERGED_ARMS: usize = 16;
@@ -61,7 +60,7 @@ impl<'t> Arms<'t> {
         schema: &Schema,
     ) -> Result<Option<Self>> {
         for arm in properties::members(compound) {
-            if !is_plain(arm, tables, schema)? || repeats_group_term(arm) {
+            if !is_plain(arm, tables, schema)? || repeated_group_term::may_repeat(arm) {
                 return Ok(None);
             }
         }
@@ -245,26 +244,6 @@ fn results(arm: &OneSelect) -> Vec<&Expr> {
         }
         OneSelect::Values(_) => Vec::new(),
     }
-}
-
-/// Whether an arm's GROUP BY has a term twice. The engine then applies the directions of ORDER BY to the wrong terms.
-fn repeats_group_term(arm: &OneSelect) -> bool {
-    let OneSelect::Select {
-        group_by: Some(group_by),
-        ..
-    } = arm
-    else {
-        return false;
-    };
-    let values = results(arm);
-    let mut earlier: Vec<&Expr> = Vec::new();
-    group_by.exprs.iter().any(|term| {
-        let shown = contents::position(term).and_then(|at| values.get(at).copied());
-        let term = properties::without_collation(shown.unwrap_or(term));
-        let is_repeated = earlier.iter().any(|it| is_same(it, term));
-        earlier.push(term);
-        is_repeated
-    })
 }
 
 /// Whether a compound query sorts by a key as a query that reads it does. The reader takes the collation from the first
