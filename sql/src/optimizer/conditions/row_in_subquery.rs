@@ -34,9 +34,11 @@ use crate::optimizer::subqueries::columns::{References, may_use_index};
 type Row = [Box<Expr>];
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let may_join = !runs_between_changes(stmt, scope)?;
     each_filter(stmt, scope, &mut |terms, scope| {
         let mut filter = Filter {
             scope,
+            may_join,
             terms: terms.clone(),
             is_correlated: None,
         };
@@ -45,9 +47,57 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     })
 }
 
+/// Whether a row may be compared in SET or RETURNING, which run again after each changed row. The join would run only
+/// once, and miss those changes.
+fn runs_between_changes(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
+    let (with, sets, returning) = match stmt {
+        Stmt::Update(it) => (&mut it.with, it.sets.as_mut_slice(), &mut it.returning),
+        Stmt::Insert {
+            with, returning, ..
+        }
+        | Stmt::Delete {
+            with, returning, ..
+        } => (with, Default::default(), returning),
+        _ => return Ok(false),
+    };
+    let mut found = Subqueries::default();
+    let values = sets.iter_mut().map(|set| &mut *set.expr);
+    for expr in values.chain(properties::shown(returning)) {
+        visit::expr(expr, scope, &mut found)?;
+    }
+    if found.any {
+        for cte in with.iter_mut().flat_map(|with| &mut with.ctes) {
+            visit::select(&mut cte.select, scope, &mut found)?;
+        }
+    }
+    Ok(found.with_row)
+}
+
+/// Looks for subqueries, and for one that a row is IN.
+#[derive(Default)]
+struct Subqueries {
+    any: bool,
+    with_row: bool,
+}
+
+impl Visitor for Subqueries {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        self.with_row |= matches!(expr, Expr::InSelect { lhs, .. } if values(lhs).is_some());
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {
+        self.any = true;
+        Ok(())
+    }
+}
+
 /// A WHERE or ON as it was written.
 struct Filter<'a> {
     scope: &'a Scope<'a>,
+    may_join: bool,
     terms: Vec<Expr>,
     is_correlated: Option<bool>,
 }
@@ -69,8 +119,8 @@ impl Filter<'_> {
                 order.map(|order| reordered(row, *not, rhs, &order)),
             ));
         }
-        // The join would run once, and miss what the statement changes between two runs of this query.
-        if !self.is_correlated()?
+        if self.may_join
+            && !self.is_correlated()?
             && let Some(lookup) = lookup::condition(row, rhs, &self.terms, self.scope)?
         {
             return Ok(vec![lookup]);

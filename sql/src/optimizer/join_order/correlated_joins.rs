@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Each scalar subquery or EXISTS in SET and WHERE is optimized as the result column of a query of that table. The rule
-//! skips a statement with WITH or FROM, whose tables that query would lack.
+//! skips a statement with WITH or FROM, whose tables that query would lack. It also skips a value of SET with a filtered
+//! `IN (SELECT …)`, which is computed once: as an EXISTS, it would see the rows that the statement has changed since.
 
 use turso_parser::ast::{Expr, FromClause, OneSelect, ResultColumn, SelectTable, Stmt, Update};
 
@@ -54,14 +55,36 @@ pub(crate) fn rewrite(
         trace,
         remaining: MAX_SUBQUERIES,
     };
-    let values = sets.iter_mut().map(|set| &mut *set.expr);
-    for expr in values.chain(condition.as_deref_mut()) {
-        visit::expr(expr, scope, &mut rule)?;
+    for set in sets {
+        let mut filtered = FilteredIn(false);
+        visit::expr(&mut set.expr, scope, &mut filtered)?;
+        if !filtered.0 {
+            visit::expr(&mut set.expr, scope, &mut rule)?;
+        }
+    }
+    if let Some(condition) = condition {
+        visit::expr(condition, scope, &mut rule)?;
     }
     if measured.check_rewritten(&changed, scope.schema).is_ok() {
         *stmt = changed;
     }
     Ok(())
+}
+
+/// Looks for an IN whose subquery is more than a whole table. SQLite reads the index of a whole table in place.
+struct FilteredIn(bool);
+
+impl Visitor for FilteredIn {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if let Expr::InSelect { rhs, .. } = expr {
+            self.0 |= !matches!(&rhs.body.select,
+                OneSelect::Select { from: Some(from), where_clause: None, .. }
+                    if from.joins.is_empty() && matches!(*from.select, SelectTable::Table(..)));
+        }
+        Ok(Descend::Yes)
+    }
 }
 
 struct CorrelatedJoins<'s> {

@@ -249,3 +249,24 @@ fn the_with_of_a_change_is_optimized() {
         "WITH every AS (SELECT id, kind FROM u) DELETE FROM t WHERE id IN (SELECT id FROM every WHERE kind = 7) RETURNING id",
     );
 }
+
+#[test]
+fn a_row_in_set_or_returning_sees_the_changes_of_its_statement() {
+    check(
+        "row_in_subquery",
+        u64::MAX,
+        "UPDATE t SET at = 0, gone = (SELECT t.id + count(*) FROM t AS o WHERE (o.kind, o.at) IN (SELECT id, id * 7 FROM u WHERE id < 4)) WHERE id < 4 RETURNING gone
+        WITH k AS (SELECT id FROM t WHERE (kind, at) IN (SELECT id, id * 7 FROM u WHERE id < 4)) UPDATE t SET at = 0, gone = (SELECT t.id + count(*) FROM k) WHERE id < 4 RETURNING gone
+        INSERT INTO t(kind, at) VALUES (1, 7), (2, 14) RETURNING (SELECT count(*) FROM t AS o WHERE (o.kind, o.at) IN (SELECT id, id * 7 FROM u WHERE id < 4))",
+    );
+}
+
+#[test]
+fn a_filtered_in_of_set_does_not_see_the_changes_of_its_statement() {
+    check(
+        "correlated_joins",
+        u64::MAX,
+        "UPDATE t SET at = -1, gone = (SELECT count(*) FROM u WHERE u.id = 7 AND u.id > t.id AND u.kind NOT IN (SELECT at FROM t WHERE at IS NOT NULL)) WHERE id < 4 RETURNING gone
+        UPDATE t SET at = -1, gone = (SELECT count(*) FROM u WHERE u.id = 7 AND u.id > t.id AND u.kind IN (SELECT at FROM t WHERE name > '')) WHERE id < 4 RETURNING gone",
+    );
+}
