@@ -236,6 +236,15 @@ pub(crate) fn has_right(from: &FromClause) -> bool {
             .any(|join| is_right(join.operator) || is_it(&join.table))
 }
 
+/// Whether a FROM clause contains a LEFT, RIGHT or FULL JOIN.
+pub(crate) fn has_outer(from: &FromClause) -> bool {
+    let is_it =
+        |table: &SelectTable| matches!(table, SelectTable::Sub(group, _) if has_outer(group));
+    let mut joins = from.joins.iter();
+    is_it(&from.select)
+        || joins.any(|it| is_left(it.operator) || is_right(it.operator) || is_it(&it.table))
+}
+
 /// An expression without the COLLATE around it.
 pub(crate) fn without_collation(expr: &Expr) -> &Expr {
     match expr {

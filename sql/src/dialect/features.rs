@@ -28,6 +28,8 @@ pub(super) struct Features {
     pub(super) views: bool,
     /// An ON that may name a table further to the right.
     pub(super) forward_reference: bool,
+    /// A LEFT, RIGHT or FULL JOIN.
+    pub(super) outer_join: bool,
     /// A RIGHT or FULL JOIN.
     pub(super) right_join: bool,
     /// A function that fails for some values.
@@ -58,6 +60,7 @@ pub(super) struct Features {
     pub(super) implied_limit: bool,
     /// A result column that may need a name.
     pub(super) unnamed_column: bool,
+    pub(super) exists: bool,
     /// A subquery after IN.
     pub(super) in_subquery: bool,
     /// A table name after IN.
@@ -144,6 +147,7 @@ impl Features {
         }) = stmt
         {
             found.forward_reference = on_forward_reference::may_apply(from, scope)?;
+            found.outer_join = properties::has_outer(from);
             found.right_join = properties::has_right(from);
             from_clause::tables(from, &mut |table| {
                 found.views |= expand_views::is_view(table, scope.schema)
@@ -165,6 +169,7 @@ impl Features {
         self.subquery_affinity |= subquery_affinity::may_compare(expr);
         self.compound_in |= compound_in::may_apply(expr);
         self.in_rows |= crate::workarounds::queries::in_rows::may_apply(expr);
+        self.exists |= matches!(expr, Expr::Exists(_));
         self.in_table |= matches!(expr, Expr::InTable { .. });
         self.in_subquery |= matches!(expr, Expr::InSelect { .. });
         self.subqueries |=
@@ -231,6 +236,7 @@ impl Visitor for Features {
         self.join |= join_order::may_apply(select, outer);
         for from in from_clause::froms(select) {
             self.forward_reference |= on_forward_reference::may_apply(from, outer)?;
+            self.outer_join |= properties::has_outer(from);
             self.right_join |= properties::has_right(from);
             from_clause::tables(from, &mut |table| {
                 self.views |= !self.lacks_views && expand_views::is_view(table, outer.schema);

@@ -23,6 +23,7 @@ pub(super) struct SchemaFeatures {
     pub(super) without_rowid: bool,
     pub(super) autoincrement: bool,
     pub(super) expression_indexes: bool,
+    pub(super) partial_indexes: bool,
     /// A partial index whose condition has IS NOT NULL.
     pub(super) not_null_indexes: bool,
     /// A PRIMARY KEY or UNIQUE constraint with `ON CONFLICT REPLACE`.
@@ -42,6 +43,7 @@ impl SchemaFeatures {
         without_rowid: true,
         autoincrement: true,
         expression_indexes: true,
+        partial_indexes: true,
         not_null_indexes: true,
         replace_constraints: true,
         self_references: true,
@@ -88,6 +90,7 @@ impl SchemaFeatures {
             without_rowid: any_table(&|table| !has_rowid(table)),
             autoincrement: any_table(&|table| table.has_autoincrement),
             expression_indexes: keys.any(|key| key.expr.is_some()),
+            partial_indexes: schema.indexes(MAIN).any(|it| it.where_clause.is_some()),
             not_null_indexes: schema.indexes(MAIN).any(|index| excludes_null(index)),
             replace_constraints: any_table(&|table| table.rowid_alias_conflict_clause == replace)
                 || schema

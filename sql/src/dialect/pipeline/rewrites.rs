@@ -53,7 +53,8 @@ use crate::workarounds::conflicts::upsert_resolution::Allowed;
 use crate::workarounds::conflicts::{update_order, upsert_resolution, upsert_target};
 use crate::workarounds::expression_indexes::{aggregate, json, seek};
 use crate::workarounds::queries::{
-    compound_in, compound_real_column, correlated_cte, in_rows, right_join_subquery, rowid_scope,
+    compound_in, compound_real_column, correlated_cte, deferred_exists, in_rows,
+    outer_join_partial_index, right_join_hash_input, right_join_subquery, rowid_scope,
     shadowing_cte, subquery_affinity, union_all_limit,
 };
 use crate::workarounds::{
@@ -828,6 +829,26 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.right_join && it.features.has_queries,
         apply: |it| right_join_subquery::rewrite(it.stmt, it.scope),
+    },
+    Rule {
+        name: "right_join_hash_input",
+        kind: Workaround,
+        applies: |it| it.features.right_join,
+        apply: |it| it.visit(right_join_hash_input::RightJoinHashInput),
+    },
+    // After the optimizer, which moves conditions into joins.
+    Rule {
+        name: "deferred_exists",
+        kind: Workaround,
+        applies: |it| it.features.exists,
+        apply: |it| it.visit(deferred_exists::DeferredExists),
+    },
+    // After the rules that add conditions to ON, or bring them into the spelling of an index.
+    Rule {
+        name: "outer_join_partial_index",
+        kind: Workaround,
+        applies: |it| it.features.outer_join && it.schema_has.partial_indexes,
+        apply: |it| outer_join_partial_index::rewrite(it.stmt, it.scope),
     },
     // After the rules that nest queries.
     Rule {
