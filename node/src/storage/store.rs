@@ -114,7 +114,7 @@ pub(crate) struct Store {
     statement_limits: Limits,
     pub(crate) thresholds: Thresholds,
     /// The shared budget of the page caches of all sessions.
-    caches: Arc<Caches>,
+    pub(crate) caches: Arc<Caches>,
     /// Readers whose snapshots pin more log than this are aborted.
     pub(crate) reader_log_bytes: u64,
     /// Holds the lock on the directory for as long as the store lives.

@@ -94,6 +94,13 @@ impl Share {
         }
     }
 
+    /// Checks the share of an active session that does not write. A released cache stays released.
+    pub(crate) fn refit(&self, connection: &Connection) {
+        if self.is_active.load(Ordering::Relaxed) {
+            self.fit(connection, false);
+        }
+    }
+
     /// Resizes the session's cache to its current share.
     pub(crate) fn fit(&self, connection: &Connection, writes: bool) {
         if !self.is_active.swap(true, Ordering::Relaxed) {

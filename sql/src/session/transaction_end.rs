@@ -94,7 +94,7 @@ impl Session {
                 .give_write_lock(self.database.view().commits());
             drop(lock);
         }
-        self.cache.fit(&self.connection, false);
+        self.cache.refit(&self.connection);
     }
 
     /// Releases the session's page cache; pages are read again on demand. Call this when the session has been idle for

@@ -93,6 +93,27 @@ async fn a_client_keeps_its_larger_cache() {
     }
 }
 
+/// A reader's cache follows its share of the node's limit.
+#[tokio::test(flavor = "multi_thread")]
+async fn readers_share_the_cache_limit() {
+    const READER_BYTES: u64 = 8 << 20;
+    let (_directory, node, mut client) = start().await;
+    let mut others = Vec::new();
+    for _ in 0..16 {
+        others.push(session(&node, "app", "SELECT 1").await);
+    }
+    share(&mut client, SUM).await;
+    others.iter_mut().for_each(ClientDatabase::rest);
+    let settled = async {
+        while node.handle.store.caches.granted_bytes() < READER_BYTES {
+            sum(&mut client).await;
+            tokio::task::yield_now().await;
+        }
+    };
+    let limit = Duration::from_secs(60);
+    tokio::time::timeout(limit, settled).await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn schema_changes_are_followed() {
     let (_directory, node, mut owner) = start().await;

@@ -86,6 +86,8 @@ impl ClientSession {
         self.exchange(cached, sql, query);
         let result = run(self, cached);
         self.exchange(cached, sql, query);
+        // A reader commits nothing, but this keeps its cache within the node's limit.
+        sql.settle(drop);
         // Either statement may have been compiled for an older schema.
         let is_shareable = query.statement.is_shareable_query();
         if !is_shareable || query.statement.columns() != cached.statement.columns() {

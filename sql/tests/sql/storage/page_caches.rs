@@ -122,6 +122,8 @@ fn many_sessions_have_one_bound() {
     }
     for session in &mut sessions {
         session.release_cache();
+        // Another session may have run a statement for this one.
+        session.settle(drop);
     }
     assert_eq!(node.caches.granted_bytes(), 0);
     for session in &mut sessions {
