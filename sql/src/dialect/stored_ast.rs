@@ -125,8 +125,22 @@ pub(crate) fn before(client: &SessionContext, stmt: &Stmt) -> Result {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client),
         // It runs the actions of foreign keys.
         Stmt::DropTable { .. } => correct_tables(client),
+        Stmt::CreateTrigger { .. } | Stmt::DropTrigger { .. } | Stmt::DropView { .. }
+            if has_uppercase_trigger(client) =>
+        {
+            after_change(client)
+        }
         _ => Ok(()),
     }
+}
+
+/// Whether a reload of the schema has left a trigger that the engine cannot find by its name.
+fn has_uppercase_trigger(client: &SessionContext) -> bool {
+    let schema = client.connection.current_schema();
+    let mut triggers = schema.triggers(MAIN);
+    triggers.any(|it| {
+        it.name.bytes().any(|byte| byte.is_ascii_uppercase()) && !parent_affinity::is_internal(it)
+    })
 }
 
 /// Rewrites the triggers and indexes of the affected tables in a connection's schema. Returns whether any has changed.

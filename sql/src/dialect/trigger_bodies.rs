@@ -31,7 +31,7 @@ pub(crate) fn as_written(trigger: &Trigger) -> Option<Trigger> {
     };
     Some(Trigger {
         // The engine looks it up by its lowercase name.
-        name: trigger.name.to_lowercase(),
+        name: trigger.name.to_ascii_lowercase(),
         when_clause: when_clause.map(|when| *when),
         commands,
         ..trigger.clone()

@@ -3,13 +3,33 @@
 use std::sync::atomic::Ordering;
 
 use super::{Session, Statement, Step};
+use crate::compat::instead_of_ddl::Change;
 use crate::context::settings;
 use crate::database::SchemaCopies;
+use crate::ddl::Definition;
 use crate::dialect::{self, changed_objects};
 use crate::error::Error;
 use crate::schema::schema_rows::begun;
 
 impl Session {
+    /// Compiles a DROP VIEW again. How it runs depends on the triggers that the view has now, and is decided before the
+    /// engine could notice a new schema.
+    pub(super) fn recompile_drop_view(&self, statement: &mut Statement) -> Result<(), Error> {
+        let findings = &statement.findings;
+        let change = findings.triggers.as_ref().map(|it| &it.change);
+        let definition = findings.definition.as_deref();
+        let drops_view = matches!(change, Some(Change::Drop { .. }))
+            || matches!(definition, Some(Definition::Drop { kind: "view", .. }));
+        if drops_view
+            && let Some(renewed) =
+                self.compile(statement.inner.get_sql(), statement.kind, statement.marks)?
+        {
+            statement.inner = renewed.inner;
+            statement.findings = renewed.findings;
+        }
+        Ok(())
+    }
+
     /// Runs a CREATE or DROP of a permanent object outside a transaction with [shallow copies](SchemaCopies) of the
     /// schema, if the session has also made the previous change. Returns `None` if it has not run the statement.
     pub(super) fn continue_schema_changes(

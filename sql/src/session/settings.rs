@@ -160,7 +160,7 @@ impl Session {
                 statement.findings = renewed.findings;
             }
         }
-        Ok(())
+        self.recompile_drop_view(statement)
     }
 
     /// Cleans up after a run of `statement` has ended.

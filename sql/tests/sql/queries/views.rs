@@ -1,6 +1,6 @@
 //! Writes to views, and rewrites of views and subqueries.
 
-use crate::support::play;
+use crate::support::{open, play, run};
 
 /// Applications can write to views through INSTEAD OF triggers.
 #[test]
@@ -139,4 +139,50 @@ fn outer_column_is_null_in_unmatched_rows() {
         SELECT (SELECT s.v IS NULL FROM t AS a LEFT JOIN (SELECT o.x AS v FROM t AS b) AS s ON s.v = 9) FROM t AS o => 1
         SELECT (SELECT count(s.v) FROM t AS a LEFT JOIN (SELECT o.x AS v FROM t AS b, t AS c) AS s ON s.v = a.x + 1) FROM t AS o => 0",
     );
+}
+
+/// A second trigger of the same name would keep SQLite from opening the file.
+#[test]
+fn triggers_are_found_by_names_with_uppercase_letters() {
+    for begin in ["SELECT 1 => 1", "BEGIN"] {
+        play(&format!(
+            r#"CREATE TABLE t(a)
+            CREATE VIEW v AS SELECT a FROM t
+            {begin}
+            CREATE TRIGGER OnTable AFTER INSERT ON t BEGIN SELECT 1; END
+            CREATE TRIGGER OnInsert INSTEAD OF INSERT ON v BEGIN SELECT 1; END
+            CREATE TRIGGER OnTable AFTER DELETE ON t BEGIN SELECT 1; END => !already exists
+            CREATE TRIGGER OnDelete INSTEAD OF DELETE ON v BEGIN SELECT 1; END
+            DROP TRIGGER OnTable
+            CREATE TRIGGER OnUpdate INSTEAD OF UPDATE ON v BEGIN SELECT 1; END
+            DROP VIEW v
+            CREATE TRIGGER "Über" AFTER INSERT ON t BEGIN SELECT 1; END
+            INSERT INTO t VALUES (1)
+            CREATE TRIGGER "Über" AFTER DELETE ON t BEGIN SELECT 1; END => !already exists
+            DROP TRIGGER "Über"
+            SELECT name FROM sqlite_schema => t"#
+        ));
+    }
+}
+
+#[test]
+fn a_prepared_drop_view_follows_the_triggers_of_the_view() {
+    let (_directory, database, mut session) = open();
+    let mut other = database.connect().unwrap();
+    let sql = "DROP VIEW IF EXISTS v";
+    let mut statement = session.prepare(sql).unwrap().unwrap();
+    for trigger in [None, Some("g"), Some("h"), None] {
+        run(&mut other, "CREATE VIEW v AS SELECT 1 AS a").unwrap();
+        if let Some(name) = trigger {
+            let create =
+                format!("CREATE TRIGGER {name} INSTEAD OF DELETE ON v BEGIN SELECT 1; END");
+            run(&mut other, &create).unwrap();
+        }
+        session.take_write_lock(database.write_queue().try_take().unwrap());
+        session.step(&mut statement).unwrap();
+        statement.reset().unwrap();
+        session.settle(drop);
+        let names = run(&mut other, "SELECT name FROM sqlite_schema");
+        assert_eq!(names.unwrap(), "", "{trigger:?}");
+    }
 }
