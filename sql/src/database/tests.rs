@@ -9,6 +9,7 @@ use ferrolite_wal::view::{NoPages, WalView};
 
 use super::Database;
 use crate::context::temporary::ROOT;
+use crate::error::Error;
 use crate::session::{Session, Step};
 
 fn open(directory: &tempfile::TempDir) -> Arc<Database> {
@@ -205,4 +206,31 @@ fn a_change_in_a_series_leaves_other_snapshots_and_failures_alone() {
     }
     assert_eq!(describe(&database.connect().unwrap()), expected);
     assert_eq!(describe(&idle), before);
+}
+
+#[test]
+fn a_session_that_is_stopped_while_it_loads_the_schema_loads_it_again() {
+    let directory = tempfile::tempdir().unwrap();
+    let database = open(&directory);
+    let mut writer = database.connect().unwrap();
+    run(&mut writer, &["CREATE TABLE t(a)"]);
+    let mut reader = database.connect().unwrap();
+    let mut query = reader.prepare("SELECT a FROM t").unwrap().unwrap();
+    run(&mut writer, &["BEGIN"]);
+    for n in 0..50 {
+        run(&mut writer, &[&format!("CREATE TABLE t{n}(a)")]);
+    }
+    // This commit does not publish its schema, as if the writer had yet to do so.
+    let connection = writer.connection();
+    let version = connection.current_schema().schema_version;
+    let set_version = |to| connection.with_schema_mut(|schema| schema.schema_version = to);
+    set_version(0).unwrap();
+    connection.execute("COMMIT").unwrap();
+    reader.set_allowance(Some(1));
+    assert_eq!(reader.step(&mut query), Err(Error::AllowanceExceeded));
+    set_version(version).unwrap();
+    connection.publish_schema_if_newer();
+    reader.set_allowance(None);
+    assert_eq!(reader.step(&mut query), Ok(Step::Done));
+    run(&mut reader, &["SELECT a FROM t49"]);
 }

@@ -347,6 +347,7 @@ impl Session {
     /// Cleans up after `statement` has failed, and returns the error for its client.
     fn fail(&self, statement: &mut Statement, error: Error, was_open: bool) -> Error {
         statement.inner.reset_best_effort();
+        self.discard_unloaded_schema();
         self.database.counters.note();
         self.undo_remains(statement, was_open);
         self.count_failed(statement, &error);

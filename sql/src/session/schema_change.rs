@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use super::{Session, Statement, Step};
 use crate::compat::instead_of_ddl::Change;
 use crate::context::settings;
+use crate::context::temporary::ROOT;
 use crate::database::SchemaCopies;
 use crate::ddl::Definition;
 use crate::dialect::{self, changed_objects};
@@ -28,6 +29,24 @@ impl Session {
             statement.findings = renewed.findings;
         }
         Ok(())
+    }
+
+    /// Between the commit of a schema change and its publication, other sessions load the schema themselves. If the
+    /// statement is stopped meanwhile, the engine leaves an empty schema with the current version, and would keep it.
+    pub(super) fn discard_unloaded_schema(&self) {
+        if self.budget.stop().is_none() || self.has_snapshot() {
+            return;
+        }
+        let schema = self.connection.current_schema();
+        // The first is `sqlite_schema`.
+        let mut tables = schema.tables(ROOT).filter_map(|table| table.btree());
+        if tables.nth(1).is_some() {
+            return;
+        }
+        match self.connection.with_schema_mut(|it| it.schema_version = 0) {
+            Ok(()) => self.connection.maybe_update_schema(),
+            Err(error) => log::warn!(error:%; "a session may keep an empty schema"),
+        }
     }
 
     /// Runs a CREATE or DROP of a permanent object outside a transaction with [shallow copies](SchemaCopies) of the
