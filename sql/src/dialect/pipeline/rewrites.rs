@@ -55,7 +55,7 @@ use crate::workarounds::expression_indexes::{aggregate, json, seek};
 use crate::workarounds::queries::{
     compound_in, compound_real_column, correlated_cte, deferred_exists, in_rows,
     outer_join_partial_index, right_join_hash_input, right_join_subquery, rowid_scope,
-    shadowing_cte, subquery_affinity, union_all_limit,
+    shadowing_cte, subquery_affinity, union_all_limit, update_derived_table,
 };
 use crate::workarounds::{
     blob_concat, case_affinity, cte_scope, expression_column_names, nested_outer_rowid,
@@ -720,6 +720,13 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| it.features.conditions.long_list && !it.features.right_join && it.optimizes(),
         apply: |it| long_in_list::rewrite(it.stmt, it.scope),
+    },
+    // After the optimizations, which would remove the table that it adds.
+    Rule {
+        name: "update_derived_table",
+        kind: Workaround,
+        applies: |it| it.features.has_queries && matches!(it.stmt, Stmt::Update(_)),
+        apply: |it| update_derived_table::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which pushes conditions on the unconverted column into the arms. Before the next three
     // rules: the queries that they move into FROM keep their values.
