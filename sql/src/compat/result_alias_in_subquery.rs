@@ -239,7 +239,7 @@ mod tests {
             &[
                 (
                     "SELECT a + b AS c FROM t WHERE EXISTS (SELECT 1 FROM u WHERE x < c)",
-                    "SELECT a + b AS c FROM t WHERE EXISTS (SELECT 1 FROM u WHERE x < (t.a + t.b))",
+                    "SELECT a + b AS c FROM t WHERE EXISTS (SELECT 1 FROM u WHERE x < (t.a + t.b) LIMIT 1)",
                 ),
                 (
                     "SELECT a AS x FROM t WHERE x IN (SELECT x FROM u)",

@@ -154,7 +154,7 @@ fn the_first_rows_of_a_join_come_in_the_order_of_an_index() {
             ),
             (
                 "SELECT id FROM a WHERE price = 7 ORDER BY price, id LIMIT 5",
-                "SELECT id FROM a WHERE price = 7 ORDER BY price, id LIMIT 5",
+                "SELECT id FROM a WHERE price = 7 ORDER BY id LIMIT 5",
             ),
         ],
     );

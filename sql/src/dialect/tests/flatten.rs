@@ -62,8 +62,9 @@ fn conditions_propagate_through_equalities() {
         &[
             (
                 "SELECT u.c, v.n FROM u JOIN (SELECT a, count(*) AS n FROM t GROUP BY a) AS v ON v.a = u.t_id WHERE u.t_id IN (7, 8)",
-                "SELECT u.c, v.n FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a IN (7, 8) GROUP BY t.a) AS v CROSS INNER JOIN u \
-                 WHERE v.a = u.t_id AND + (u.t_id IN (7, 8))",
+                "WITH \"v:once\" AS MATERIALIZED (SELECT * FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a IN (7, 8) GROUP BY t.a) AS v \
+                 WHERE EXISTS (SELECT 1 FROM u WHERE u.t_id IN (7, 8))) \
+                 SELECT u.c, v.n FROM u CROSS INNER JOIN (VALUES (0)) CROSS INNER JOIN \"v:once\" AS v WHERE v.a = u.t_id AND u.t_id IN (7, 8)",
             ),
             (
                 "SELECT c FROM u WHERE t_id = 7 AND EXISTS (SELECT 1 FROM (SELECT DISTINCT a FROM t) AS v WHERE v.a = t_id)",
@@ -118,10 +119,9 @@ fn pushdown_requires_the_same_affinity() {
             (
                 "SELECT v.n FROM (SELECT t_id, max(c) AS m FROM u GROUP BY t_id) AS o JOIN (SELECT a, count(*) AS n FROM t GROUP BY a) AS v \
                  ON v.a = o.m WHERE o.m = 7",
-                "WITH \"o:once\" AS MATERIALIZED (SELECT * FROM (SELECT u.t_id AS t_id, max (u.c) AS m FROM u GROUP BY u.t_id) AS o WHERE o.m = 7), \
-                 \"v:once\" AS MATERIALIZED (SELECT * FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a = 7 GROUP BY t.a) AS v \
-                 WHERE EXISTS (SELECT 1 FROM \"o:once\" AS o WHERE o.m = 7)) \
-                 SELECT v.n FROM \"o:once\" AS o CROSS INNER JOIN (VALUES (0)) CROSS INNER JOIN \"v:once\" AS v WHERE v.a = o.m AND o.m = 7",
+                "WITH \"o:once\" AS MATERIALIZED (SELECT * FROM (SELECT u.t_id AS t_id, max (u.c) AS m FROM u GROUP BY u.t_id) AS o WHERE o.m = 7) \
+                 SELECT v.n FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a = 7 GROUP BY t.a) AS v \
+                 CROSS INNER JOIN (VALUES (0)) CROSS INNER JOIN \"o:once\" AS o WHERE v.a = o.m AND o.m = 7",
             ),
             (
                 "SELECT x FROM (SELECT b AS x FROM t UNION ALL SELECT w FROM n) AS v WHERE x = ?1",

@@ -95,11 +95,17 @@ fn explicit_order_and_special_indexes_are_respected() {
     assert!(words.contains("FROM many AS m CROSS"), "{words}");
     for join in [
         "many AS m INDEXED BY many_up JOIN few AS f ON f.up = m.up",
-        "many AS m JOIN few AS f ON f.up = m.id WHERE m.id = 1 OR m.up = 2",
         "few AS g JOIN few AS f ON f.up = g.up",
     ] {
         assert!(!around(join).contains("CROSS"), "{join}");
     }
+}
+
+#[test]
+fn a_join_starts_with_the_table_that_an_or_searches() {
+    let sql = "SELECT 1 FROM few AS f JOIN many AS m ON f.up = m.id WHERE m.id = 1 OR m.up = 2";
+    let compiled = rewritten(&database(&SCHEMA), sql);
+    assert!(compiled.contains("FROM many AS m CROSS"), "{compiled}");
 }
 
 /// The unused joins of a wide view are removed, unless they duplicate rows.

@@ -79,14 +79,14 @@ fn a_rollback_invalidates_the_list_of_changed_objects() {
 /// The session polls for an interrupt every few thousand instructions, also in the statements that it runs itself.
 #[test]
 fn add_column_reads_the_rows_only_for_a_constraint() {
-    let (_directory, _database, mut session) = open();
-    run(&mut session, "CREATE TABLE parent(id INTEGER PRIMARY KEY)").unwrap();
-    run(&mut session, "CREATE TABLE t(a INT) STRICT").unwrap();
-    let polls = Arc::new(AtomicU64::new(0));
-    let counter = Arc::clone(&polls);
-    session.interrupt_when(move || counter.fetch_add(1, Ordering::Relaxed) == u64::MAX);
-    let mut number = 0;
-    let mut costs = |rows: u32| {
+    let costs = |rows: u32| {
+        let (_directory, _database, mut session) = open();
+        run(&mut session, "CREATE TABLE parent(id INTEGER PRIMARY KEY)").unwrap();
+        run(&mut session, "CREATE TABLE t(a INT) STRICT").unwrap();
+        let polls = Arc::new(AtomicU64::new(0));
+        let counter = Arc::clone(&polls);
+        session.interrupt_when(move || counter.fetch_add(1, Ordering::Relaxed) == u64::MAX);
+        let mut number = 0;
         let fill = format!(
             "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) \
              INSERT INTO t(a) SELECT i FROM n"

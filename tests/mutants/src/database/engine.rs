@@ -77,8 +77,8 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "the engine checkpoints frames that no quorum has",
         edits: &[expression(
             "node/src/databases/checkpoint/engine.rs",
-            "database.checkpoint(committed.frame)",
-            "database.checkpoint(database.sql.view().frame_count())",
+            "(database, database.checkpoint(committed.frame))",
+            "(database, database.checkpoint(database.sql.view().frame_count()))",
         )],
     },
     Mutant {
