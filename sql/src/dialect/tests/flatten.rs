@@ -62,9 +62,8 @@ fn conditions_propagate_through_equalities() {
         &[
             (
                 "SELECT u.c, v.n FROM u JOIN (SELECT a, count(*) AS n FROM t GROUP BY a) AS v ON v.a = u.t_id WHERE u.t_id IN (7, 8)",
-                "WITH \"v:once\" AS MATERIALIZED (SELECT * FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a IN (7, 8) GROUP BY t.a) AS v \
-                 WHERE EXISTS (SELECT 1 FROM u WHERE u.t_id IN (7, 8))) \
-                 SELECT u.c, v.n FROM u CROSS INNER JOIN (VALUES (0)) CROSS INNER JOIN \"v:once\" AS v WHERE v.a = u.t_id AND u.t_id IN (7, 8)",
+                "SELECT u.c, v.n FROM (SELECT t.a AS a, count (*) AS n FROM t WHERE t.a IN (7, 8) GROUP BY t.a) AS v CROSS INNER JOIN u \
+                 WHERE v.a = u.t_id AND + (u.t_id IN (7, 8))",
             ),
             (
                 "SELECT c FROM u WHERE t_id = 7 AND EXISTS (SELECT 1 FROM (SELECT DISTINCT a FROM t) AS v WHERE v.a = t_id)",

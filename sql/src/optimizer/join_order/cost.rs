@@ -21,6 +21,8 @@ const RANGE_OF_CHOICE: f64 = 1.0 / 4.0;
 const PARTIAL_INDEX: f64 = 1.0 / 2.0;
 /// The selectivity of an equality between two tables for which no index is used.
 const JOINED: f64 = 0.1;
+/// The probability that unique keys find their rows, so that the next source is read at all.
+const KEY_FOUND: f64 = 0.99;
 /// The rows that a LIMIT leaves.
 const LIMITED_ROWS: f64 = 100.0;
 /// The selectivity of a bound on one side of an index column, and of bounds on both sides.
@@ -207,8 +209,12 @@ impl<'j> Plan<'j> {
     }
 
     fn followed_by(&self, step: Step<'j>) -> Self {
+        let reached = match !self.steps.is_empty() && self.is_by_keys() {
+            true => KEY_FOUND,
+            false => 1.0,
+        };
         let whole = Estimate {
-            cost: self.whole.cost + step.built + self.whole.rows * step.each.cost,
+            cost: self.whole.cost + reached * (step.built + self.whole.rows * step.each.cost),
             rows: self.whole.rows * step.each.rows,
         };
         let steps = self.steps.iter().cloned().chain([Rc::new(step)]).collect();
@@ -239,7 +245,10 @@ impl<'j> Plan<'j> {
         };
         let mut ways = vec![all()];
         let mut equalities = terms.iter().copied().filter(|term| term.is_join());
+        // An index does not pay for a single lookup.
+        let is_once = self.is_by_keys() || !source.is_table() && self.whole.rows <= 1.0;
         if let Some(term) = equalities.clone().find(|term| !term.is_implied)
+            && !is_once
             && !equalities.any(|term| source.has_key_for(term))
         {
             ways.extend(self.temporary_index(source, term, found));
@@ -298,7 +307,7 @@ impl<'j> Plan<'j> {
         let whole = source.whole();
         let mut earlier = self.steps.iter().map(|step| step.source);
         let other = earlier.find(|it| it.bit == term.needs && it.has_statistics());
-        let mut each_row = if self.whole.rows <= HASHED_ROWS {
+        let mut each_row = if source.is_table() && self.whole.rows <= HASHED_ROWS {
             PROBE
         } else {
             INSERT
