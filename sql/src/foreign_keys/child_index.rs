@@ -39,7 +39,7 @@ struct Scan {
 
 /// The comparison of a child column with the parent's value.
 struct Term {
-    /// `None` stands for the rowid.
+    /// The position in the record, which has no generated columns. `None` stands for the rowid.
     column: Option<usize>,
     /// The address of the `Eq`.
     comparison: usize,
@@ -152,9 +152,10 @@ impl Scan {
 
     /// Returns the register and the affinity of the value to seek in an index column, if a term allows that.
     fn probe(&self, program: &PreparedProgram, indexed: &IndexColumn) -> Option<(usize, char)> {
-        let position = Some(indexed.pos_in_table);
+        let column = self.table.columns().get(indexed.pos_in_table);
+        let column = column.filter(|it| !it.is_virtual_generated())?;
+        let position = Some(self.table.logical_to_physical_column(indexed.pos_in_table));
         let term = self.terms.iter().find(|term| term.column == position)?;
-        let column = self.table.columns().get(indexed.pos_in_table)?;
         let Insn::Eq {
             flags, collation, ..
         } = at(program, term.comparison)?
