@@ -11,6 +11,8 @@ use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use limbo_core::alloc::TryClone;
+use limbo_core::schema::Schema;
 use limbo_core::{
     Dialect as _, LimboError, PreparedProgram, QueryMode, SqliteDialect, Statement, StepResult,
     TEMP_DB_ID, Value,
@@ -66,6 +68,10 @@ pub(crate) fn step(
         }
         let program = Arc::clone(statement.get_program().prepared());
         let count = statement.parameters_count();
+        // A reference would make a schema change copy the schema.
+        let changes_only_rows = program.readonly || program.change_cnt_on;
+        let of_snapshot = (changes_only_rows && statement.get_pager().holds_read_lock())
+            .then(|| client.connection.current_schema());
         let restore = Restore(STEPPING.replace(Some((text, count))));
         // The pipeline does not run for this text, so there is no result to collect.
         let stepped = client.enter(text, || statement.step());
@@ -74,7 +80,8 @@ pub(crate) fn step(
             return stepped;
         }
         let recompiled = restore_program(statement, program, count).and_then(|parameters| {
-            let recompiled = match stepped {
+            let restored = of_snapshot.map_or(Ok(()), |it| restore_schema(client, &it));
+            let recompiled = match restored.and(stepped) {
                 Ok(StepResult::Row) => recompile(client, statement),
                 Ok(_) => Err(LimboError::Interrupt),
                 Err(error) => Err(error),
@@ -89,6 +96,20 @@ pub(crate) fn step(
         }
     }
     Err(LimboError::SchemaUpdated)
+}
+
+/// Gives a transaction the schema of its snapshot again. The engine adopts the newest one before it recompiles.
+fn restore_schema(client: &SessionContext, of_snapshot: &Arc<Schema>) -> Result {
+    let connection = &client.connection;
+    if connection.current_schema().schema_version == of_snapshot.schema_version {
+        return Ok(());
+    }
+    let copy = Schema::try_clone(of_snapshot).map_err(LimboError::from)?;
+    connection.with_schema_mut(|schema| *schema = copy)?;
+    if client.is_rewritten(of_snapshot) {
+        client.mark_rewritten(&connection.current_schema());
+    }
+    Ok(())
 }
 
 /// Returns the rows of the query for the parameters, and puts the outdated program back. If it cannot be compiled now, the next run tries

@@ -2,6 +2,7 @@
 
 mod alter_table;
 mod change_cost;
+mod concurrent_changes;
 mod definitions;
 mod emulated_tables;
 mod large_schema;

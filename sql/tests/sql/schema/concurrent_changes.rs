@@ -1,0 +1,38 @@
+//! Transactions during which another session changes the schema.
+
+use ferrolite_sql::{Session, Statement, Step, ValueRef};
+
+use crate::support::{open, run};
+
+fn first_value(session: &mut Session, statement: &mut Statement) -> i64 {
+    assert_eq!(session.step(statement), Ok(Step::Row));
+    let Some(ValueRef::Integer(value)) = statement.row().next() else {
+        panic!("the value is not an integer");
+    };
+    assert_eq!(session.step(statement), Ok(Step::Done));
+    statement.reset().unwrap();
+    value
+}
+
+#[test]
+fn an_outdated_statement_is_compiled_for_the_schema_of_the_snapshot() {
+    let (_directory, database, mut writer) = open();
+    let mut reader = database.connect().unwrap();
+    let mut change = |sql| run(&mut writer, sql).unwrap();
+    change("CREATE TABLE t(a)");
+    change("INSERT INTO t VALUES (1)");
+    let mut query = reader.prepare("SELECT a FROM t").unwrap().unwrap();
+    change("CREATE TABLE u(a)");
+    run(&mut reader, "BEGIN").unwrap();
+    assert_eq!(run(&mut reader, "SELECT count(*) FROM u").unwrap(), "0");
+    change("DROP TABLE t");
+    change("CREATE TABLE t(b, a)");
+    change("INSERT INTO t VALUES (2, 3)");
+
+    assert_eq!(first_value(&mut reader, &mut query), 1);
+    assert_eq!(run(&mut reader, "SELECT * FROM t").unwrap(), "1");
+    run(&mut reader, "COMMIT").unwrap();
+    assert_eq!(first_value(&mut reader, &mut query), 3);
+    run(&mut reader, "INSERT INTO t VALUES (4, 5)").unwrap();
+    assert_eq!(run(&mut writer, "SELECT * FROM t").unwrap(), "2|3 4|5");
+}
