@@ -23,6 +23,14 @@ pub(crate) fn unwrapped(mut expr: &Expr) -> &Expr {
     expr
 }
 
+/// Returns an expression without the parentheses and COLLATE around it.
+pub(crate) fn core(expr: &Expr) -> &Expr {
+    match unwrapped(expr) {
+        Expr::Collate(inner, _) => core(inner),
+        expr => expr,
+    }
+}
+
 /// Returns the values of a row that is written as a list.
 pub(crate) fn values(expr: &Expr) -> Option<&[Box<Expr>]> {
     match unwrapped(expr) {

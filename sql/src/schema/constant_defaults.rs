@@ -16,6 +16,8 @@ use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, Expr, Literal, Stmt, UnaryOperator, blob_literal_bytes,
 };
 
+use crate::ast::row_values::unwrapped;
+
 /// Returns the value of a default, or `None` if SQLite does not consider it constant.
 pub(crate) fn value(default: &Expr) -> Option<Value> {
     match default {
@@ -32,7 +34,7 @@ pub(crate) fn value(default: &Expr) -> Option<Value> {
         Expr::Id(name) => Some(Value::build_text(name.as_str().to_owned())),
         Expr::Parenthesized(list) if list.len() == 1 => value(list.first()?),
         Expr::Unary(UnaryOperator::Positive, operand) => value(operand),
-        Expr::Unary(UnaryOperator::Negative, operand) => match without_parentheses(operand) {
+        Expr::Unary(UnaryOperator::Negative, operand) => match unwrapped(operand) {
             Expr::Literal(Literal::Numeric(digits)) if !digits.contains(['x', 'X']) => {
                 number(&format!("-{digits}"))
             }
@@ -46,19 +48,10 @@ pub(crate) fn value(default: &Expr) -> Option<Value> {
     }
 }
 
-fn without_parentheses(expr: &Expr) -> &Expr {
-    match expr {
-        Expr::Parenthesized(list) if list.len() == 1 => {
-            list.first().map_or(expr, |it| without_parentheses(it))
-        }
-        _ => expr,
-    }
-}
-
 /// Whether a default negates a string such as `'3.0'`. SQLite stores a REAL for it, but reads an INTEGER from a record
 /// that lacks the column.
 pub(crate) fn has_two_values(default: &Expr) -> bool {
-    match without_parentheses(default) {
+    match unwrapped(default) {
         Expr::Unary(UnaryOperator::Negative, operand)
             if matches!(value(operand), Some(Value::Text(_) | Value::Blob(_))) =>
         {

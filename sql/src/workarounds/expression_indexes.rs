@@ -16,6 +16,7 @@ use turso_parser::ast::{
 
 use crate::ast::from_clause;
 use crate::ast::properties::{MAIN, bracketed};
+use crate::ast::row_values::{core, unwrapped};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
 
@@ -103,24 +104,6 @@ impl Visitor for Keys {
     }
 }
 
-/// Returns an expression without the parentheses and COLLATE around it.
-fn core(expr: &Expr) -> &Expr {
-    match without_parentheses(expr) {
-        Expr::Collate(inner, _) => core(inner),
-        expr => expr,
-    }
-}
-
-fn without_parentheses(expr: &Expr) -> &Expr {
-    match expr {
-        Expr::Parenthesized(list) => match list.as_slice() {
-            [inner] => without_parentheses(inner),
-            _ => expr,
-        },
-        expr => expr,
-    }
-}
-
 /// Returns the table qualifier and the name of a column reference.
 fn column(expr: &Expr) -> Option<(Option<&Name>, &Name)> {
     match expr {
@@ -134,7 +117,7 @@ fn column(expr: &Expr) -> Option<(Option<&Name>, &Name)> {
 
 /// Whether two expressions are equal apart from their spelling. This holds wherever the engine finds a match.
 pub(crate) fn is_same(one: &Expr, other: &Expr) -> bool {
-    let (one, other) = (without_parentheses(one), without_parentheses(other));
+    let (one, other) = (unwrapped(one), unwrapped(other));
     let is_named = |one: &Name, other: &Name| one.as_str().eq_ignore_ascii_case(other.as_str());
     if let (Some((table, name)), Some((other_table, other_name))) = (column(one), column(other)) {
         let tables = table.zip(other_table);

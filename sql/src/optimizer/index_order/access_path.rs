@@ -7,8 +7,9 @@ use limbo_core::schema::{Column, EXPR_INDEX_SENTINEL, Index, Table};
 use limbo_core::vdbe::CollationSeq;
 use turso_parser::ast::{Expr, Indexed, Literal, Name, Operator, SortOrder};
 
-use super::query::{Conditions, Key, Operand, Query, Set, Term, Test, core};
+use super::query::{Conditions, Key, Operand, Query, Set, Term, Test};
 use crate::ast::properties::{self, MAIN};
+use crate::ast::row_values::core;
 use crate::optimizer::access_paths::statistics;
 use crate::workarounds::expression_indexes::is_same;
 

@@ -20,7 +20,7 @@ use crate::ast::visit::Result;
 pub(super) use comparisons::Test;
 pub(super) use conditions::{Conditions, Term};
 pub(super) use keys::Key;
-pub(super) use names::{Operand, core};
+pub(super) use names::Operand;
 
 /// A bit set of the tables of a query.
 pub(super) type Set = u32;

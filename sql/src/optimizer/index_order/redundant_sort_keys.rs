@@ -10,8 +10,9 @@
 
 use turso_parser::ast::{Expr, OneSelect, Operator, Select};
 
-use super::query::{self, Key, Operand, Query, Test, core};
+use super::query::{self, Key, Operand, Query, Test};
 use crate::ast::properties;
+use crate::ast::row_values::core;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Result, Visitor};
 use crate::workarounds::expression_indexes::is_same;

@@ -14,9 +14,10 @@ use turso_parser::ast::{
     Expr, GroupBy, Literal, OneSelect, Operator, ResultColumn, Select, SortedColumn, Stmt,
 };
 
-use super::{Keys, column, core, disguise_all, is_same, operands};
+use super::{Keys, column, disguise_all, is_same, operands};
 use crate::ast::aggregates::contents::{Contents, is_aggregate, position};
 use crate::ast::properties;
+use crate::ast::row_values::core;
 use crate::ast::scope::{Scope, aliased_in};
 use crate::ast::visit::{self, Result, Visitor};
 

@@ -21,7 +21,8 @@ use turso_parser::ast::{
     Update,
 };
 
-use super::{Keys, column, core, disguise, is_same, negated, operands};
+use super::{Keys, column, disguise, is_same, negated, operands};
+use crate::ast::row_values::{core, unwrapped};
 use crate::ast::scope::{Origin, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, properties};
@@ -203,7 +204,7 @@ impl Comparisons {
 
 /// Returns the expression that an operand stands for, if the operand is a result alias.
 fn aliased<'s>(operand: &Expr, scope: &'s Scope<'_>) -> Option<&'s Expr> {
-    let (None, name) = column(super::without_parentheses(operand))? else {
+    let (None, name) = column(unwrapped(operand))? else {
         return None;
     };
     let (_, expr) = scope.aliased(name.as_str())?;

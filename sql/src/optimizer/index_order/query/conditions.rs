@@ -6,7 +6,8 @@ use turso_parser::ast::{Expr, FromClause, JoinConstraint, Literal, Operator};
 
 use super::comparisons::{Comparison, comparisons};
 use super::names::{collation_of, explicit_collation, operand_of};
-use super::{Operand, Query, Set, Test, core};
+use super::{Operand, Query, Set, Test};
+use crate::ast::row_values::core;
 use crate::ast::{patterns, properties};
 use crate::optimizer::conditions::disjuncts;
 

@@ -4,7 +4,8 @@ use limbo_core::vdbe::CollationSeq;
 use turso_parser::ast::{Expr, NullsOrder, SortOrder, UnaryOperator};
 
 use super::names::explicit_collation;
-use super::{Operand, Query, core};
+use super::{Operand, Query};
+use crate::ast::row_values::core;
 use crate::optimizer::top_n_sort;
 
 /// A sort key that depends on one table.

@@ -104,14 +104,6 @@ impl Visitor for Uses<'_> {
     }
 }
 
-/// Returns an expression without the parentheses and COLLATE around it.
-pub(crate) fn core(expr: &Expr) -> &Expr {
-    match unwrapped(expr) {
-        Expr::Collate(inner, _) => core(inner),
-        expr => expr,
-    }
-}
-
 pub(super) fn explicit_collation(expr: &Expr) -> Option<CollationSeq> {
     match unwrapped(expr) {
         Expr::Collate(_, name) => CollationSeq::new(name.as_str()).ok(),
