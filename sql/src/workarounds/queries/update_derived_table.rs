@@ -7,20 +7,21 @@
 //!
 //! SQLite builds an automatic index on a derived table that it cannot flatten. The engine assumes that the subquery of
 //! an UPDATE runs once, so it computes the table again for each row, from the rows that have changed by then. It does
-//! build the index for the second table of a join.
+//! build the index for the second table of a join, but not for IS; that table is materialized and scanned instead.
 
 use std::collections::HashMap;
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    As, CompoundOperator, Expr, FromClause, JoinedSelectTable, Name, OneSelect, ResultColumn,
-    Select, SelectTable, Stmt, With,
+    As, CommonTableExpr, CompoundOperator, Expr, FromClause, JoinedSelectTable, Materialized, Name,
+    OneSelect, Operator, QualifiedName, ResultColumn, Select, SelectTable, Stmt, With,
 };
 
 use crate::ast::patterns::is_column;
 use crate::ast::properties;
 use crate::ast::scope::{Relation, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::compat::expand_in_table::all_of;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let mut rule = DerivedTables::default();
@@ -52,15 +53,19 @@ impl Visitor for DerivedTables {
             } = member
                 && from.joins.is_empty()
                 && self.is_materialized(&mut from.select, &around)?
-                && is_searched(from, condition, &around)?
-                && qualify_stars(columns, &from.select)
             {
-                let table = std::mem::replace(&mut from.select, Box::new(single_row()));
-                from.joins.push(JoinedSelectTable {
-                    operator: properties::CROSS,
-                    table,
-                    constraint: None,
-                });
+                if is_searched(from, condition, Operator::Equals, &around)?
+                    && qualify_stars(columns, &from.select)
+                {
+                    let table = std::mem::replace(&mut from.select, Box::new(single_row()));
+                    from.joins.push(JoinedSelectTable {
+                        operator: properties::CROSS,
+                        table,
+                        constraint: None,
+                    });
+                } else if is_searched(from, condition, Operator::Is, &around)? {
+                    *from.select = materialized((*from.select).clone());
+                }
             }
         }
         Ok(())
@@ -96,13 +101,22 @@ fn can_flatten(query: &mut Select, schema: &Schema) -> Result<bool> {
     Ok(can)
 }
 
-/// Whether a condition equates a column of the table with an expression of outer columns.
-fn is_searched(from: &FromClause, condition: &Expr, around: &Scope<'_>) -> Result<bool> {
+/// Whether a condition compares a column of the table with an expression of outer columns by this operator.
+fn is_searched(
+    from: &FromClause,
+    condition: &Expr,
+    by: Operator,
+    around: &Scope<'_>,
+) -> Result<bool> {
     let mut scope = Scope::within(around);
     scope.add_from(from);
     let mut terms = Vec::new();
     properties::parts(condition, &mut terms);
-    for (left, right) in terms.into_iter().filter_map(properties::sides) {
+    let sides = terms.into_iter().filter_map(|term| match term {
+        Expr::Binary(left, operator, right) if *operator == by => Some((&**left, &**right)),
+        _ => None,
+    });
+    for (left, right) in sides {
         for (key, value) in [(left, right), (right, left)] {
             if scope.column(key).is_some_and(|it| it.depth == 0) {
                 let mut columns = Columns::default();
@@ -139,6 +153,28 @@ fn qualify_stars(columns: &mut [ResultColumn], table: &SelectTable) -> bool {
         let name = properties::called(table).cloned();
         name.map(|it| *star = ResultColumn::TableStar(it)).is_some()
     })
+}
+
+/// Builds `(WITH once AS MATERIALIZED (SELECT * FROM table) SELECT * FROM once)`, with the name of the table.
+fn materialized(table: SelectTable) -> SelectTable {
+    let alias = properties::called(&table).cloned().map(As::As);
+    let tbl_name = Name::exact("ferrolite_once".to_owned());
+    let name = QualifiedName::single(tbl_name.clone());
+    let mut select = all_of(SelectTable::Table(name, None, None));
+    select.with = Some(With {
+        recursive: false,
+        ctes: vec![CommonTableExpr {
+            tbl_name,
+            columns: Vec::new(),
+            materialized: Materialized::Yes,
+            select: all_of(table),
+        }],
+    });
+    SelectTable::Select {
+        select,
+        alias,
+        lateral: false,
+    }
 }
 
 fn single_row() -> SelectTable {
