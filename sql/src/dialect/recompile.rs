@@ -14,8 +14,8 @@ use std::sync::atomic::Ordering;
 use limbo_core::alloc::TryClone;
 use limbo_core::schema::Schema;
 use limbo_core::{
-    Dialect as _, LimboError, PreparedProgram, QueryMode, SqliteDialect, Statement, StepResult,
-    TEMP_DB_ID, Value,
+    Dialect as _, LimboError, MAIN_DB_ID, PreparedProgram, QueryMode, SqliteDialect, Statement,
+    StepResult, TEMP_DB_ID, Value,
 };
 use turso_parser::ast::Cmd;
 
@@ -68,9 +68,10 @@ pub(crate) fn step(
         }
         let program = Arc::clone(statement.get_program().prepared());
         let count = statement.parameters_count();
-        // A reference would make a schema change copy the schema.
-        let changes_only_rows = program.readonly || program.change_cnt_on;
-        let of_snapshot = (changes_only_rows && statement.get_pager().holds_read_lock())
+        // A writer has the newest schema, and a reference would make a schema change copy it.
+        let only_reads_main =
+            program.readonly || program.change_cnt_on && !program.write_databases.get(MAIN_DB_ID);
+        let of_snapshot = (only_reads_main && statement.get_pager().holds_read_lock())
             .then(|| client.connection.current_schema());
         let restore = Restore(STEPPING.replace(Some((text, count))));
         // The pipeline does not run for this text, so there is no result to collect.
