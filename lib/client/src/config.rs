@@ -1,13 +1,11 @@
 //! Client configuration: a builder whose defaults suit a cluster on a local network.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_tls::{ClientCredentials, Files};
 use ferrolite_wire::{Secret, heartbeat};
 
-use crate::access::{Access, Encryption, Login};
+use crate::access::{Access, ClientCredentials, Login};
 use crate::stale::Staleness;
 use crate::{Client, Error, Node, Result, StaleClient};
 
@@ -35,7 +33,7 @@ pub(crate) struct Config {
 pub struct Builder {
     servers: Vec<String>,
     database: String,
-    access: Access,
+    pub(crate) access: Access,
     config: Config,
 }
 
@@ -71,30 +69,6 @@ impl Builder {
     /// Sets the database, which is created when it is first opened. Default: [`DEFAULT_DATABASE`].
     pub fn database(mut self, name: impl Into<String>) -> Self {
         self.database = name.into();
-        self
-    }
-
-    /// Enables TLS and trusts servers whose certificates are in this PEM file or signed by a certificate in it. Without
-    /// this or [`certificates`](Self::certificates), connections are in plaintext.
-    pub fn trusted(mut self, file: impl Into<PathBuf>) -> Self {
-        self.access.encryption = Encryption::Trusted(file.into());
-        self
-    }
-
-    /// Enables mutual TLS with a client certificate. The files are reloaded when they change.
-    pub fn certificates(mut self, files: Files) -> Self {
-        self.access.encryption = Encryption::Own(files, None);
-        self
-    }
-
-    /// Like [`certificates`](Self::certificates), and rejects servers whose certificates are listed in the file `revoked`, which holds
-    /// certificates or certificate revocation lists.
-    pub fn certificates_with_revocations(
-        mut self,
-        files: Files,
-        revoked: impl Into<PathBuf>,
-    ) -> Self {
-        self.access.encryption = Encryption::Own(files, Some(revoked.into()));
         self
     }
 
@@ -183,7 +157,7 @@ impl Builder {
     /// # Errors
     /// - [`Error::NoLeader`] if no leader is found within the retry deadline.
     /// - [`Error::Misuse`] if no server was given.
-    /// - [`Error::Certificates`] if the client's certificate files are unusable.
+    /// - `Error::Certificates` if the client's certificates are unusable.
     /// - [`Error::Denied`] if all servers reject the client.
     pub async fn connect(self) -> Result<Client> {
         if self.servers.is_empty() {

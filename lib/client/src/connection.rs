@@ -20,13 +20,13 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_socket::Socket;
-use ferrolite_tls::explain;
 use ferrolite_wire::{
     ErrorCode, Header, Progress, Request, Response, Version, decode_response, heartbeat,
     take_message,
 };
 use tokio::time::{Instant, timeout};
 
+use crate::access::{explain, secure_socket};
 use crate::config::Config;
 use crate::dial::{UNIX_PREFIX, dial, is_local};
 use crate::error::CallError;
@@ -107,11 +107,7 @@ impl Connection {
             let is_file = address.starts_with(UNIX_PREFIX);
             let socket = match config.credentials.as_ref().filter(|_| !is_file) {
                 None => Socket::new(stream),
-                Some(credentials) => {
-                    let connection = credentials.connection_to(address);
-                    let connection = connection.map_err(io::Error::other)?;
-                    Socket::secure(stream, connection)
-                }
+                Some(credentials) => secure_socket(stream, credentials, address)?,
             };
             socket.handshake(None).await?;
             socket.write_all(&Version::One.encode()).await?;

@@ -56,7 +56,8 @@ pub enum Error {
         /// The reason for the denial.
         reason: String,
     },
-    /// The client's certificate files are unusable.
+    /// The client's certificates are unusable.
+    #[cfg(feature = "tls")]
     #[error(transparent)]
     Certificates(ferrolite_tls::Error),
     /// The connection failed or timed out at a point where nothing can have been applied: before a request was sent,

@@ -77,7 +77,8 @@ pub use changes_stream::{ChangeEvent, ChangeStream, ChangesOptions};
 pub use client::Client;
 pub use config::{Builder, DEFAULT_DATABASE};
 pub use error::{Error, Result};
-pub use ferrolite_tls::Files as Certificates;
+#[cfg(feature = "tls")]
+pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};
 pub use ferrolite_wire::changes;
 pub use ferrolite_wire::{
     ChangesFrom, DatabaseFile, DatabaseInfo, ErrorCode, NodeInfo, Role, Value, WireError,

@@ -8,15 +8,16 @@
 //! While polling, the socket is *detached* from the runtime, which would otherwise wake another thread for each message
 //! that this thread has already read. It stays detached until a caller has to sleep.
 //!
-//! TLS works the same way: the calling thread encrypts and decrypts inline.
+//! TLS works the same way: the calling thread encrypts and decrypts inline. It requires the default feature `tls`.
 
 mod busy_poll;
 mod deprecated;
 mod raw;
 mod stream;
 mod sys;
-#[cfg(test)]
+#[cfg(all(test, feature = "tls"))]
 mod tests;
+#[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;
 
 use std::future::poll_fn;
@@ -28,8 +29,8 @@ use std::time::{Duration, Instant};
 
 use bytes::{BufMut, BytesMut};
 use parking_lot::Mutex;
-use rustls::Connection;
-use rustls::pki_types::CertificateDer;
+#[cfg(feature = "tls")]
+use rustls::{Connection, pki_types::CertificateDer};
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::Interest;
 use tokio::net::TcpStream;
@@ -77,6 +78,7 @@ impl Socket {
     }
 
     /// Wraps a stream for TLS. Call [`handshake`](Self::handshake) first.
+    #[cfg(feature = "tls")]
     #[must_use]
     pub fn secure(stream: TcpStream, connection: impl Into<Connection>) -> Self {
         let mut socket = Self::new(stream);
@@ -92,7 +94,7 @@ impl Socket {
     /// of connections does not starve the runtime's other tasks. No permit is held while waiting for the peer.
     ///
     /// # Errors
-    /// Returns I/O errors, or [`ErrorKind::InvalidData`] with the [TLS error](rustls::Error).
+    /// Returns I/O errors, or [`ErrorKind::InvalidData`] with the `rustls::Error`.
     pub async fn handshake(&self, permits: Option<&Semaphore>) -> io::Result<()> {
         let Some(secure) = &self.secure else {
             return Ok(());
@@ -101,7 +103,7 @@ impl Socket {
         let mut has_begun = false;
         loop {
             poll_fn(|context| self.poll_writing(context, || self.try_flush())).await?;
-            if !secure.lock().connection.is_handshaking() {
+            if !secure.lock().is_handshaking() {
                 secure.lock().release_buffer();
                 return Ok(());
             }
@@ -143,6 +145,7 @@ impl Socket {
     }
 
     /// Returns the peer's certificate chain, leaf first, or an empty vector if it presented none.
+    #[cfg(feature = "tls")]
     #[must_use]
     pub fn certificates(&self) -> Vec<CertificateDer<'static>> {
         let secure = self.secure.as_ref().map(|secure| secure.lock());

@@ -154,6 +154,10 @@ impl TlsState {
         Ok(())
     }
 
+    pub(crate) fn is_handshaking(&self) -> bool {
+        self.connection.is_handshaking()
+    }
+
     /// Frees the buffer after the handshake, whose messages are larger than most later ones.
     pub(crate) fn release_buffer(&mut self) {
         self.ciphertext = Vec::new();

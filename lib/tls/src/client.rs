@@ -11,7 +11,8 @@ use rustls::{ClientConfig, ClientConnection, RootCertStore, version};
 
 use crate::files::{configure_client, parse_trust_store, read};
 use crate::revocation::RevocationList;
-use crate::{Credentials, Error, Files, provider};
+use crate::source::memory_labels;
+use crate::{CertificateSource, Credentials, Error, Files, provider};
 
 /// The minimum interval between checks for changed files. The check runs when a connection is opened.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(60);
@@ -50,8 +51,25 @@ impl ClientCredentials {
     /// # Errors
     /// See [`Credentials::read_with_revocations`].
     pub fn read_with_revocations(files: Files, revoked: Option<PathBuf>) -> Result<Self, Error> {
-        let credentials = Credentials::read_with_revocations(files, revoked)?;
+        Self::load(files.into(), revoked)
+    }
+
+    /// Like [`read_with_revocations`](Self::read_with_revocations), from files or from memory.
+    ///
+    /// # Errors
+    /// See [`Credentials::load`].
+    pub fn load(source: CertificateSource, revoked: Option<PathBuf>) -> Result<Self, Error> {
+        let credentials = Credentials::load(source, revoked)?;
         Ok(Self::new(Source::WithCertificate(credentials)))
+    }
+
+    /// Like [`without_certificate`](Self::without_certificate), with PEM text in memory.
+    ///
+    /// # Errors
+    /// Returns [`Error::Content`] if the text holds no valid certificates.
+    pub fn trusting_pem(trusted: &[u8]) -> Result<Self, Error> {
+        let config = anonymous(&memory_labels().trusted, trusted)?;
+        Ok(Self::new(Source::FixedAuthorities(config)))
     }
 
     /// Loads the trust store of a client that has no certificate.

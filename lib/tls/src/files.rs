@@ -18,7 +18,7 @@ use sha2::{Digest, Sha256};
 use crate::provider::has_aes;
 use crate::revocation::RevocationList;
 use crate::trust::{ClientVerifier, ServerVerifier, TrustStore};
-use crate::{Details, Error, provider, server_name};
+use crate::{CertificateSource, Details, Error, provider, server_name};
 
 /// The paths of the PEM files of a node or a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,13 +37,13 @@ pub struct Files {
 /// connections keep the configuration that they started with.
 #[derive(Debug)]
 pub struct Credentials {
-    files: Files,
+    source: CertificateSource,
     revoked: Option<PathBuf>,
     current: RwLock<Arc<Snapshot>>,
 }
 
 #[derive(Debug)]
-struct Snapshot {
+pub(crate) struct Snapshot {
     /// A hash of all file contents, used to detect changes.
     hash: [u8; 32],
     details: Details,
@@ -71,10 +71,18 @@ impl Credentials {
     /// # Errors
     /// Returns the errors of [`read`](Self::read), which also apply to the revocation file.
     pub fn read_with_revocations(files: Files, revoked: Option<PathBuf>) -> Result<Self, Error> {
-        let contents = FileContents::read(&files, revoked.as_deref())?;
-        let current = contents.load(&files, SystemTime::now())?;
+        Self::load(files.into(), revoked)
+    }
+
+    /// Like [`read_with_revocations`](Self::read_with_revocations), from files or from memory.
+    ///
+    /// # Errors
+    /// Returns the errors of [`read_with_revocations`](Self::read_with_revocations).
+    pub fn load(source: CertificateSource, revoked: Option<PathBuf>) -> Result<Self, Error> {
+        let contents = FileContents::read(&source, revoked.as_deref())?;
+        let current = contents.load(&source.labels(), SystemTime::now())?;
         Ok(Self {
-            files,
+            source,
             revoked,
             current: RwLock::new(Arc::new(current)),
         })
@@ -158,11 +166,11 @@ impl Credentials {
     /// Returns the errors of [`read`](Self::read). The previous configuration then stays in use, so a partly replaced
     /// certificate and key do no harm.
     pub fn refresh(&self) -> Result<bool, Error> {
-        let contents = FileContents::read(&self.files, self.revoked.as_deref())?;
+        let contents = FileContents::read(&self.source, self.revoked.as_deref())?;
         if contents.hash() == self.current().hash {
             return Ok(false);
         }
-        let new = Arc::new(contents.load(&self.files, SystemTime::now())?);
+        let new = Arc::new(contents.load(&self.source.labels(), SystemTime::now())?);
         *self.current.write() = new;
         Ok(true)
     }
@@ -173,7 +181,8 @@ impl Credentials {
 }
 
 /// The raw contents of the files.
-struct FileContents {
+#[derive(Clone)]
+pub(crate) struct FileContents {
     certificate: Vec<u8>,
     key: Vec<u8>,
     trusted: Vec<u8>,
@@ -181,13 +190,29 @@ struct FileContents {
 }
 
 impl FileContents {
-    fn read(files: &Files, revoked: Option<&Path>) -> Result<Self, Error> {
+    pub(crate) fn new(certificate: &[u8], key: &[u8], trusted: &[u8]) -> Self {
+        Self {
+            certificate: certificate.to_vec(),
+            key: key.to_vec(),
+            trusted: trusted.to_vec(),
+            revoked: None,
+        }
+    }
+
+    fn read(source: &CertificateSource, revoked: Option<&Path>) -> Result<Self, Error> {
         let revoked = revoked.map(|path| read(path).map(|text| (path.to_owned(), text)));
-        Ok(Self {
-            revoked: revoked.transpose()?,
-            certificate: read(&files.certificate)?,
-            key: read(&files.key)?,
-            trusted: read(&files.trusted)?,
+        let revoked = revoked.transpose()?;
+        Ok(match source {
+            CertificateSource::Files(files) => Self {
+                revoked,
+                certificate: read(&files.certificate)?,
+                key: read(&files.key)?,
+                trusted: read(&files.trusted)?,
+            },
+            CertificateSource::Pem(pem) => Self {
+                revoked,
+                ..pem.contents()
+            },
         })
     }
 
@@ -203,7 +228,7 @@ impl FileContents {
         all.finalize().into()
     }
 
-    fn load(&self, files: &Files, now: SystemTime) -> Result<Snapshot, Error> {
+    pub(crate) fn load(&self, files: &Files, now: SystemTime) -> Result<Snapshot, Error> {
         let chain = certificates(&files.certificate, &self.certificate)?;
         let content = |why: String| Error::Content {
             path: files.certificate.clone(),

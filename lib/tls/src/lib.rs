@@ -1,7 +1,7 @@
 //! TLS 1.3 for nodes and clients, in pure Rust. The crate does no socket I/O and is independent of the application
 //! protocol.
 //!
-//! - [`Credentials`] loads certificates from [`Files`], reloads them when they change, and provides rustls
+//! - [`Credentials`] loads certificates from [`Files`] or [memory](Pem), reloads them when they change, and provides rustls
 //!   configurations.
 //! - [`ClientCredentials`] does the same for clients, with or without a client certificate.
 //! - [`DetectedProtocol`] identifies a connection's protocol from its first byte, so that one port can serve all
@@ -18,6 +18,7 @@ mod issue;
 mod provider;
 mod revocation;
 mod sniff;
+mod source;
 mod trust;
 
 pub use client::{ClientCredentials, server_name};
@@ -30,3 +31,4 @@ pub use rustls;
 #[doc(hidden)]
 pub use sniff::DetectedProtocol as Opening;
 pub use sniff::{DetectedProtocol, NO_TLS};
+pub use source::{CertificateSource, Pem};

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use ferrolite_client::{Builder, Certificates, Client, Error, ErrorCode};
+use ferrolite_client::{Builder, Client, Error, ErrorCode};
 use ferrolite_wire::{Request, Secret};
 
 use crate::scripted::{Act, Leadership, Server, failure};
@@ -93,11 +93,12 @@ async fn a_port_for_something_else() {
 }
 
 /// Missing certificate files are a local error, reported before any server is contacted.
+#[cfg(feature = "tls")]
 #[tokio::test]
 async fn certificates_that_are_missing() {
     let server = Server::start(&Leadership::default(), |_, _| None).await;
     let missing = || "/nowhere/at/all.pem".into();
-    let files = Certificates {
+    let files = ferrolite_client::Certificates {
         certificate: missing(),
         key: missing(),
         trusted: missing(),
