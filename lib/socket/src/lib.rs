@@ -9,9 +9,12 @@
 //! that this thread has already read. It stays detached until a caller has to sleep.
 //!
 //! TLS works the same way: the calling thread encrypts and decrypts inline. It requires the default feature `tls`.
+//!
+//! A client in the server's process uses a [`MemoryStream`] instead of a socket; a [`Transport`] is either.
 
 mod busy_poll;
 mod deprecated;
+mod memory;
 mod raw;
 mod stream;
 mod sys;
@@ -19,6 +22,7 @@ mod sys;
 mod tests;
 #[cfg_attr(not(feature = "tls"), path = "no_tls.rs")]
 mod tls;
+mod transport;
 
 use std::future::poll_fn;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
@@ -38,8 +42,10 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use crate::busy_poll::{Backoff, BusyPollPermit};
+pub use crate::memory::{InlineServer, MemoryStream};
 use crate::raw::{RawSocket, read_available};
 use crate::tls::TlsState;
+pub use crate::transport::Transport;
 
 /// How long to poll before sleeping. It covers the time that a sleeping peer needs to wake up and respond.
 const BUSY_POLL_DURATION: Duration = Duration::from_micros(120);
