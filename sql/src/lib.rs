@@ -96,7 +96,7 @@ mod workarounds;
 pub use apply::{
     Applier, NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, schema_cookie, schema_format,
 };
-pub use budget::{Exceeded, Host, Limits, Memory, Resources};
+pub use budget::{BorrowedThread, Exceeded, Host, Limits, Memory, Resources};
 pub use database::Database;
 #[doc(hidden)]
 pub use deprecated::{Copy, Surroundings, foreign};

@@ -23,6 +23,7 @@
 //! A statement is stopped once. The statements that undo its work run afterwards under the same budget, and must
 //! complete.
 
+pub(crate) mod borrowed_thread;
 pub(crate) mod compilation;
 pub(crate) mod held_files;
 mod limits;
@@ -38,6 +39,7 @@ use limbo_core::{LimboError, PreparedProgram};
 use parking_lot::Mutex;
 
 use crate::error::Error;
+pub use borrowed_thread::BorrowedThread;
 pub use limits::{Exceeded, Host, Limits, Memory, Resources};
 use memory::Meter;
 

@@ -134,6 +134,7 @@ fn recompile(
     client: &Arc<SessionContext>,
     statement: &mut Statement,
 ) -> Result<Option<StatementInfo>> {
+    budget::borrowed_thread::refuse_compilation()?;
     let sql = statement.get_sql();
     let (compiled, findings) = client.with_context(sql.as_ptr().addr(), || {
         budget::compilation::interruptible(|| client.connection.consume_stmt(sql))
