@@ -1,7 +1,7 @@
 //! A Ferrolite node: a member of a cluster that replicates SQLite databases to every node.
 //!
 //! Most users embed a node: the application links this crate, starts a [`Node`] in its own process, and accesses the
-//! cluster with `ferrolite-client` or any dqlite client. The `ferrolite` program is the same node with a command line.
+//! cluster with [`Node::client`]. The `ferrolite-client` crate is re-exported as [`client`]. The `ferrolite` program is the same node with a command line.
 //!
 //! # The path of a write
 //!
@@ -16,6 +16,7 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `node` | [`Node`]: assembles and runs the components; accepts connections |
+//! | `embedded` | clients in the node's process, and [`ClusterWatch`] |
 //! | `web` | the HTTP API |
 //! | `gateway` | the dqlite protocol, administration, import and export |
 //! | `context` | the node state that all front ends share |
@@ -38,21 +39,19 @@
 //!
 //! # Example
 //!
-//! A single-node cluster in this process. A second and a third node would [join](NodeBuilder::join) it.
+//! A single-node cluster in this process. Several nodes form a cluster with [`NodeBuilder::peers`].
 //!
 //! ```
-//! use ferrolite_client::{Client, params};
 //! use ferrolite_node::Node;
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # let directory = tempfile::tempdir()?;
 //! let node = Node::builder(1, "127.0.0.1:0", directory.path()).bootstrap().start().await?;
-//! let client = Client::connect([node.address()]).await?.with_database("app");
-//! client.execute("CREATE TABLE sensor(name TEXT, value REAL)", params![]).await?;
-//! client.execute("INSERT INTO sensor VALUES (?, ?)", params!["boiler", 71.5]).await?;
-//! let (name, value): (String, f64) =
-//!     client.query_one("SELECT name, value FROM sensor", params![]).await?;
+//! let client = node.client("app");
+//! client.execute("CREATE TABLE sensor(name TEXT, value REAL)", ()).await?;
+//! client.execute("INSERT INTO sensor VALUES (?, ?)", ("boiler", 71.5)).await?;
+//! let (name, value): (String, f64) = client.query_one("SELECT name, value FROM sensor", ()).await?;
 //! assert_eq!((name.as_str(), value), ("boiler", 71.5));
 //! node.shutdown().await?;
 //! # Ok(())
@@ -116,14 +115,18 @@ mod gateway;
 
 mod web;
 
+mod embedded;
+
 mod node;
 
 #[cfg(feature = "simulation")]
 pub mod simulation;
 
 pub use changes::webhook::WebhookConfig;
+pub use embedded::{ClusterState, ClusterWatch};
 pub use environment::machine::memory_limit;
 pub use error::Error;
+pub use ferrolite_client::{self as client, Client};
 pub use ferrolite_tls::Files as Certificates;
 pub use metrics::warnings::WarningRecorder;
 pub use node::{Listener, Node, NodeBuilder};

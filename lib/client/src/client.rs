@@ -55,17 +55,23 @@ impl Client {
         Builder::default()
     }
 
+    pub(crate) fn new(servers: Vec<String>, database: String, config: Config) -> Self {
+        let open_params = OpenParams {
+            database,
+            staleness: None,
+        };
+        let servers = Arc::new(Servers::new(servers, &config));
+        Self {
+            pool: Pool::new(config, servers, open_params),
+        }
+    }
+
     pub(crate) async fn start(
         servers: Vec<String>,
         database: String,
         config: Config,
     ) -> Result<Self> {
-        let open_params = OpenParams {
-            database,
-            staleness: None,
-        };
-        let pool = Pool::new(config, Arc::new(Servers::new(servers)), open_params);
-        let client = Self { pool };
+        let client = Self::new(servers, database, config);
         // Fail early if the cluster is unreachable. The connection stays in the pool.
         drop(client.pool.checkout(client.deadline()).await?);
         Ok(client)

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ferrolite_wire::{Secret, heartbeat};
 
 use crate::access::{Access, ClientCredentials, Login};
+use crate::host::Host;
 use crate::stale::Staleness;
 use crate::{Client, Error, Node, Result, StaleClient};
 
@@ -25,6 +26,8 @@ pub(crate) struct Config {
     /// The TLS credentials, or `None` for plaintext.
     pub(crate) credentials: Option<Arc<ClientCredentials>>,
     pub(crate) login: Option<Login>,
+    /// The embedded node that opens all connections, if any.
+    pub(crate) host: Option<Arc<dyn Host>>,
 }
 
 /// A builder that configures and connects a [`Client`].
@@ -53,6 +56,7 @@ impl Default for Builder {
                 max_answer_bytes: 1024 * 1024 * 1024,
                 credentials: None,
                 login: None,
+                host: None,
             },
         }
     }
@@ -135,6 +139,21 @@ impl Builder {
         self
     }
 
+    /// Connects through an embedded node. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn host(mut self, host: Arc<dyn Host>) -> Self {
+        self.config.host = Some(host);
+        self
+    }
+
+    /// Returns the client of an embedded node without connecting it. Not part of the stable API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn embedded_client(mut self) -> Client {
+        self.config.login = self.access.login;
+        Client::new(self.servers, self.database, self.config)
+    }
+
     /// Connects to one specific server. The cluster need not have a leader.
     ///
     /// # Errors
@@ -160,7 +179,7 @@ impl Builder {
     /// - `Error::Certificates` if the client's certificates are unusable.
     /// - [`Error::Denied`] if all servers reject the client.
     pub async fn connect(self) -> Result<Client> {
-        if self.servers.is_empty() {
+        if self.servers.is_empty() && self.config.host.is_none() {
             return Err(Error::Misuse("at least one server address is required"));
         }
         let config = self.config()?;
@@ -174,7 +193,7 @@ impl Builder {
     /// Returns [`Error::NoServer`] if no server is found within the retry deadline. Otherwise the same as
     /// [`connect`](Self::connect).
     pub async fn connect_stale(self, staleness: impl Into<Staleness>) -> Result<StaleClient> {
-        if self.servers.is_empty() {
+        if self.servers.is_empty() && self.config.host.is_none() {
             return Err(Error::Misuse("at least one server address is required"));
         }
         let config = self.config()?;

@@ -19,14 +19,15 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use ferrolite_socket::Socket;
+use ferrolite_socket::{Socket, Transport};
 use ferrolite_wire::{
     ErrorCode, Header, Progress, Request, Response, Version, decode_response, heartbeat,
     take_message,
 };
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
 
-use crate::access::{explain, secure_socket};
+use crate::access::{Login, explain, secure_socket};
 use crate::config::Config;
 use crate::dial::{UNIX_PREFIX, dial, is_local};
 use crate::error::CallError;
@@ -65,7 +66,7 @@ enum Discard {
 #[derive(Debug)]
 pub(crate) struct Connection {
     /// `None` once the connection is closed.
-    socket: Option<Socket>,
+    socket: Option<Transport>,
     address: String,
     /// The server's address within the cluster, if it was found to be the leader under a different address.
     cluster_address: Option<String>,
@@ -93,7 +94,7 @@ impl Connection {
     /// requested first.
     pub(crate) async fn open_monitored(address: &str, config: &Config) -> Result<Self> {
         let mut connection = Self::connect(address, config).await?;
-        if config.login.is_some() {
+        if connection.login(config).is_some() || config.host.is_some() {
             connection.named_leader().await?;
         }
         connection.log_in(config).await?;
@@ -102,6 +103,13 @@ impl Connection {
 
     async fn connect(address: &str, config: &Config) -> Result<Self> {
         let connect = async {
+            if let Some(host) = &config.host {
+                let transport = host.connect(address).await?;
+                if let Transport::Socket(socket) = &transport {
+                    socket.write_all(&Version::One.encode()).await?;
+                }
+                return Ok(transport);
+            }
             let stream = dial(address).await?;
             // Nodes use plaintext on Unix sockets in the file system, where file permissions control access.
             let is_file = address.starts_with(UNIX_PREFIX);
@@ -111,7 +119,7 @@ impl Connection {
             };
             socket.handshake(None).await?;
             socket.write_all(&Version::One.encode()).await?;
-            Ok(socket)
+            Ok(socket.into())
         };
         let failed = |source| match explain(&source) {
             Some(reason) => Error::Denied {
@@ -141,8 +149,17 @@ impl Connection {
         })
     }
 
+    /// The client's own credentials, or else those of its embedded node for a connection to another node.
+    fn login(&self, config: &Config) -> Option<Login> {
+        config.login.clone().or_else(|| {
+            let is_remote = matches!(self.socket, Some(Transport::Socket(_)));
+            let (name, secret) = config.host.as_ref().filter(|_| is_remote)?.login()?;
+            Some(Login { name, secret })
+        })
+    }
+
     async fn log_in(&mut self, config: &Config) -> Result<()> {
-        let Some(login) = &config.login else {
+        let Some(login) = self.login(config) else {
             return Ok(());
         };
         let request = login.request();
@@ -241,6 +258,10 @@ impl Connection {
 
     /// Sends a complete request. Its response is then outstanding.
     async fn send(&mut self, request: &Request) -> Result<(), CallError> {
+        if let Some(Transport::Memory(_)) = self.socket {
+            // A call to an embedded node may never have to wait, but must still let other tasks run.
+            consume_budget().await;
+        }
         self.drain().await.map_err(CallError::NotSent)?;
         self.sending.clear();
         if matches!(request, Request::Leader) && !self.liveness.has_heartbeats() {

@@ -13,6 +13,7 @@
 
 use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_wire::{NodesFormat, Request, Response};
@@ -23,6 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::Config;
 use crate::connection::{Connection, unexpected};
 use crate::error::CallError;
+use crate::host::Host;
 use crate::{Error, Result};
 
 /// The interval between probes of successive servers.
@@ -69,6 +71,8 @@ impl Backoff {
 #[derive(Debug)]
 pub(crate) struct Servers {
     list: Mutex<List>,
+    /// The embedded node, which knows the members without a request.
+    host: Option<Arc<dyn Host>>,
 }
 
 #[derive(Debug)]
@@ -82,8 +86,9 @@ struct List {
 }
 
 impl Servers {
-    pub(crate) fn new(seeds: Vec<String>) -> Self {
+    pub(crate) fn new(seeds: Vec<String>, config: &Config) -> Self {
         Self {
+            host: config.host.clone(),
             list: Mutex::new(List {
                 seeds,
                 members: Vec::new(),
@@ -94,9 +99,11 @@ impl Servers {
 
     /// Returns all addresses without duplicates, the most likely leader first.
     pub(crate) fn addresses(&self) -> Vec<String> {
+        let of_host = self.host.as_ref().map(|host| host.servers());
         let list = self.list.lock();
         let mut seen = HashSet::new();
-        let all = list.leader.iter().chain(&list.members).chain(&list.seeds);
+        let all = of_host.iter().flatten().chain(&list.leader);
+        let all = all.chain(&list.members).chain(&list.seeds);
         all.filter(|address| seen.insert(address.as_str()))
             .cloned()
             .collect()
@@ -118,6 +125,14 @@ impl Servers {
         changed
     }
 
+    /// Fails if the client belongs to an embedded node that has stopped.
+    fn check_host(&self) -> Result<()> {
+        match &self.host {
+            Some(host) if host.has_stopped() => Err(Error::Misuse("the embedded node has stopped")),
+            _ => Ok(()),
+        }
+    }
+
     /// Connects to the leader.
     ///
     /// # Errors
@@ -132,6 +147,7 @@ impl Servers {
         // The results of the last round, including partial results of a round that the deadline cut short.
         let mut attempts = Vec::new();
         loop {
+            self.check_host()?;
             let mut results = RoundResults::default();
             let left = deadline.saturating_duration_since(Instant::now());
             let search_aliases = started.elapsed() > ALIAS_SEARCH_DELAY;
@@ -247,6 +263,7 @@ impl Servers {
         let started = Instant::now();
         let mut backoff = Backoff::new();
         loop {
+            self.check_host()?;
             let mut servers = self.addresses();
             shuffle(&mut servers);
             let first = preferred.iter().cloned();

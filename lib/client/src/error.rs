@@ -32,6 +32,9 @@ pub enum Error {
         /// The last result from each server, one line each.
         attempts: Vec<String>,
     },
+    /// The background thread of a [blocking](crate::blocking) client cannot be started.
+    #[error("cannot start the client's background thread: {0}")]
+    Runtime(#[source] io::Error),
     /// No server for stale reads was found within the retry deadline.
     #[error("no server to read from found within {}: {}", format_duration(*waited), attempts.join("; "))]
     NoServer {

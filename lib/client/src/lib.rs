@@ -50,6 +50,7 @@
 
 mod access;
 mod admin;
+pub mod blocking;
 mod changes_stream;
 mod client;
 mod config;
@@ -57,6 +58,8 @@ mod connection;
 mod dial;
 mod discovery;
 mod error;
+#[doc(hidden)]
+pub mod host;
 mod liveness;
 mod params;
 mod pool;

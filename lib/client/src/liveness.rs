@@ -12,7 +12,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use ferrolite_socket::Socket;
+use ferrolite_socket::Transport;
 use ferrolite_wire::Request;
 use tokio::time::Instant;
 
@@ -66,7 +66,7 @@ impl Liveness {
     }
 
     /// Completes heartbeat negotiation. Enables TCP keepalive if the server sends no heartbeats.
-    pub(crate) fn negotiated(&mut self, socket: &Socket) {
+    pub(crate) fn negotiated(&mut self, socket: &Transport) {
         if !self.has_heartbeats && !std::mem::replace(&mut self.has_keepalive, true) {
             // Unix sockets neither support nor need this option.
             drop(socket.keep_alive(self.silence_timeout));
@@ -99,7 +99,7 @@ impl Liveness {
     /// `received`.
     pub(crate) async fn write(
         &mut self,
-        socket: &Socket,
+        socket: &Transport,
         request: &Request,
         bytes: &[u8],
         received: &mut BytesMut,
@@ -115,6 +115,11 @@ impl Liveness {
         );
         let since = Instant::now();
         self.last_activity = since;
+        // Only a query can be answered without waiting for another thread.
+        let is_query = matches!(request, Request::Query { .. } | Request::QuerySql { .. });
+        if is_query && socket.write_and_serve(bytes) {
+            return Ok(());
+        }
         let mut writing = pin!(socket.write_all(bytes));
         loop {
             tokio::select! {
@@ -132,7 +137,7 @@ impl Liveness {
     /// Reads more of a response whose wait started at `since`. Returns 0 at the end of the stream.
     pub(crate) async fn read(
         &mut self,
-        socket: &Socket,
+        socket: &Transport,
         received: &mut BytesMut,
         since: Instant,
     ) -> io::Result<usize> {

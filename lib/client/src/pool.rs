@@ -15,6 +15,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use crate::config::Config;
+use crate::connection::Connection;
 use crate::discovery::Servers;
 use crate::session::OpenParams;
 use crate::stale::PreferredServer;
@@ -61,19 +62,12 @@ impl Pool {
         tried: &HashSet<String>,
         deadline: Instant,
     ) -> Result<PooledSession> {
-        let permit = match timeout_at(deadline, self.permits.clone().acquire_owned()).await {
-            Ok(Ok(permit)) => permit,
-            Ok(Err(_)) | Err(_) => {
-                return Err(Error::NoLeader {
-                    waited: self.config.retry_deadline,
-                    attempts: vec![format!(
-                        "all {} connections are in use",
-                        self.config.max_connections
-                    )],
-                });
-            }
+        let permit = match self.permits.clone().try_acquire_owned() {
+            Ok(permit) => permit,
+            Err(_) => Box::pin(self.wait_for_permit(deadline)).await?,
         };
-        while let Some(mut session) = self.pop_idle() {
+        let replica = self.local_replica(tried);
+        while let Some(mut session) = self.pop_idle(replica) {
             if tried.contains(session.address()) || session.connection.looks_dead() {
                 continue;
             }
@@ -89,17 +83,7 @@ impl Pool {
             }
             self.close_idle(session.address());
         }
-        let connection = if self.open_params.staleness.is_none() {
-            self.servers.find_leader(&self.config, deadline).await?
-        } else {
-            let preferred = self.preferred.server();
-            let preferred = preferred.filter(|server| !tried.contains(server));
-            let servers = &self.servers;
-            let found = servers.find_reader(&self.config, preferred, tried, deadline);
-            let found = found.await?;
-            self.preferred.moved_to(found.address());
-            found
-        };
+        let connection = Box::pin(self.connect(replica, tried, deadline)).await?;
         let session = Session::new(connection, self.open_params.clone());
         Ok(PooledSession {
             session,
@@ -108,8 +92,55 @@ impl Pool {
         })
     }
 
-    fn pop_idle(&self) -> Option<Session> {
-        self.idle.lock().pop()
+    async fn wait_for_permit(&self, deadline: Instant) -> Result<OwnedSemaphorePermit> {
+        match timeout_at(deadline, self.permits.clone().acquire_owned()).await {
+            Ok(Ok(permit)) => Ok(permit),
+            Ok(Err(_)) | Err(_) => Err(Error::NoLeader {
+                waited: self.config.retry_deadline,
+                attempts: vec![format!(
+                    "all {} connections are in use",
+                    self.config.max_connections
+                )],
+            }),
+        }
+    }
+
+    /// The address of the embedded node, if it is the first choice for this pool's reads.
+    fn local_replica(&self, tried: &HashSet<String>) -> Option<&str> {
+        self.open_params.staleness?;
+        let replica = self.config.host.as_ref()?.replica();
+        replica.filter(|address| !tried.contains(*address))
+    }
+
+    /// Takes the most recently used idle session, with this server if one is given.
+    fn pop_idle(&self, server: Option<&str>) -> Option<Session> {
+        let mut idle = self.idle.lock();
+        let is_wanted = |session: &Session| server.is_none_or(|it| it == session.address());
+        let position = idle.iter().rposition(is_wanted)?;
+        Some(idle.remove(position))
+    }
+
+    async fn connect(
+        &self,
+        replica: Option<&str>,
+        tried: &HashSet<String>,
+        deadline: Instant,
+    ) -> Result<Connection> {
+        if self.open_params.staleness.is_none() {
+            return self.servers.find_leader(&self.config, deadline).await;
+        }
+        let found = match replica {
+            Some(address) => Connection::open_monitored(address, &self.config).await?,
+            None => {
+                let preferred = self.preferred.server();
+                let preferred = preferred.filter(|server| !tried.contains(server));
+                let servers = &self.servers;
+                let found = servers.find_reader(&self.config, preferred, tried, deadline);
+                found.await?
+            }
+        };
+        self.preferred.moved_to(found.address());
+        Ok(found)
     }
 
     /// Records that a server is not the leader, and closes its idle sessions.

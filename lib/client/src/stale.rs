@@ -136,8 +136,9 @@ impl StaleClient {
             database,
             staleness: Some(staleness),
         };
+        let servers = Arc::new(Servers::new(servers, &config));
         let client = Self {
-            pool: Pool::new(config, Arc::new(Servers::new(servers)), open_params),
+            pool: Pool::new(config, servers, open_params),
         };
         // Fail early if the cluster is unreachable. The connection stays in the pool.
         drop(Search::new(&client.pool).checkout().await?);

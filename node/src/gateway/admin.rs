@@ -129,19 +129,8 @@ impl Connection {
                 log::debug!(confirmed:?; "listing members without confirmed leadership");
             }
         }
-        let status = handle.status();
-        let members = status
-            .configuration
-            .map(|c| c.members().to_vec())
-            .unwrap_or_default();
-        let nodes = members
-            .into_iter()
-            .map(|member| NodeInfo {
-                id: member.id,
-                address: member.address,
-                role: wire_role(member.role),
-            })
-            .collect();
+        let nodes = handle.status().configuration.as_ref().map(node_infos);
+        let nodes = nodes.unwrap_or_default();
         Response::Nodes { format, nodes }
     }
 
@@ -397,6 +386,18 @@ fn consensus_role(role: ferrolite_wire::Role) -> Role {
         ferrolite_wire::Role::Standby => Role::Standby,
         ferrolite_wire::Role::Spare => Role::Spare,
     }
+}
+
+/// The members as clients see them.
+pub(crate) fn node_infos(configuration: &ferrolite_consensus::Configuration) -> Vec<NodeInfo> {
+    let members = configuration.members().iter();
+    members
+        .map(|member| NodeInfo {
+            id: member.id,
+            address: member.address.clone(),
+            role: wire_role(member.role),
+        })
+        .collect()
 }
 
 fn wire_role(role: Role) -> ferrolite_wire::Role {

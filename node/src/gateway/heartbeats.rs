@@ -2,18 +2,18 @@
 
 use std::convert::Infallible;
 use std::future::pending;
-use std::io::{self, IoSlice};
+use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use ferrolite_socket::Socket;
+use ferrolite_socket::Transport;
 use ferrolite_wire::heartbeat::{INTERVAL, MESSAGE};
 use parking_lot::Mutex;
 use tokio::time::{Instant, Sleep, sleep_until};
 
 /// See the [module](self). All other output of the connection goes through [`write_all`](Self::write_all).
 pub(super) struct Heartbeats {
-    socket: Arc<Socket>,
+    socket: Arc<Transport>,
     state: Mutex<State>,
 }
 
@@ -31,7 +31,7 @@ struct State {
 pub(super) type Timer = Option<Pin<Box<Sleep>>>;
 
 impl Heartbeats {
-    pub(super) fn new(socket: Arc<Socket>) -> Self {
+    pub(super) fn new(socket: Arc<Transport>) -> Self {
         Self {
             socket,
             state: Mutex::default(),
@@ -50,7 +50,7 @@ impl Heartbeats {
             unsent => unsent,
         };
         // A broken connection is reported by the next read or write.
-        if let Ok(written) = self.socket.try_write(&[IoSlice::new(bytes)]) {
+        if let Ok(written) = self.socket.try_write(bytes) {
             state.unsent = bytes.get(written..).unwrap_or_default();
         }
         drop(self.socket.try_flush());

@@ -4,6 +4,7 @@ use std::future::pending;
 use std::task::Poll;
 use std::time::Duration;
 
+use ferrolite_sql::BorrowedThread;
 use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout};
 
@@ -110,7 +111,7 @@ impl Connection {
     /// Returns the next message of a client that blocks no others. During a long wait, the resources held for it are
     /// released.
     async fn next_of_idle(&mut self, inbox: &mut Inbox) -> Option<Received> {
-        if self.activity.is_alone(&self.context.requests) {
+        if !BorrowedThread::is_current() && self.activity.is_alone(&self.context.requests) {
             if self.activity.should_yield() {
                 tokio::task::yield_now().await;
             }

@@ -5,7 +5,7 @@
 //! concurrently with the request to detect them, and queues any other messages.
 //!
 //! Waking a thread for a request costs more than running a small statement. When other clients wait for this one, in
-//! the middle of a write transaction, [`Inbox::next_soon`] busy-polls the [`Socket`] for the next request before it
+//! the middle of a write transaction, [`Inbox::next_soon`] busy-polls the [`Transport`] for the next request before it
 //! sleeps.
 //!
 //! Until the client is [admitted](Inbox::admit), its messages must be small, and only one is read ahead.
@@ -16,7 +16,8 @@ use std::future::pending;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use ferrolite_socket::Socket;
+use ferrolite_socket::Transport;
+use ferrolite_sql::BorrowedThread;
 use ferrolite_wire::{ErrorCode, Header, Progress, Request, take_message};
 
 use super::heartbeats::Heartbeats;
@@ -39,7 +40,7 @@ pub(super) type Received = Result<(Header, Bytes), Failure>;
 
 /// See the [module](self).
 pub(super) struct Inbox {
-    socket: Arc<Socket>,
+    socket: Arc<Transport>,
     /// Bytes that do not form a complete message yet.
     buffer: BytesMut,
     limit_bytes: u64,
@@ -52,7 +53,7 @@ pub(super) struct Inbox {
 
 impl Inbox {
     /// Reads messages of at most `limit_bytes` from `socket`. `received` holds bytes that were already read.
-    pub(super) fn new(socket: Arc<Socket>, received: BytesMut, limit_bytes: u64) -> Self {
+    pub(super) fn new(socket: Arc<Transport>, received: BytesMut, limit_bytes: u64) -> Self {
         Self {
             heartbeats: Arc::new(Heartbeats::new(Arc::clone(&socket))),
             socket,
@@ -101,9 +102,13 @@ impl Inbox {
         self.next().await
     }
 
-    /// Polls briefly for the next message, unless it has arrived.
+    /// Polls briefly for the next message, unless it has arrived or this is the client's own thread.
     pub(super) fn busy_poll(&mut self) {
-        if self.waiting.is_empty() && self.buffer.is_empty() && !self.ended {
+        if self.waiting.is_empty()
+            && self.buffer.is_empty()
+            && !self.ended
+            && !BorrowedThread::is_current()
+        {
             // Any bytes that arrive are added to the buffer.
             self.socket.busy_poll(&mut self.buffer);
         }
@@ -215,7 +220,7 @@ mod tests {
             client.write_all(&sent).await.unwrap();
             client
         });
-        let socket = Arc::new(Socket::new(server));
+        let socket = Arc::new(ferrolite_socket::Socket::new(server).into());
         let mut inbox = Inbox::new(socket, BytesMut::new(), u64::MAX);
         inbox.admit(true);
         for len in [LARGE, 0, LARGE, 0] {

@@ -33,10 +33,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use ferrolite_socket::Socket;
+use ferrolite_socket::{MemoryStream, Socket, Transport};
 use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, decode_request, heartbeat};
 use tokio::time::{Instant, Sleep};
 
+pub(crate) use self::admin::node_infos;
 use self::import::{Import, ImportPreparation};
 use self::inbox::{Inbox, Received};
 use self::output::Output;
@@ -64,6 +65,26 @@ pub(crate) async fn serve(
     version: Version,
     received: BytesMut,
     socket: Socket,
+    caller: Caller,
+) {
+    serve_transport(context, version, received, socket.into(), caller).await;
+}
+
+/// Serves a client in this process, which sends no handshake and has all rights unless it logs in.
+pub(crate) async fn serve_in_process(context: Arc<Context>, stream: MemoryStream) {
+    let caller = Caller {
+        is_local: true,
+        ..Caller::default()
+    };
+    let transport = Transport::Memory(stream);
+    serve_transport(context, Version::One, BytesMut::new(), transport, caller).await;
+}
+
+async fn serve_transport(
+    context: Arc<Context>,
+    version: Version,
+    received: BytesMut,
+    socket: Transport,
     caller: Caller,
 ) {
     log::debug!(caller:%; "client connected");
@@ -101,7 +122,8 @@ pub(crate) async fn turn_away(
     reason: String,
 ) {
     let caller = Caller::default();
-    let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
+    let (mut connection, mut inbox) =
+        Connection::new(context, version, received, socket.into(), caller);
     connection.rejection = Some(reason);
     let mut watch = connection.watch(None);
     loop {
@@ -146,7 +168,7 @@ impl Connection {
         context: Arc<Context>,
         version: Version,
         received: BytesMut,
-        socket: Socket,
+        socket: Transport,
         caller: Caller,
     ) -> (Self, Inbox) {
         let socket = Arc::new(socket);

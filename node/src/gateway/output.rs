@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use ferrolite_socket::Socket;
+use ferrolite_socket::Transport;
 use ferrolite_wire::{ErrorCode, Response};
 
 use super::heartbeats::Heartbeats;
@@ -17,7 +17,7 @@ const WRITE_BYTES: usize = 64 << 10;
 /// Buffers responses so that they are written together.
 pub(super) struct Output {
     buffer: BytesMut,
-    socket: Arc<Socket>,
+    socket: Arc<Transport>,
     heartbeats: Arc<Heartbeats>,
     /// A write is in progress, or was cancelled after an unknown number of bytes.
     is_writing: bool,
@@ -26,7 +26,7 @@ pub(super) struct Output {
 }
 
 impl Output {
-    pub(super) fn new(socket: Arc<Socket>, heartbeats: Arc<Heartbeats>) -> Self {
+    pub(super) fn new(socket: Arc<Transport>, heartbeats: Arc<Heartbeats>) -> Self {
         Self {
             buffer: BytesMut::new(),
             socket,

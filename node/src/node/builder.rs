@@ -27,6 +27,8 @@ pub struct NodeBuilder {
     pub(super) directory: PathBuf,
     pub(super) bootstrap: bool,
     pub(super) join: Vec<String>,
+    /// `join` lists the nodes that form the cluster together.
+    pub(super) has_peers: bool,
     /// A user name and password, or an empty name and a token.
     pub(super) login: Option<(String, Secret)>,
     pub(super) take_over: DqliteMigration,
@@ -47,6 +49,7 @@ impl NodeBuilder {
             directory,
             bootstrap: false,
             join: Vec::new(),
+            has_peers: false,
             login: None,
             take_over: DqliteMigration::default(),
             options: Options::default(),
@@ -57,6 +60,25 @@ impl NodeBuilder {
             web: Vec::new(),
             posts: None,
         }
+    }
+
+    /// Forms one cluster with the nodes at these addresses. Give every node the same list, which includes its own
+    /// address, and start the nodes in any order, the first time and every time after that.
+    ///
+    /// The cluster is created once *all* of these nodes are running, because one that does not respond may hold an
+    /// existing cluster's data. A node that finds a cluster joins it. Start nodes in one process concurrently, or with
+    /// [`launch`](Self::launch).
+    ///
+    /// ```no_run
+    /// # async fn example(id: u64, address: &str) -> Result<(), Box<dyn std::error::Error>> {
+    /// let all = ["10.0.0.1:9001", "10.0.0.2:9001", "10.0.0.3:9001"];
+    /// let node = ferrolite_node::Node::builder(id, address, "/var/lib/app").peers(all).start().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn peers<S: Into<String>>(mut self, addresses: impl IntoIterator<Item = S>) -> Self {
+        self.has_peers = true;
+        self.bootstrap().join(addresses)
     }
 
     /// Bootstraps a new cluster with this node as its only member. Has no effect on a directory that already belongs to
@@ -144,7 +166,8 @@ impl NodeBuilder {
     /// stay alive.
     ///
     /// With [certificates](Self::certificates) the node uses TLS on these streams too, so the address must be one that
-    /// a certificate can name. The servers of [`join`](Self::join) are contacted over TCP.
+    /// a certificate can name. The servers of [`join`](Self::join) are contacted over TCP, and those of
+    /// [`peers`](Self::peers) through `dial`.
     pub fn dial(
         mut self,
         dial: impl Fn(&str) -> io::Result<OwnedFd> + Send + Sync + 'static,
@@ -235,6 +258,13 @@ impl NodeBuilder {
     pub(super) fn check(&self) -> Result<(), Error> {
         if self.id == 0 {
             return Err(Error::Options("node id must not be 0".to_owned()));
+        }
+        if self.has_peers
+            && (self.join.is_empty() || self.join.iter().any(|peer| peer.trim().is_empty()))
+        {
+            return Err(Error::Options(
+                "the list of peers is empty or has an empty address: list the address of every node".to_owned(),
+            ));
         }
         if self.tls_optional && self.certificates.is_none() {
             return Err(Error::Options(

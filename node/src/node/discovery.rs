@@ -44,6 +44,8 @@ pub(super) struct Discovery {
     pub(super) servers: Vec<String>,
     /// The client configurations to try, in order of preference.
     pub(super) clients: Vec<Builder>,
+    /// Whether the servers are host names, rather than names that only a dial function knows.
+    pub(super) resolves_names: bool,
 }
 
 impl Discovery {
@@ -79,9 +81,9 @@ impl Discovery {
     async fn ask_all(&self) -> Vec<Answer> {
         let mut asking = JoinSet::new();
         for server in self.servers.clone() {
-            let clients = self.clients.clone();
+            let (clients, resolves_names) = (self.clients.clone(), self.resolves_names);
             asking.spawn(async move {
-                let answer = timeout(ANSWER_TIMEOUT, ask(clients, &server)).await;
+                let answer = timeout(ANSWER_TIMEOUT, ask(clients, &server, resolves_names)).await;
                 let answer = answer.unwrap_or_else(|_| Err("timed out".to_owned()));
                 answer.unwrap_or_else(|error| Answer::Unknown(format!("{server}: {error}")))
             });
@@ -96,7 +98,7 @@ impl Discovery {
     }
 }
 
-async fn ask(clients: Vec<Builder>, server: &str) -> Result<Answer, String> {
+async fn ask(clients: Vec<Builder>, server: &str, resolves_names: bool) -> Result<Answer, String> {
     let mut state = Err(String::new());
     for way in clients {
         if state.is_err() {
@@ -105,7 +107,7 @@ async fn ask(clients: Vec<Builder>, server: &str) -> Result<Answer, String> {
         }
     }
     let answer = read(&state?).ok_or("it did not answer as a Ferrolite node")?;
-    if answer != Answer::HasCluster && has_several_addresses(server).await {
+    if answer != Answer::HasCluster && resolves_names && has_several_addresses(server).await {
         return Err("the name has several addresses, and only one has answered; list each node by its own name".to_owned());
     }
     Ok(answer)

@@ -1,5 +1,6 @@
 //! Joining: how a node becomes a member of a running cluster.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,6 +12,7 @@ use serde_json::Value;
 use super::discovery::Discovery;
 use super::{Node, NodeBuilder};
 use crate::certificates::client_builders;
+use crate::embedded::NodeHost;
 use crate::error::Error;
 use crate::options::VOTERS;
 use crate::peers::Addresses;
@@ -36,21 +38,39 @@ pub(super) struct Joining {
     /// The client configurations to try, in order of preference.
     clients: Vec<Builder>,
     discovery: Discovery,
+    has_peers: bool,
+}
+
+impl NodeBuilder {
+    /// The client configurations with which a node reaches the servers that it joins, in order of preference.
+    pub(super) fn cluster_clients(&self, node: &Node, logs_in: bool) -> Vec<Builder> {
+        let login = self.login.as_ref().filter(|_| logs_in);
+        if !self.has_peers {
+            return client_builders(node.calls.certificates(), login);
+        }
+        let host = NodeHost {
+            login: login.cloned(),
+            ..NodeHost::clone(&node.host)
+        };
+        vec![Builder::default().host(Arc::new(host))]
+    }
 }
 
 impl Joining {
     pub(super) fn of(node: &Node, builder: &NodeBuilder) -> Self {
         Self {
+            has_peers: builder.has_peers,
             id: node.id,
             address: node.address.clone(),
             handle: node.handle.clone(),
             addresses: Arc::clone(&node.addresses),
             servers: builder.join.clone(),
-            clients: client_builders(node.calls.certificates(), builder.login.as_ref()),
+            clients: builder.cluster_clients(node, true),
             discovery: Discovery {
                 servers: builder.join.clone(),
                 // The status request needs no login, and a node without a cluster has no users.
-                clients: client_builders(node.calls.certificates(), None),
+                clients: builder.cluster_clients(node, false),
+                resolves_names: !(builder.has_peers && builder.dial.is_some()),
             },
         }
     }
@@ -65,6 +85,24 @@ impl Joining {
         let (answer, answered) = tokio::sync::oneshot::channel();
         self.handle.send(Event::Bootstrap(answer));
         answered.await.unwrap_or(true)
+    }
+
+    /// After a bootstrap, waits a limited time until the peers are voters, so that the first writes are replicated.
+    pub(super) async fn wait_for_voters(&self) {
+        if !self.has_peers {
+            return;
+        }
+        let peers: BTreeSet<_> = self.servers.iter().collect();
+        let mut status = self.handle.status.clone();
+        let is_formed = status.wait_for(|status| {
+            let wanted = status.roles.map_or(0, |targets| targets.voters);
+            let members = status.configuration.iter().flat_map(|all| all.members());
+            let voters = members.filter(|member| member.role == ferrolite_consensus::Role::Voter);
+            voters.count() >= wanted.min(peers.len()) || status.halted.is_some()
+        });
+        if tokio::time::timeout(ROLE_TIMEOUT, is_formed).await.is_err() {
+            log::warn!("not all peers have joined the new cluster yet; see their logs");
+        }
     }
 
     /// Joins now or, if one of the servers is waiting to bootstrap the cluster, as soon as it has.

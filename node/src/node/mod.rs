@@ -11,6 +11,7 @@
 //! application can embed nodes regardless of the runtime that it uses.
 
 mod builder;
+mod clients;
 pub(crate) mod core;
 mod discovery;
 mod handshake;
@@ -23,7 +24,7 @@ mod single_voter;
 mod start;
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -35,6 +36,7 @@ pub use self::builder::NodeBuilder;
 use self::join::Joining;
 use crate::backup::progress::Progress;
 use crate::changes::webhook;
+use crate::embedded::{Endpoint, NodeHost};
 use crate::error::Error;
 use crate::peers::{Addresses, Connector};
 use crate::replica::event::{Event, Status};
@@ -73,6 +75,10 @@ pub struct Node {
     handle: Handle,
     addresses: Arc<Addresses>,
     calls: Arc<Connector>,
+    host: Arc<NodeHost>,
+    endpoint: Arc<OnceLock<Endpoint>>,
+    /// Dropping it ends the node's watches.
+    running: watch::Sender<()>,
     threads: Vec<JoinHandle<()>>,
     network: Network,
     web: Option<Arc<Web>>,
@@ -210,6 +216,7 @@ impl Node {
         if let Some(asking) = &joining
             && asking.bootstrap_if_first().await
         {
+            asking.wait_for_voters().await;
             (joining, has_bootstrapped) = (None, true);
         }
         if has_bootstrapped {
@@ -319,6 +326,7 @@ impl Node {
             log::warn!("closing the remaining HTTP connections");
         }
         self.calls.forbid();
+        (self.endpoint, self.running) = Default::default();
         self.handle.send(Event::Stop);
         let runtimes = [self.network.0.take(), self.shipping.0.take()];
         for runtime in runtimes.into_iter().flatten() {

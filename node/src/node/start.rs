@@ -15,11 +15,12 @@ use super::rediscovery::{self, Rediscovery};
 use super::{Network, Node, pending_promotions, spawn};
 use crate::backup::progress::Progress;
 use crate::backup::shipper::Shipper;
-use crate::certificates::{Certificates, client_builders};
+use crate::certificates::Certificates;
 use crate::changes::{remote, webhook};
 use crate::context::Context;
 use crate::databases::checkpoint::Checkpointer;
 use crate::databases::follower_reads;
+use crate::embedded::{Endpoint, NodeHost};
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::peers::{Addresses, Connector, Identity, Peers};
@@ -90,6 +91,15 @@ impl NodeBuilder {
             Arc::clone(&calls),
         );
         driver.start(replica, Box::new(peers));
+        let endpoint = Arc::default();
+        let host = Arc::new(NodeHost {
+            id: self.id,
+            address: address.clone(),
+            seeds: self.join.clone(),
+            login: self.login.clone(),
+            status: handle.status.clone(),
+            endpoint: Arc::downgrade(&endpoint),
+        });
         // From here on, dropping `node` stops what has been started.
         let mut node = Node {
             id: self.id,
@@ -97,6 +107,9 @@ impl NodeBuilder {
             handle: handle.clone(),
             addresses: Arc::clone(&addresses),
             calls,
+            host,
+            endpoint,
+            running: watch::Sender::default(),
             threads: Vec::new(),
             network,
             web: None,
@@ -150,7 +163,12 @@ impl NodeBuilder {
             users,
             backup,
         });
-        let clients = client_builders(certificates.as_ref(), self.login.as_ref());
+        node.endpoint.get_or_init(|| Endpoint {
+            context: Arc::clone(&context),
+            runtime: runtime.clone(),
+            connector: Arc::clone(&node.calls),
+        });
+        let clients = self.cluster_clients(&node, true);
         if let Some(certificates) = certificates {
             runtime.spawn(certificates.keep());
         }

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use ferrolite_sql::{Error, Session, WriteLock};
+use ferrolite_sql::{BorrowedThread, Error, Session, WriteLock};
 use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
@@ -289,6 +289,9 @@ impl ClientSession {
         mode: ExecutionMode,
         work: impl FnOnce(&mut Self, &mut CachedStatement) -> Result<T, Error>,
     ) -> RunResult<T> {
+        if mode == ExecutionMode::Inline && BorrowedThread::is_current() && !self.may_borrow(text) {
+            return Err(Blocked::ExceedsInlineBudget);
+        }
         self.begin();
         let mut cached = match self.statement(text, mode)? {
             Ok(cached) => cached,
@@ -314,6 +317,13 @@ impl ClientSession {
             }
             Err(blocked) => Err(blocked),
         }
+    }
+
+    /// Whether a statement may run on an embedded client's thread, whose stack may be small: it is a compiled query
+    /// that compiles nothing while it runs.
+    fn may_borrow(&mut self, text: &Text) -> bool {
+        let cached = self.statements.get_mut(text);
+        cached.is_some_and(|cached| cached.statement.is_shareable_query())
     }
 
     /// Starts the bookkeeping for a new transaction, unless one is open.

@@ -210,6 +210,20 @@ impl Statements {
         }
     }
 
+    /// Like [`get`](Self::get), for changing the statement.
+    pub(super) fn get_mut(&mut self, text: &Text) -> Option<&mut CachedStatement> {
+        match text {
+            Text::Prepared(number) => match self.slot(*number)? {
+                Slot::Prepared(cached) => Some(cached),
+                _ => None,
+            },
+            Text::Sql { sql, at } => {
+                let place = self.position_of(sql.get(*at..)?)?;
+                self.texts.get_mut(place).map(|(_, cached)| &mut **cached)
+            }
+        }
+    }
+
     /// Takes a statement out to run it. Returns `None` for SQL that is not cached.
     pub(super) fn take(&mut self, text: &Text) -> Result<Option<Box<CachedStatement>>, Failure> {
         match text {

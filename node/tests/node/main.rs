@@ -5,6 +5,7 @@ mod backup;
 mod changes;
 mod copies;
 mod dqlite_migration;
+mod embedded;
 mod http;
 mod support;
 mod tls;

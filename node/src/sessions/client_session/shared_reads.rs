@@ -3,7 +3,7 @@
 use std::mem::swap;
 use std::sync::Arc;
 
-use ferrolite_sql::{Error, Session};
+use ferrolite_sql::{BorrowedThread, Error, Session};
 
 use super::{ClientSession, ExecutionMode};
 use crate::sessions::readers::{Query, Reader, Readers};
@@ -47,6 +47,7 @@ impl ClientSession {
         mode: ExecutionMode,
     ) -> Option<Box<Reader>> {
         let is_eligible = mode == ExecutionMode::Inline
+            && !BorrowedThread::is_current()
             && cached.cost == Cost::Light
             && cached.own_runs >= self.thresholds.runs_before_sharing
             && self.attached.is_none()

@@ -1,0 +1,85 @@
+//! Runs futures on the calling thread.
+//!
+//! Tokio's own `block_on` panics inside a runtime. This executor does not, so a blocking call in an async function only
+//! blocks its thread, like any other blocking I/O.
+
+use std::io;
+use std::pin::pin;
+use std::sync::{Arc, mpsc};
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+
+use tokio::runtime::{Builder, Handle};
+use tokio::sync::oneshot;
+use tokio::task::coop::unconstrained;
+
+use crate::{Error, Result};
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+fn new_waker() -> Waker {
+    Arc::new(Unpark(thread::current())).into()
+}
+
+thread_local! {
+    static WAKER: Waker = new_waker();
+}
+
+/// Blocks this thread until `future` completes.
+pub fn block_on<F: Future>(future: F) -> F::Output {
+    // The cached waker is gone in the destructor of another thread-local value.
+    let waker = WAKER.try_with(Waker::clone).unwrap_or_else(|_| new_waker());
+    // Inside a task, an exhausted budget would wait for that task to yield.
+    let mut future = pin!(unconstrained(future));
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(output) => return output,
+            Poll::Pending => thread::park(),
+        }
+    }
+}
+
+/// Runs a client's futures on the calling thread, while a background thread drives their timers, sockets and tasks.
+/// That thread ends when the last clone is dropped.
+#[derive(Debug, Clone)]
+pub(super) struct Executor(Arc<Background>);
+
+#[derive(Debug)]
+struct Background {
+    runtime: Handle,
+    _running: oneshot::Sender<()>,
+}
+
+impl Executor {
+    pub(super) fn start() -> Result<Self> {
+        let (running, stopped) = oneshot::channel::<()>();
+        let (started, handle) = mpsc::channel();
+        // The runtime exists only on its own thread, because dropping it inside another runtime would panic.
+        let run = move || match Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => {
+                drop(started.send(Ok(runtime.handle().clone())));
+                runtime.block_on(stopped).ok();
+            }
+            Err(error) => drop(started.send(Err(error))),
+        };
+        let thread = thread::Builder::new().name("ferrolite-client".to_owned());
+        let runtime = thread
+            .spawn(run)
+            .and_then(|_| handle.recv().map_err(io::Error::other)?);
+        Ok(Self(Arc::new(Background {
+            runtime: runtime.map_err(Error::Runtime)?,
+            _running: running,
+        })))
+    }
+
+    pub(super) fn run<F: Future>(&self, future: F) -> F::Output {
+        let _inside = self.0.runtime.enter();
+        block_on(future)
+    }
+}

@@ -1,0 +1,32 @@
+//! The interface between a client and a node that is embedded in the same process.
+
+use std::fmt::Debug;
+use std::io;
+use std::pin::Pin;
+
+use ferrolite_socket::Transport;
+use ferrolite_wire::Secret;
+
+pub use crate::blocking::executor::block_on;
+
+/// A connection that is being opened.
+pub type Connecting<'a> = Pin<Box<dyn Future<Output = io::Result<Transport>> + Send + 'a>>;
+
+/// A node in this process, which opens all connections of its clients. `ferrolite-node` implements this trait; it is
+/// not part of the stable API.
+pub trait Host: Debug + Send + Sync {
+    /// The addresses of the cluster's nodes, the most likely leader first.
+    fn servers(&self) -> Vec<String>;
+
+    /// The node's own address, if it is running and replicates the databases.
+    fn replica(&self) -> Option<&str>;
+
+    /// Whether the node has stopped.
+    fn has_stopped(&self) -> bool;
+
+    /// The user name and secret with which the node logs in to other nodes.
+    fn login(&self) -> Option<(String, Secret)>;
+
+    /// Connects to the node with this address. A TLS handshake is complete afterwards.
+    fn connect<'a>(&'a self, address: &'a str) -> Connecting<'a>;
+}

@@ -1,0 +1,89 @@
+//! Opens the connections of embedded clients: in memory to this node, and like a peer to the others.
+
+use std::io;
+use std::sync::{Arc, OnceLock, Weak};
+
+use ferrolite_client::host::{Connecting, Host};
+use ferrolite_consensus::{NodeId, Role};
+use ferrolite_socket::{MemoryStream, Transport};
+use ferrolite_wire::Secret;
+use tokio::sync::watch;
+
+use super::task::SharedTask;
+use crate::context::Context;
+use crate::gateway;
+use crate::peers::Connector;
+use crate::replica::event::Status;
+
+/// The parts of a running node that serve embedded clients. Only the node owns them, so a client that outlives the
+/// node keeps neither its files nor its runtime open.
+#[derive(Debug)]
+pub(crate) struct Endpoint {
+    pub(crate) context: Arc<Context>,
+    pub(crate) runtime: tokio::runtime::Handle,
+    pub(crate) connector: Arc<Connector>,
+}
+
+/// The node as its embedded clients see it.
+#[derive(Debug, Clone)]
+pub(crate) struct NodeHost {
+    pub(crate) id: NodeId,
+    pub(crate) address: String,
+    /// The servers that the node was configured to join.
+    pub(crate) seeds: Vec<String>,
+    pub(crate) login: Option<(String, Secret)>,
+    pub(crate) status: watch::Receiver<Status>,
+    pub(crate) endpoint: Weak<OnceLock<Endpoint>>,
+}
+
+impl Endpoint {
+    fn connect_in_memory(&self) -> MemoryStream {
+        let (mut client, server) = MemoryStream::pair();
+        let serving = gateway::serve_in_process(Arc::clone(&self.context), server);
+        let task = SharedTask::spawn(&self.runtime, serving);
+        client.set_server(Arc::<SharedTask>::downgrade(&task));
+        client
+    }
+}
+
+impl Host for NodeHost {
+    fn servers(&self) -> Vec<String> {
+        let status = self.status.borrow();
+        let leader = status.leader.iter().map(|(_, address)| address);
+        let members = status.configuration.iter().flat_map(|all| all.members());
+        let others = members.filter(|member| member.id != self.id);
+        let known = leader
+            .chain([&self.address])
+            .chain(others.map(|member| &member.address))
+            .chain(&self.seeds);
+        known.filter(|it| !it.is_empty()).cloned().collect()
+    }
+
+    fn replica(&self) -> Option<&str> {
+        let status = self.status.borrow();
+        let role = status.configuration.as_ref()?.member(self.id)?.role;
+        let is_running = status.halted.is_none() && !self.has_stopped();
+        (is_running && role != Role::Spare).then_some(&self.address)
+    }
+
+    fn has_stopped(&self) -> bool {
+        self.endpoint.strong_count() == 0
+    }
+
+    fn login(&self) -> Option<(String, Secret)> {
+        self.login.clone()
+    }
+
+    fn connect<'a>(&'a self, address: &'a str) -> Connecting<'a> {
+        Box::pin(async move {
+            let connector = match self.endpoint.upgrade().as_deref().and_then(OnceLock::get) {
+                None => return Err(io::Error::other("the embedded node has stopped")),
+                Some(endpoint) if address == self.address => {
+                    return Ok(Transport::Memory(endpoint.connect_in_memory()));
+                }
+                Some(endpoint) => Arc::clone(&endpoint.connector),
+            };
+            Ok(connector.open(address).await?.into())
+        })
+    }
+}

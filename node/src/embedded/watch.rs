@@ -1,0 +1,124 @@
+//! Notifications about the leader and the members.
+
+use ferrolite_wire::NodeInfo;
+use tokio::sync::watch;
+
+use crate::error::Error;
+use crate::gateway::node_infos;
+use crate::replica::event::Status;
+
+/// The cluster as one node knows it. A node that is cut off from the others learns of changes late, so use a
+/// [lease](ferrolite_client::Client::lease) for work that must never run on two nodes at once.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ClusterState {
+    /// The leader, if this node knows one. A spare does not follow the leader.
+    pub leader: Option<NodeInfo>,
+    /// Whether this node is the leader and serves clients.
+    pub is_leader: bool,
+    /// The Raft term, which grows with each election.
+    pub term: u64,
+    /// The members, in the order in which they joined.
+    pub members: Vec<NodeInfo>,
+}
+
+/// A subscription to a node's [`ClusterState`]; see [`Node::watch`](crate::Node::watch).
+///
+/// Only the latest state is kept, so a slow subscriber skips states. The methods work with any async executor, and are
+/// cancel safe.
+#[derive(Debug, Clone)]
+pub struct ClusterWatch {
+    status: watch::Receiver<Status>,
+    /// Is closed when the node stops.
+    running: watch::Receiver<()>,
+    seen: ClusterState,
+}
+
+impl ClusterState {
+    fn of(status: &Status) -> Self {
+        let members = status.configuration.as_ref().map(node_infos);
+        let members = members.unwrap_or_default();
+        let leader = status.leader.as_ref().map(|(id, address)| NodeInfo {
+            id: *id,
+            address: address.clone(),
+            role: ferrolite_wire::Role::Voter,
+        });
+        Self {
+            is_leader: status.serves,
+            leader,
+            term: status.term,
+            members,
+        }
+    }
+}
+
+impl ClusterWatch {
+    pub(crate) fn new(status: watch::Receiver<Status>, running: watch::Receiver<()>) -> Self {
+        let seen = ClusterState::of(&status.borrow());
+        Self {
+            status,
+            running,
+            seen,
+        }
+    }
+
+    /// Returns the current state, and marks it as seen.
+    pub fn current(&mut self) -> ClusterState {
+        self.seen = ClusterState::of(&self.status.borrow_and_update());
+        if self.running.has_changed().is_err() {
+            (self.seen.leader, self.seen.is_leader) = (None, false);
+        }
+        self.seen.clone()
+    }
+
+    /// Waits for a state that differs from the last one seen.
+    ///
+    /// # Errors
+    /// Returns [`Error::Stopped`] once the node has stopped or halted.
+    pub async fn changed(&mut self) -> Result<ClusterState, Error> {
+        let seen = self.seen.clone();
+        self.wait_for(|state| *state != seen).await
+    }
+
+    /// Waits until the state satisfies `condition`, which may already be the case.
+    ///
+    /// # Errors
+    /// Returns [`Error::Stopped`] once the node has stopped or halted.
+    pub async fn wait_for(
+        &mut self,
+        mut condition: impl FnMut(&ClusterState) -> bool,
+    ) -> Result<ClusterState, Error> {
+        loop {
+            let state = self.current();
+            if self.running.has_changed().is_err() || self.status.borrow().halted.is_some() {
+                return Err(Error::Stopped);
+            }
+            if condition(&state) {
+                return Ok(state);
+            }
+            tokio::select! {
+                changed = self.status.changed() => changed.map_err(|_| Error::Stopped)?,
+                _ = self.running.changed() => {}
+            }
+        }
+    }
+
+    /// Like [`changed`](Self::changed), for synchronous code.
+    ///
+    /// # Errors
+    /// Returns [`Error::Stopped`] once the node has stopped or halted.
+    pub fn blocking_changed(&mut self) -> Result<ClusterState, Error> {
+        ferrolite_client::host::block_on(self.changed())
+    }
+
+    /// Like [`wait_for`](Self::wait_for), for synchronous code.
+    ///
+    /// # Errors
+    /// Returns [`Error::Stopped`] once the node has stopped or halted.
+    pub fn blocking_wait_for(
+        &mut self,
+        condition: impl FnMut(&ClusterState) -> bool,
+    ) -> Result<ClusterState, Error> {
+        ferrolite_client::host::block_on(self.wait_for(condition))
+    }
+}

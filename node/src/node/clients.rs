@@ -1,0 +1,56 @@
+//! The node's methods that return clients and watches.
+
+use std::sync::Arc;
+
+use ferrolite_client::{Builder, Client, blocking};
+
+use super::Node;
+use crate::embedded::ClusterWatch;
+
+impl Node {
+    /// Returns a client for a database, which is created when it is first used. Keep the client and clone it: clones
+    /// share their sessions and compiled statements.
+    ///
+    /// While this node is the leader, the client uses no socket, and a small query runs on the calling thread.
+    /// Otherwise it connects to the leader as this node does: through [`dial`](super::NodeBuilder::dial), with the
+    /// node's certificates and [login](super::NodeBuilder::user). [Stale reads](Client::stale) use this node's files
+    /// when those are recent enough.
+    ///
+    /// The client needs a Tokio runtime with I/O and timers. Its calls fail once the node has stopped.
+    #[must_use]
+    pub fn client(&self, database: &str) -> Client {
+        self.client_builder().database(database).embedded_client()
+    }
+
+    /// Like [`client`](Self::client), for synchronous code. The client has a thread for its timers and sockets, which
+    /// its clones share.
+    ///
+    /// # Errors
+    /// Returns an error if that thread cannot be started.
+    pub fn blocking_client(&self, database: &str) -> ferrolite_client::Result<blocking::Client> {
+        self.client_builder()
+            .database(database)
+            .embedded_blocking_client()
+    }
+
+    /// Returns a builder for a [`client`](Self::client) with other timeouts and limits, or with the rights of a
+    /// [user](Builder::user). Its TLS settings have no effect, because the node opens the connections.
+    pub fn client_builder(&self) -> Builder {
+        Builder::default().host(Arc::<crate::embedded::NodeHost>::clone(&self.host))
+    }
+
+    /// Subscribes to changes of the leader and the members.
+    ///
+    /// ```no_run
+    /// # async fn example(node: ferrolite_node::Node) {
+    /// let mut cluster = node.watch();
+    /// while let Ok(state) = cluster.changed().await {
+    ///     println!("leader: {:?}, {} members", state.leader, state.members.len());
+    /// }
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn watch(&self) -> ClusterWatch {
+        ClusterWatch::new(self.handle.status.clone(), self.running.subscribe())
+    }
+}

@@ -1,0 +1,85 @@
+//! The blocking client.
+
+use ferrolite_node::Node;
+use ferrolite_node::client::blocking;
+
+use super::{NAMES, Site, is_complete};
+
+/// Compiling this view needs more stack than the application's thread has.
+#[test]
+fn statements_are_not_compiled_on_the_calling_thread() {
+    let site = Site::new();
+    let node = site.builder(0).bootstrap().launch().unwrap();
+    let db = node.blocking_client("app").unwrap();
+    let run = move || {
+        db.execute("CREATE TABLE t(a); INSERT INTO t VALUES (1)", ())
+            .unwrap();
+        db.execute("CREATE VIEW v AS SELECT a FROM t", ()).unwrap();
+        let other = db.with_database("app");
+        let mut session = db.session().unwrap();
+        for _ in 0..20 {
+            assert_eq!(session.query_one::<i64>("SELECT a FROM v", ()).unwrap(), 1);
+        }
+        let deep = format!("a{}", " + 1".repeat(900));
+        let sql = format!("DROP VIEW v; CREATE VIEW v AS SELECT {deep} AS a FROM t");
+        other.execute(&sql, ()).unwrap();
+        for _ in 0..20 {
+            assert_eq!(
+                session.query_one::<i64>("SELECT a FROM v", ()).unwrap(),
+                901
+            );
+        }
+    };
+    let thread = std::thread::Builder::new().stack_size(512 << 10);
+    thread.spawn(run).unwrap().join().unwrap();
+}
+
+#[test]
+fn synchronous_code_runs_a_cluster_through_a_failover() {
+    let site = Site::new();
+    let launch = |index| site.builder(index).peers(NAMES).launch().unwrap();
+    let mut nodes: Vec<_> = (0..3).map(launch).collect();
+    for node in &nodes {
+        node.watch().blocking_wait_for(is_complete).unwrap();
+    }
+    let db = nodes[1].blocking_client("app").unwrap();
+    db.execute("CREATE TABLE t(a)", ()).unwrap();
+    let insert = db.prepare("INSERT INTO t VALUES (?)").unwrap();
+    std::thread::scope(|threads| {
+        for value in 1..=4 {
+            let insert = &insert;
+            threads.spawn(move || insert.execute((value,)).unwrap());
+        }
+    });
+    let mut transaction = db.transaction().unwrap();
+    transaction.execute("DELETE FROM t", ()).unwrap();
+    drop(transaction);
+
+    nodes.remove(0).close(true).unwrap();
+    let mut transaction = db.transaction().unwrap();
+    transaction.execute("INSERT INTO t VALUES (5)", ()).unwrap();
+    transaction.commit().unwrap();
+    let rows = db.query_stream("SELECT a FROM t ORDER BY a", ()).unwrap();
+    let values: Vec<i64> = rows.map(|row| row.unwrap().get(0).unwrap()).collect();
+    assert_eq!(values, [1, 2, 3, 4, 5]);
+    assert_eq!(
+        db.block_on(async |client| client.databases().await)
+            .unwrap()
+            .len(),
+        1
+    );
+}
+
+/// A single-threaded runtime has no other thread that could drive the call, and runs out of its cooperative budget.
+#[tokio::test]
+async fn blocking_calls_work_inside_a_runtime() {
+    let directory = tempfile::tempdir().unwrap();
+    let builder = Node::builder(1, "127.0.0.1:0", directory.path());
+    let node = builder.bootstrap().start().await.unwrap();
+    let remote = blocking::Client::connect([node.address()]).unwrap();
+    for db in [node.blocking_client("app").unwrap(), remote] {
+        for value in 0..300 {
+            assert_eq!(db.query_one::<i64>("SELECT ?", (value,)).unwrap(), value);
+        }
+    }
+}
