@@ -1,8 +1,8 @@
 /* What prepared queries cost SQLite: the other side of `sql/examples/timed.rs`, with the same input and output.
  *
- *     views FILE RUNS
+ *     views FILE RUNS [locking]
  *
- * SQLite has the file for itself, and so takes no locks.
+ * SQLite has the file for itself, and so takes no locks, unless a third argument is given.
  */
 #include <sqlite3.h>
 #include <stdint.h>
@@ -69,9 +69,9 @@ int main(int count, char **words)
 {
 	static char line[1 << 16];
 	sqlite3 *database;
-	if (count != 3 || sqlite3_open(words[1], &database) ||
-	    sqlite3_exec(database, "PRAGMA locking_mode = EXCLUSIVE", NULL, NULL, NULL)) {
-		fprintf(stderr, "usage: views FILE RUNS\n");
+	if (count < 3 || sqlite3_open(words[1], &database) ||
+	    (count == 3 && sqlite3_exec(database, "PRAGMA locking_mode = EXCLUSIVE", NULL, NULL, NULL))) {
+		fprintf(stderr, "usage: views FILE RUNS [locking]\n");
 		return 2;
 	}
 	while (fgets(line, sizeof line, stdin)) {
