@@ -135,6 +135,17 @@ pub enum Error {
     /// The call is not valid on this handle. The message describes the alternative.
     #[error("{0}")]
     Misuse(&'static str),
+    /// A migration is invalid, contradicts the database, or has failed.
+    #[error(transparent)]
+    Migration(Box<crate::transaction::coordination::migrate::MigrationError>),
+    /// A transaction was fenced with a lease that is no longer held.
+    #[error("the lease {name:?} with token {token} has expired or has another holder")]
+    LeaseLost {
+        /// The lease's name.
+        name: String,
+        /// The former holder's token.
+        token: u64,
+    },
     /// The caller's reader or writer failed during an import or export.
     #[error("local I/O failed: {0}")]
     LocalIo(#[source] io::Error),

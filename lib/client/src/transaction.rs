@@ -1,5 +1,12 @@
 //! Transactions.
 
+#[path = "coordination/mod.rs"]
+pub(crate) mod coordination;
+
+use ferrolite_wire::Response;
+
+use self::coordination::guard::Guard;
+use self::coordination::retry::is_transient;
 use crate::session::{Call, exec_result};
 use crate::session_ref::SessionRef;
 use crate::sql::Effect;
@@ -35,6 +42,8 @@ impl TransactionMode {
 pub struct Transaction<'a> {
     session: SessionRef<'a>,
     open: bool,
+    /// The checks for a transaction that may be retried.
+    guard: Option<Guard>,
 }
 
 impl<'a> Transaction<'a> {
@@ -45,6 +54,25 @@ impl<'a> Transaction<'a> {
         Self {
             session,
             open: true,
+            guard: None,
+        }
+    }
+
+    /// Enables the checks that make a retry of this transaction safe.
+    pub(crate) fn guarded(mut self) -> Self {
+        self.guard = Some(Guard::default());
+        self
+    }
+
+    /// The name of the database.
+    pub(crate) fn database(&self) -> &str {
+        self.session.database()
+    }
+
+    async fn run(&mut self, sql: &str, call: &mut Call) -> Result<Response> {
+        match &mut self.guard {
+            Some(guard) => guard.run(&mut self.session, sql, call).await,
+            None => self.session.run_uncommitted(call).await,
         }
     }
 
@@ -54,7 +82,7 @@ impl<'a> Transaction<'a> {
     /// Returns [`Error::Server`] if a statement fails; the transaction stays open unless SQLite rolled it back. Returns
     /// [`Error::ConnectionLost`] if the connection is lost, in which case no part of the transaction was applied.
     pub async fn execute(&mut self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
-        self.run_exec(Call::execute(sql, params.into_params()))
+        self.run_exec(sql, Call::execute(sql, params.into_params()))
             .await
     }
 
@@ -67,13 +95,13 @@ impl<'a> Transaction<'a> {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<ExecResult> {
-        let sql = self.session.known(sql);
-        self.run_exec(Call::execute_prepared(sql, params.into_params()))
+        let known = self.session.known(sql);
+        self.run_exec(sql, Call::execute_prepared(known, params.into_params()))
             .await
     }
 
-    async fn run_exec(&mut self, mut call: Call) -> Result<ExecResult> {
-        let first = self.session.run_uncommitted(&mut call).await?;
+    async fn run_exec(&mut self, sql: &str, mut call: Call) -> Result<ExecResult> {
+        let first = self.run(sql, &mut call).await?;
         exec_result(&call, first)
     }
 
@@ -119,7 +147,7 @@ impl<'a> Transaction<'a> {
         params: impl IntoParams,
     ) -> Result<RowStream<'_>> {
         let mut call = Call::query(sql, params.into_params());
-        let first = self.session.run_uncommitted(&mut call).await?;
+        let first = self.run(sql, &mut call).await?;
         RowStream::new(self.session.reborrow(), &call, first)
     }
 
@@ -129,6 +157,9 @@ impl<'a> Transaction<'a> {
     /// Returns [`Error::OutcomeUnknown`] if the connection or leadership is lost during the commit. After any other
     /// error the transaction is rolled back.
     pub async fn commit(mut self) -> Result<()> {
+        if let Some(error) = self.guard.as_ref().and_then(Guard::failure) {
+            return Err(error);
+        }
         let mut call = Call::execute("COMMIT", Vec::new());
         self.session.connection.set_busy_poll(false);
         let answer = self.session.run(call.effect, &mut call).await;
@@ -157,6 +188,18 @@ impl<'a> Transaction<'a> {
                 Err(error)
             }
         }
+    }
+
+    /// Rolls back a guarded transaction whose body has failed, and returns whether the cause was transient.
+    pub(crate) async fn abort(mut self) -> bool {
+        let guard = self.guard.take().unwrap_or_default();
+        if let Some(error) = guard.failure() {
+            return is_transient(&error);
+        }
+        // If the connection or leadership was lost in the middle of a result, the rollback reveals it.
+        let was_closed = self.session.is_closed();
+        let result = self.rollback().await;
+        guard.has_streamed() && (was_closed || result.is_err_and(|error| is_transient(&error)))
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod backup;
 mod changes;
+mod coordination;
 mod copies;
 mod dqlite_migration;
 mod embedded;

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod silence;
+mod transact;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

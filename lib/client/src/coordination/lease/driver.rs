@@ -1,0 +1,98 @@
+//! The background task that runs a lease's state machine against a cluster.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
+
+use super::super::retry::is_transient;
+use super::protocol::{Action, Machine, Now, Outcome, Patience, Statement};
+use crate::{Client, Error, Result};
+
+/// A state machine that the task and the [`Lease`](super::Lease) share. The clock is always read under the machine's
+/// lock, so a lease that one of them has seen expire cannot be renewed by the other.
+#[derive(Debug, Clone)]
+pub(super) struct Shared {
+    pub(super) machine: watch::Sender<Machine>,
+    origin: Instant,
+}
+
+impl Shared {
+    pub(super) fn new(machine: Machine) -> Self {
+        Self {
+            machine: watch::Sender::new(machine),
+            origin: Instant::now(),
+        }
+    }
+
+    pub(super) fn now(&self) -> Now {
+        let wall = SystemTime::now().duration_since(UNIX_EPOCH);
+        Now {
+            monotonic: self.origin.elapsed(),
+            unix_ms: i64::try_from(wall.unwrap_or_default().as_millis()).unwrap_or(i64::MAX),
+        }
+    }
+}
+
+/// Runs the machine until it is done, or until a failure that it cannot wait out.
+pub(super) async fn drive(client: Client, shared: Shared) -> Result<()> {
+    let mut changes = shared.machine.subscribe();
+    let mut deadline = None;
+    loop {
+        let mut action = Action::Done;
+        changes.mark_unchanged();
+        shared.machine.send_if_modified(|machine| {
+            action = machine.poll(shared.now());
+            false
+        });
+        let result = match action {
+            Action::Query(statement) => query(&client, statement).await,
+            Action::Execute(Statement { sql, params }) => {
+                let result = client.execute(sql, params).await;
+                result.map(|result| Outcome::Changed(result.rows_affected))
+            }
+            Action::Sleep(time) => {
+                timeout(time, changes.changed()).await.ok();
+                continue;
+            }
+            Action::Idle => {
+                changes.changed().await.ok();
+                continue;
+            }
+            Action::Done => return Ok(()),
+        };
+        let outcome = match result {
+            Ok(outcome) => {
+                // A successful read between two failed claims is no progress.
+                if !matches!(outcome, Outcome::Row(_)) {
+                    deadline = None;
+                }
+                outcome
+            }
+            Err(error) => {
+                let patience = shared.machine.borrow().patience();
+                let retries = match patience {
+                    Patience::UntilExpiry => true,
+                    Patience::Unlimited => is_transient(&error),
+                    // The search for a leader has already taken the whole retry deadline.
+                    Patience::Limited if matches!(error, Error::NoLeader { .. }) => false,
+                    Patience::Limited => {
+                        let deadline = deadline.get_or_insert_with(|| client.deadline());
+                        is_transient(&error) && Instant::now() < *deadline
+                    }
+                };
+                if !retries {
+                    return Err(error);
+                }
+                Outcome::Failed
+            }
+        };
+        let complete = |machine: &mut Machine| machine.complete(shared.now(), outcome);
+        shared.machine.send_modify(complete);
+    }
+}
+
+async fn query(client: &Client, Statement { sql, params }: Statement) -> Result<Outcome> {
+    let row: Option<(i64, i64, i64, i64, i64)> = client.query_optional(sql, params).await?;
+    Ok(Outcome::Row(row.map(Into::into)))
+}

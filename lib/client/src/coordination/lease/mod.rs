@@ -1,0 +1,185 @@
+//! Leases: named locks that expire, with fencing tokens.
+
+mod driver;
+mod protocol;
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use tokio::task::JoinHandle;
+use tokio::time::timeout;
+
+use self::driver::{Shared, drive};
+use self::protocol::{Machine, Statement};
+use super::random_id;
+use crate::{Client, Error, Result, Transaction};
+
+const TTL_MS: RangeInclusive<u32> = 100..=30 * 24 * 60 * 60 * 1000;
+
+impl Client {
+    /// Waits until this client holds the lease `name`. At most one client of the database holds it at a time.
+    ///
+    /// The lease renews itself three times per `ttl`. If its holder crashes or is cut off, another client acquires it
+    /// slightly more than `ttl` later. Choose a `ttl` well above the duration of a failover and of the longest write
+    /// transaction, because both delay renewals; 10 seconds suits most programs.
+    ///
+    /// ```no_run
+    /// # use std::time::Duration;
+    /// # async fn example(db: ferrolite_client::Client) -> ferrolite_client::Result<()> {
+    /// let lease = db.lease("nightly", Duration::from_secs(10)).await?;
+    /// db.transact(async |tx| {
+    ///     lease.fence(tx).await?;
+    ///     tx.execute("DELETE FROM reading WHERE time < unixepoch() - 86400", ()).await
+    /// })
+    /// .await?;
+    /// lease.release().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// The call also waits while the cluster is unavailable. Drop its future to give up. Waiting clients are not served
+    /// in order, and a lease is not reentrant.
+    ///
+    /// # Errors
+    /// Returns [`Error::Misuse`] unless `ttl` is between 100 ms and 30 days, and [`Error::Server`] if the table
+    /// `ferrolite_leases` cannot be created or written.
+    pub async fn lease(&self, name: &str, ttl: Duration) -> Result<Lease> {
+        self.acquire(name, ttl, true).await?.ok_or(Error::Closed)
+    }
+
+    /// Like [`lease`](Self::lease), but returns `None` instead of waiting for a live holder.
+    ///
+    /// If the holder's last renewal appears to be older than its TTL, the call watches the lease for up to that TTL, and
+    /// acquires it unless it is renewed. Otherwise a lease whose holder has crashed could never be acquired this way.
+    ///
+    /// # Errors
+    /// Same as [`lease`](Self::lease), and the last error if the database stays busy or unavailable beyond the
+    /// [retry deadline](crate::Builder::retry_deadline).
+    pub async fn try_lease(&self, name: &str, ttl: Duration) -> Result<Option<Lease>> {
+        self.acquire(name, ttl, false).await
+    }
+
+    async fn acquire(&self, name: &str, ttl: Duration, waits: bool) -> Result<Option<Lease>> {
+        let ttl_ms = u32::try_from(ttl.as_millis()).ok();
+        let ttl_ms = ttl_ms
+            .filter(|ms| TTL_MS.contains(ms))
+            .ok_or(Error::Misuse(
+                "the TTL of a lease must be between 100 ms and 30 days",
+            ))?;
+        let shared = Shared::new(Machine::new(name, random_id(), ttl_ms, waits));
+        let mut changes = shared.machine.subscribe();
+        // With a pool of its own, a renewal never waits for one of the application's connections.
+        let client = self.with_database(self.database());
+        // The lease exists from the start, so that dropping this future releases a claim that is in flight.
+        let mut lease = Lease {
+            name: name.to_owned(),
+            database: self.database().to_owned(),
+            token: 0,
+            task: tokio::spawn(drive(client, shared.clone())),
+            shared,
+        };
+        loop {
+            if let Some(token) = changes.borrow_and_update().token() {
+                lease.token = token;
+                return Ok(Some(lease));
+            }
+            tokio::select! {
+                _ = changes.changed() => {}
+                ended = &mut lease.task => return ended.unwrap_or(Err(Error::Closed)).map(|()| None),
+            }
+        }
+    }
+}
+
+/// A lease from [`Client::lease`], which is renewed by a task on the tokio runtime that acquired it.
+///
+/// Dropping it releases it in the background. A program that is about to exit should call [`release`](Self::release)
+/// instead, or the next holder has to wait for the TTL.
+///
+/// # Guarantees
+/// [`is_held`](Self::is_held) is never true for two holders at once, provided that the rates of their monotonic clocks
+/// differ by at most 6%. Wall clocks need not be synchronized. However, a process can be paused just after that check,
+/// and its clock may stop while its machine is suspended. Protect writes to the database with [`fence`](Self::fence), and
+/// writes to other systems with the [`token`](Self::token). Neither depends on a clock.
+#[derive(Debug)]
+#[must_use = "a lease is released when it is dropped"]
+pub struct Lease {
+    name: String,
+    database: String,
+    token: u64,
+    shared: Shared,
+    task: JoinHandle<Result<()>>,
+}
+
+impl Lease {
+    /// The name of the lease.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// The fencing token, which is greater than that of every earlier holder of this name. Another system can reject the
+    /// requests of a former holder by remembering the greatest token that it has seen.
+    ///
+    /// Tokens are stored in the database, so restoring a backup or dropping `ferrolite_leases` sets them back.
+    pub fn token(&self) -> u64 {
+        self.token
+    }
+
+    /// Whether the lease is still valid. Once this is false, it stays false.
+    pub fn is_held(&self) -> bool {
+        self.remaining().is_some()
+    }
+
+    fn remaining(&self) -> Option<Duration> {
+        self.shared.machine.borrow().remaining(self.shared.now())
+    }
+
+    /// Completes when the lease is no longer [held](Self::is_held). This method is cancel safe.
+    pub async fn lost(&self) {
+        let mut changes = self.shared.machine.subscribe();
+        while let Some(remaining) = self.remaining() {
+            timeout(remaining, changes.changed()).await.ok();
+        }
+    }
+
+    /// Verifies the lease inside a transaction. If this succeeds, the transaction's writes are committed before the next
+    /// holder acquires the lease or not at all, however long this process is paused.
+    ///
+    /// # Errors
+    /// Returns [`Error::LeaseLost`] if the lease has expired or has another holder; the caller must then roll back.
+    /// Returns [`Error::Misuse`] if the transaction belongs to another database. Otherwise the same as
+    /// [`Transaction::query`].
+    pub async fn fence(&self, transaction: &mut Transaction<'_>) -> Result<()> {
+        if transaction.database() != self.database {
+            return Err(Error::Misuse(
+                "a lease can fence only transactions of the database in which it was acquired",
+            ));
+        }
+        let Statement { sql, params } = self.shared.machine.borrow().fence();
+        let row: Option<i64> = transaction.query_optional(sql, params).await?;
+        if row.is_some() && self.is_held() {
+            return Ok(());
+        }
+        self.shared.machine.send_modify(Machine::lose);
+        Err(Error::LeaseLost {
+            name: self.name.clone(),
+            token: self.token,
+        })
+    }
+
+    /// Releases the lease, so that another client can acquire it immediately. Releasing a lost lease is not an error.
+    ///
+    /// # Errors
+    /// Returns the last error if the release is not confirmed within the
+    /// [retry deadline](crate::Builder::retry_deadline). The lease is no longer renewed, and expires after its TTL.
+    pub async fn release(mut self) -> Result<()> {
+        self.shared.machine.send_modify(Machine::release);
+        (&mut self.task).await.unwrap_or(Err(Error::Closed))
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.shared.machine.send_modify(Machine::release);
+    }
+}

@@ -1,0 +1,175 @@
+//! Schema migrations.
+//!
+//! Each step runs in one transaction that takes the write lock, confirms that the step is the next one, runs its
+//! statements and records it. Repeating such a transaction is always safe, also after an unknown outcome: the earlier
+//! attempt holds the write lock until it has either committed its record or been rolled back.
+
+mod error;
+mod history;
+mod step;
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+pub use self::error::MigrationError;
+use self::history::History;
+use self::step::Step;
+use super::random_id;
+use super::retry::{RetryBudget, is_transient};
+use crate::session::Call;
+use crate::sql::Effect;
+use crate::{Client, Error, Result, Row, Transaction};
+
+/// The pause between two requests for the write lock.
+const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+impl Client {
+    /// Applies the steps that the database lacks, in order, and returns the names of those that this call applied. A
+    /// step is a unique name and an SQL script.
+    ///
+    /// ```no_run
+    /// # async fn example(db: ferrolite_client::Client) -> ferrolite_client::Result<()> {
+    /// let applied = db
+    ///     .migrate(&[
+    ///         ("1 sensors", "CREATE TABLE sensor (name TEXT PRIMARY KEY, value REAL)"),
+    ///         ("2 index", "CREATE INDEX sensor_value ON sensor (value)"),
+    ///     ])
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// Any number of clients can call this at the same time. Each step is committed exactly once, together with its row
+    /// in the table `ferrolite_migrations`. The call continues through leader changes, and waits for as long as another
+    /// client holds the write lock. It only reads if no step is pending.
+    ///
+    /// # Scripts
+    /// - A step is one transaction on a connection of its own. Its own BEGIN and COMMIT are ignored, and it cannot
+    ///   contain ROLLBACK or VACUUM.
+    /// - A step that contains `PRAGMA foreign_keys = OFF` or DROP TABLE runs without foreign key enforcement, so
+    ///   rebuilding a table does not delete its children. All foreign keys are then checked before the commit. To keep
+    ///   enforcement and cascades in a step with DROP TABLE, begin it with `PRAGMA foreign_keys = ON`.
+    /// - The checksum covers the whole script, including comments. CRLF and LF are equivalent.
+    ///
+    /// # Errors
+    /// - [`Error::Migration`] if the list is invalid or contradicts the database, if the database has a newer schema, or
+    ///   if a step fails. Earlier steps remain applied.
+    /// - The last error if the cluster stays unavailable beyond the [retry deadline](crate::Builder::retry_deadline).
+    ///   Calling `migrate` again is safe, even if the outcome is unknown.
+    pub async fn migrate(
+        &self,
+        steps: &[(impl AsRef<str>, impl AsRef<str>)],
+    ) -> Result<Vec<String>> {
+        let steps = parse(steps)?;
+        let mut run = Run {
+            client: self,
+            steps: &steps,
+            id: random_id(),
+            is_in_doubt: false,
+        };
+        let mut budget = RetryBudget::new(self);
+        loop {
+            match run.advance().await {
+                Ok(Some(applied)) => return Ok(applied),
+                Ok(None) => budget = RetryBudget::new(self),
+                Err(error) if is_transient(&error) && budget.pause().await => {}
+                Err(error) if is_transient(&error) && run.is_in_doubt => {
+                    return Err(error.outcome_unknown());
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+fn parse(steps: &[(impl AsRef<str>, impl AsRef<str>)]) -> Result<Vec<Step<'_>>, MigrationError> {
+    let mut names = HashSet::new();
+    let parsed = steps.iter().map(|(name, sql)| {
+        let name = name.as_ref();
+        if !names.insert(name) {
+            let name = name.to_owned();
+            return Err(MigrationError::Duplicate { name });
+        }
+        Step::parse(name, sql.as_ref())
+    });
+    parsed.collect()
+}
+
+/// One call of [`Client::migrate`].
+struct Run<'a> {
+    client: &'a Client,
+    steps: &'a [Step<'a>],
+    /// Identifies the records that this run has written.
+    id: i64,
+    /// Whether a commit had an unknown outcome, and the history has not been read under the write lock since.
+    is_in_doubt: bool,
+}
+
+impl Run<'_> {
+    /// Applies the next step, or waits a while for the client that holds the write lock. Returns the names of the steps
+    /// that this run has applied once none is pending.
+    async fn advance(&mut self) -> Result<Option<Vec<String>>> {
+        let history = History::read(self.client).await?;
+        let done = history.verify(self.steps)?;
+        let Some(step) = self.steps.get(done) else {
+            return Ok(Some(history.applied_by(self.id)));
+        };
+        // The session is not returned to the pool, because a script can leave settings and temporary tables in it.
+        let mut session = self.client.session().await?;
+        let setting = match step.enforces_foreign_keys {
+            true => "PRAGMA foreign_keys = ON",
+            false => "PRAGMA foreign_keys = OFF",
+        };
+        let mut setting = Call::execute(setting, Vec::new());
+        session.run(Effect::Read, &mut setting).await?;
+        let mut transaction = match session.transaction().await {
+            Ok(transaction) => transaction.guarded(),
+            Err(error) if error.is_busy() => {
+                // The server may be configured to report this without waiting.
+                tokio::time::sleep(LOCK_POLL_INTERVAL).await;
+                return Ok(None);
+            }
+            Err(error) => return Err(error),
+        };
+        let history = History::read_for_update(&mut transaction).await?;
+        self.is_in_doubt = false;
+        if history.verify(self.steps)? != done {
+            return Ok(None);
+        }
+        run_statements(&mut transaction, step).await?;
+        history.append(&mut transaction, step, self.id).await?;
+        transaction.commit().await.map_err(|error| {
+            self.is_in_doubt = error.is_outcome_unknown();
+            failed(step, None, error)
+        })?;
+        Ok(None)
+    }
+}
+
+async fn run_statements(transaction: &mut Transaction<'_>, step: &Step<'_>) -> Result<()> {
+    for &(line, statement) in &step.statements {
+        let result = transaction.execute(statement, ()).await;
+        result.map_err(|error| failed(step, Some(line), error))?;
+    }
+    if step.enforces_foreign_keys {
+        return Ok(());
+    }
+    let orphan = transaction.query_optional::<Row>("PRAGMA foreign_key_check", ());
+    match orphan.await.map_err(|error| failed(step, None, error))? {
+        None => Ok(()),
+        Some(orphan) => Err(Error::from(MigrationError::ForeignKey {
+            name: step.name.to_owned(),
+            table: orphan.get(0)?,
+            parent: orphan.get(2)?,
+        })),
+    }
+}
+
+/// Attributes an error to a step, unless it is transient.
+fn failed(step: &Step<'_>, line: Option<usize>, source: Error) -> Error {
+    if is_transient(&source) {
+        return source;
+    }
+    let name = step.name.to_owned();
+    MigrationError::Failed { name, line, source }.into()
+}

@@ -1,0 +1,22 @@
+//! Coordination between the clients of one database, built on ordinary SQL.
+//!
+//! | Module | Purpose |
+//! |---|---|
+//! | [`transact`] | transactions that are retried while that is safe |
+//! | [`guard`] | the statement checks that make such a retry safe |
+//! | [`migrate`] | schema migrations |
+//! | [`lease`] | leases with fencing tokens |
+//! | [`retry`] | the time limit that all of them share |
+
+pub(crate) mod guard;
+pub(crate) mod lease;
+pub(crate) mod migrate;
+pub(crate) mod retry;
+pub(crate) mod transact;
+
+use std::hash::{BuildHasher, RandomState};
+
+/// Returns a random positive number, by which a client recognizes its own write after an unknown outcome.
+fn random_id() -> i64 {
+    (RandomState::new().hash_one(0) >> 1).cast_signed().max(1)
+}

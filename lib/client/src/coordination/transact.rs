@@ -1,0 +1,110 @@
+//! Transactions that are retried while that is safe.
+//!
+//! | failure | BEGIN | statement | COMMIT |
+//! |---|---|---|---|
+//! | busy, or the server is not the leader | retry | retry | retry |
+//! | the connection was lost before the request was sent | retry | retry | retry |
+//! | the connection or leadership was lost after that | retry | retry | *unknown* |
+//! | any other failure | error | the closure decides | error |
+
+use super::retry::{RetryBudget, is_transient};
+use crate::{Client, Error, Result, Transaction};
+
+impl Client {
+    /// Runs `body` in a transaction, which is committed if `body` returns `Ok` and rolled back otherwise.
+    ///
+    /// If the database is busy, the connection is lost or the leader changes, the transaction is rolled back and `body`
+    /// runs again, whatever it has returned. Retries end at the [retry deadline](crate::Builder::retry_deadline),
+    /// counted from the first failure. A transaction whose commit has an unknown outcome is never retried, so at most
+    /// one run of `body` is committed.
+    ///
+    /// Each run uses a clone of `body`. It can borrow variables but not assign to them; return its results instead.
+    /// Effects outside the database are repeated with each run. The transaction holds the write lock, so `body` must
+    /// write through its argument, not through the client.
+    ///
+    /// ```no_run
+    /// use ferrolite_client::{Client, Error};
+    ///
+    /// # async fn example(db: Client) -> Result<(), Error> {
+    /// let balance = db
+    ///     .transact(async |tx| {
+    ///         tx.execute("UPDATE account SET balance = balance - ? WHERE id = 1", (10,)).await?;
+    ///         tx.execute("UPDATE account SET balance = balance + ? WHERE id = 2", (10,)).await?;
+    ///         let balance: i64 = tx.query_one("SELECT balance FROM account WHERE id = 1", ()).await?;
+    ///         Ok::<_, Error>(balance) // or any error type that implements From<Error>
+    ///     })
+    ///     .await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// - The error of `body`, or of the last attempt. Nothing was committed.
+    /// - An error for which [`Error::is_outcome_unknown`] is true if the connection or leadership was lost during the
+    ///   commit.
+    ///
+    /// Inside `body`, COMMIT and ROLLBACK fail with [`Error::Misuse`]. Savepoints are allowed.
+    pub async fn transact<T, E: From<Error>>(
+        &self,
+        // With `AsyncFn` or `AsyncFnMut`, the compiler cannot prove that the future of a borrowing closure is `Send`.
+        body: impl AsyncFnOnce(&mut Transaction<'_>) -> Result<T, E> + Clone,
+    ) -> Result<T, E> {
+        let mut attempts = Attempts::new(self);
+        loop {
+            let mut transaction = attempts.begin().await?;
+            let result = body.clone()(&mut transaction).await;
+            if let Some(result) = attempts.finish(transaction, result).await {
+                return result;
+            }
+        }
+    }
+}
+
+/// The retry policy of [`Client::transact`], independent of how the transaction's body is run.
+pub(crate) struct Attempts<'a> {
+    client: &'a Client,
+    budget: RetryBudget,
+}
+
+impl<'a> Attempts<'a> {
+    pub(crate) fn new(client: &'a Client) -> Self {
+        let budget = RetryBudget::new(client);
+        Self { client, budget }
+    }
+
+    /// Begins the transaction of the next attempt.
+    pub(crate) async fn begin(&mut self) -> Result<Transaction<'static>> {
+        loop {
+            match self.client.transaction().await {
+                Ok(transaction) => return Ok(transaction.guarded()),
+                // The search for a leader has already taken the whole retry deadline.
+                Err(error @ Error::NoLeader { .. }) => return Err(error),
+                Err(error) if is_transient(&error) && self.budget.pause().await => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Commits or rolls back according to the `result` of the body. Returns the final result, or `None` if the caller
+    /// must make another attempt.
+    pub(crate) async fn finish<T, E: From<Error>>(
+        &mut self,
+        transaction: Transaction<'_>,
+        result: Result<T, E>,
+    ) -> Option<Result<T, E>> {
+        let (error, is_retryable) = match result {
+            Ok(value) => match transaction.commit().await {
+                Ok(()) => return Some(Ok(value)),
+                Err(error) => {
+                    let is_retryable = is_transient(&error) && !error.is_outcome_unknown();
+                    (error.into(), is_retryable)
+                }
+            },
+            Err(error) => (error, transaction.abort().await),
+        };
+        if is_retryable && self.budget.pause().await {
+            return None;
+        }
+        Some(Err(error))
+    }
+}
