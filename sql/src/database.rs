@@ -15,6 +15,7 @@ use limbo_core::{
 use parking_lot::Mutex;
 
 use crate::budget::Limits;
+use crate::context::functions::Functions;
 use crate::dialect::{self, Dialect, RewrittenSchemas, SessionContext};
 use crate::engine::environment::Environment;
 use crate::engine::first_page::ensure_first_page;
@@ -43,6 +44,7 @@ pub struct Database {
     write_queue: WriteQueue,
     caches: Arc<Caches>,
     limits: Mutex<Limits>,
+    functions: Functions,
     pub(crate) counters: sqlite_sequence::Changes,
 }
 
@@ -68,7 +70,7 @@ impl Database {
     /// Opens the database in `file`, with `view` as its write-ahead log.
     ///
     /// `name` is the file's name in the engine's messages. The file must contain everything committed so far, and the
-    /// view must be empty.
+    /// view must be empty. The database has the functions that the caller [provides](Functions::provide).
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or is not a database that the engine supports.
@@ -122,6 +124,7 @@ impl Database {
             write_queue: WriteQueue::new(),
             caches,
             limits: Mutex::default(),
+            functions: Functions::current(),
             counters: sqlite_sequence::Changes::default(),
         }))
     }
@@ -159,6 +162,7 @@ impl Database {
     /// Returns [`Error::Closed`] if the database is closed, or the engine's error.
     pub fn connect(self: &Arc<Self>) -> Result<Session, Error> {
         let running = self.running()?;
+        let _functions = self.functions.enter();
         let connection = running.statistics.connect(&running.engine);
         let connection = connection.map_err(|error| self.explain(error))?;
         connection.set_foreign_keys_enabled(true);

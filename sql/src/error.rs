@@ -247,6 +247,10 @@ fn sqlite_message(error: &LimboError) -> String {
     if matches!(error, LimboError::BusySnapshot) {
         return "database is locked".to_owned();
     }
+    // The message of a function is not the engine's.
+    if let LimboError::ExtensionError(message) = error {
+        return message.clone();
+    }
     let message = error.to_string();
     // Some of the engine's messages end with the code, as the sqlite3 shell prints them.
     let message = message.strip_suffix(" (19)").unwrap_or(&message);

@@ -97,6 +97,7 @@ pub use apply::{
     Applier, NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, schema_cookie, schema_format,
 };
 pub use budget::{BorrowedThread, Exceeded, Host, Limits, Memory, Resources};
+pub use context::functions::{Accumulator, Function, FunctionKind, Functions};
 pub use database::Database;
 #[doc(hidden)]
 pub use deprecated::{Copy, Surroundings, foreign};
@@ -113,4 +114,4 @@ pub use pragma::{Pragma, Settings, pragma};
 pub use rewriter::Rewriter;
 pub use rule::{RuleInfo, RuleKind};
 pub use session::{Columns, Session, Statement, Step};
-pub use value::ValueRef;
+pub use value::{OwnedValue, ValueRef};

@@ -1,4 +1,4 @@
-//! Borrowed SQL values that are passed to and from the engine.
+//! SQL values that are passed to and from the engine.
 
 use limbo_core::{Numeric, Value};
 
@@ -15,6 +15,33 @@ pub enum ValueRef<'a> {
     Text(&'a str),
     /// Bytes.
     Blob(&'a [u8]),
+}
+
+/// An owned value of one of SQLite's five storage classes.
+#[derive(Debug, Clone, PartialEq)]
+pub enum OwnedValue {
+    /// NULL.
+    Null,
+    /// A 64-bit signed integer.
+    Integer(i64),
+    /// A double. SQLite has no NaN: it becomes NULL.
+    Real(f64),
+    /// Text.
+    Text(String),
+    /// Bytes.
+    Blob(Vec<u8>),
+}
+
+impl OwnedValue {
+    pub(crate) fn into_engine(self) -> Value {
+        match self {
+            Self::Null => Value::Null,
+            Self::Integer(integer) => Value::from_i64(integer),
+            Self::Real(real) => Value::from_f64(real),
+            Self::Text(text) => Value::build_text(text),
+            Self::Blob(bytes) => Value::Blob(bytes),
+        }
+    }
 }
 
 impl ValueRef<'_> {

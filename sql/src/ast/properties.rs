@@ -82,6 +82,8 @@ impl ExprProperties {
     fn call(&mut self, name: &Name, arguments: usize, tail: &FunctionTail, of: &HashSet<String>) {
         let function = functions::resolve(name.as_str(), arguments);
         let is_outside = self.depth > 0 && of.iter().all(|table| !self.own.contains(table));
+        let defined = functions::application::find(name.as_str());
+        self.volatile |= defined.as_ref().is_some_and(|it| it.is_volatile());
         match function {
             _ if tail.over_clause.is_some() => self.windows |= self.depth == 0,
             Ok(Some(Func::Agg(_))) => {
@@ -89,6 +91,7 @@ impl ExprProperties {
                 self.direct_aggregates |= self.depth == 0;
             }
             Ok(Some(Func::Window(_))) => self.windows |= self.depth == 0,
+            Ok(Some(_)) if defined.is_some() => {}
             Ok(Some(Func::External(_)) | None) | Err(_) => self.volatile = true,
             Ok(Some(_)) => {
                 let mut volatile = VOLATILE.iter();
@@ -126,6 +129,10 @@ impl Visitor for ExprProperties {
             // count(*) belongs to the query that directly contains it.
             Expr::FunctionCallStar { name, filter_over } if self.depth == 0 => {
                 self.call(name, 0, filter_over, &HashSet::new());
+            }
+            Expr::FunctionCallStar { name, .. } => {
+                let defined = functions::application::find(name.as_str());
+                self.volatile |= defined.is_some_and(|it| it.is_volatile());
             }
             Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } | Expr::InTable { .. } => {
                 self.queries = true;

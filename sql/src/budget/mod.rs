@@ -10,6 +10,7 @@
 //! | VACUUM, [`tick`] | for each page that it reads | the same |
 //! | SQL functions, [`admit_value`] | before they allocate a result | value size, memory |
 //! | rewrites and long functions, [`check_interrupt`] | in their loops | interrupt, time, memory |
+//! | application-defined functions, [`check_cancelled`] | before each call that may block | interrupt, time |
 //! | the engine's [compiler](compilation) | regularly, for a very large statement | interrupt, time, memory |
 //! | database files, [`note_page`] | for each page that is read | memory, if the page is part of a large value |
 //! | [temporary files](temp_files) | for each transfer | temporary space, memory |
@@ -388,6 +389,17 @@ pub(crate) fn check_interrupt() -> Result<(), LimboError> {
         // Rewrites may recover from an error, so a compilation keeps failing. It has nothing to undo.
         let is_compiling = state.run.program.is_none() || compilation::is_active();
         state.enforce(State::tick) || is_compiling && state.run.stop.is_some()
+    })
+}
+
+/// Fails if the current statement was interrupted or has exceeded its time. Unlike [`check_interrupt`], it checks on every call.
+pub(crate) fn check_cancelled() -> Result<(), LimboError> {
+    enforce(|state| {
+        if state.run.kind == Stoppable::Never {
+            return Ok(());
+        }
+        state.check_callback()?;
+        state.check_time(Instant::now()).map(drop)
     })
 }
 

@@ -24,11 +24,15 @@ use crate::ast::chains::{chain, terms};
 use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::functions::application;
 
 /// Whether an expression itself, apart from its operands, fails with an error for some values.
 pub(crate) fn can_fail(expr: &Expr) -> bool {
     match expr {
         Expr::FunctionCall { name, .. } => {
+            if application::find(name.as_str()).is_some() {
+                return true;
+            }
             let name = name.as_str().as_bytes();
             let starts = |with: &[u8]| {
                 let start = name.get(..with.len());

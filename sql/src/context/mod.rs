@@ -7,6 +7,7 @@
 
 pub(crate) mod corrections;
 pub(crate) mod counters;
+pub(crate) mod functions;
 pub(crate) mod pending_keys;
 pub(crate) mod schema_cache;
 pub(crate) mod settings;
@@ -24,6 +25,7 @@ use turso_parser::ast::Stmt;
 
 use crate::rule::Trace;
 use counters::{LastRowid, TotalChanges};
+use functions::Functions;
 use pending_keys::PendingKeys;
 use schema_cache::{ChangedObjects, LastSchema, RewrittenSchemas, SchemaCache};
 use settings::{Change, Settings};
@@ -38,6 +40,8 @@ thread_local! {
 /// The part of a session that the meaning of its statements depends on.
 pub(crate) struct SessionContext {
     pub(crate) connection: Arc<Connection>,
+    /// The application-defined functions of the database.
+    pub(crate) functions: Functions,
     rewritten: Arc<RewrittenSchemas>,
     /// The last schema that the session has found in `rewritten`.
     last: Mutex<Weak<Schema>>,
@@ -82,9 +86,11 @@ impl Drop for Restore {
 }
 
 impl SessionContext {
+    /// The session has the functions of the current thread.
     pub(crate) fn new(connection: Arc<Connection>, rewritten: Arc<RewrittenSchemas>) -> Arc<Self> {
         Arc::new(Self {
             connection,
+            functions: Functions::current(),
             rewritten,
             last: Mutex::default(),
             changed: Mutex::default(),

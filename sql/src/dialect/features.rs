@@ -16,6 +16,7 @@ use crate::compat::{
 use crate::optimizer::access_paths::narrow_index;
 use crate::optimizer::subqueries::keep_correlated_subquery;
 use crate::optimizer::{compounds, index_order, join_order, prefer_filter_index};
+use crate::workarounds::aggregates::aggregate_arguments;
 use crate::workarounds::queries::{compound_in, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
 
@@ -71,6 +72,8 @@ pub(super) struct Features {
     pub(super) alias_reference: bool,
     /// Aggregates, window functions, and what they appear with.
     pub(super) aggregates: crate::ast::aggregates::contents::Usage,
+    /// A percentile or an application-defined aggregate.
+    pub(super) added_aggregate: bool,
     /// A WITH together with a subquery in an expression.
     pub(super) cte_and_subquery: bool,
     /// A CASE that compares its base value with columns.
@@ -181,6 +184,7 @@ impl Features {
             Expr::Exists(_) | Expr::InSelect { .. } | Expr::Subquery(_)
         );
         self.aggregates.add_expr(expr);
+        self.added_aggregate |= aggregate_arguments::may_apply(expr);
     }
 }
 

@@ -236,7 +236,7 @@ impl limbo_core::Dialect for Dialect {
         &self,
         options: limbo_core::OpenOptions,
     ) -> limbo_core::OpenOptions {
-        functions::percentile::register(options)
+        functions::application::register(functions::percentile::register(options))
     }
 
     fn resolve_function(&self, name: &str, arguments: usize) -> Result<Option<Func>> {

@@ -95,6 +95,13 @@ pub(crate) fn step(
         if let Some(found) = recompiled? {
             *info = found;
         }
+        // The session decides whether the new program may run on this thread.
+        if client
+            .functions
+            .may_block(statement.get_program().prepared())
+        {
+            return Ok(StepResult::Yield);
+        }
     }
     Err(LimboError::SchemaUpdated)
 }

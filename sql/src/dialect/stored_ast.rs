@@ -104,6 +104,7 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
         return Ok(());
     }
     drop(schema);
+    let _functions = client.functions.enter();
     let affected = Affected::take(client);
     client.clear_schema_caches();
     correct_tables(client)?;

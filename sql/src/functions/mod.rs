@@ -7,9 +7,10 @@
 //! statement's AST, so column names, query plans and schema text do not depend on it.
 //!
 //! The added functions are those that rewrites call, which begin with `ferrolite_`, and those that SQLite has and the
-//! engine lacks. A client can call all of them, with any arguments.
+//! engine lacks. A client can call all of them, with any arguments. An [application] can add further functions.
 
 pub(crate) mod affinity;
+pub(crate) mod application;
 mod arguments;
 mod bytecode;
 mod compile_options;
@@ -32,6 +33,8 @@ pub(crate) mod subquery;
 mod table;
 pub(crate) mod top_n;
 pub(crate) mod total_changes;
+
+use std::ops::RangeInclusive;
 
 use limbo_core::{Connection, Dialect as _, Func, LimboError, SqliteDialect, Value};
 use turso_parser::ast::{Expr, FunctionTail, Name};
@@ -66,9 +69,10 @@ const OWN_FUNCTIONS: [&str; 6] = [
 ];
 
 /// Added functions with their numbers of arguments.
-const FUNCTIONS: [(&str, std::ops::RangeInclusive<usize>); 12] = [
+const FUNCTIONS: [(&str, RangeInclusive<usize>); 13] = [
     (affinity::NUMBER, 1..=1),
     (affinity::TEXT, 1..=1),
+    (application::packed::FUNCTION, 1..=usize::MAX),
     (min_max_row::MAX, 2..=3),
     (min_max_row::MIN, 2..=3),
     (min_max_row::BESIDE, 1..=1),
@@ -96,8 +100,36 @@ pub(crate) fn expr(function: &str, arguments: Vec<Expr>) -> Expr {
     }
 }
 
+/// Returns the arity of an aggregate that is not one of the engine's own: a [percentile], or one of the [application].
+pub(crate) fn added_aggregate(name: &str) -> Option<RangeInclusive<usize>> {
+    percentile::arity(name).or_else(|| {
+        let function = application::find(name).filter(|it| it.is_aggregate())?;
+        Some(function.0.arity.clone())
+    })
+}
+
+/// Whether a call without OVER is that of an aggregate.
+pub(crate) fn is_aggregate(name: &str, arguments: usize) -> bool {
+    matches!(
+        Func::resolve_function(name, arguments),
+        Ok(Some(Func::Agg(_)))
+    ) || added_aggregate(name).is_some()
+}
+
 /// Resolves a function name for the engine.
 pub(crate) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
+    // The planner finds an added aggregate among the registered functions. The result here only classifies the call: any
+    // aggregate makes the engine refuse a misplaced one, which it would otherwise call as a scalar function, and panic.
+    if added_aggregate(name).is_some() {
+        return Func::resolve_function("total", 1);
+    }
+    match application::find(name) {
+        Some(function) => application::resolve(&function, arguments).map(Some),
+        None => resolve_built_in(name, arguments),
+    }
+}
+
+fn resolve_built_in(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
     if name == INTERRUPT_POINT {
         crate::budget::compilation::poll()?;
         return Ok(Some(Func::Dialect(INTERRUPT_POINT.to_owned())));
@@ -131,7 +163,7 @@ pub(crate) fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, Limb
     }
 }
 
-fn wrong_count(name: &str) -> LimboError {
+pub(crate) fn wrong_count(name: &str) -> LimboError {
     LimboError::ParseError(format!("wrong number of arguments to function {name}()"))
 }
 
@@ -196,6 +228,7 @@ fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
     let first = arguments.first()?;
     match name {
         affinity::NUMBER => Some(affinity::as_number(first)),
+        application::packed::FUNCTION => Some(application::packed::pack(arguments)),
         affinity::TEXT => Some(affinity::as_text(first)),
         min_max_row::MAX => Some(Ok(min_max_row::pack(Extreme::Max, arguments))),
         min_max_row::MIN => Some(Ok(min_max_row::pack(Extreme::Min, arguments))),

@@ -4,17 +4,20 @@
 //! a client could fill the node's memory by interrupting them. These replacements give the same results, and are
 //! dropped with their statement.
 
+use std::ops::RangeInclusive;
+
 use limbo_core::native_ext::{Aggregate, AggregateFunction};
 use limbo_core::types::IOResultOr;
 use limbo_core::{ExternalFunc, IOResult, LimboError, OpenOptions, Value};
 
+use super::application::packed;
 use super::arguments::Result;
 use crate::value::ValueRef;
 
 /// The positions that the rows of a group name may differ by less than this.
 const TOLERANCE: f64 = 0.001;
 
-const FUNCTIONS: [(&str, i32, Function); 4] = [
+const FUNCTIONS: [(&str, usize, Function); 4] = [
     ("median", 1, Function::Median),
     ("percentile", 2, Function::Percent),
     ("percentile_cont", 2, Function::Continuous),
@@ -32,19 +35,21 @@ enum Function {
     Discrete,
 }
 
-/// Whether one of these aggregates has this name.
-pub(crate) fn is_named(name: &str) -> bool {
-    FUNCTIONS.iter().any(|it| it.0.eq_ignore_ascii_case(name))
+/// Returns the number of arguments if one of these aggregates has this name.
+pub(super) fn arity(name: &str) -> Option<RangeInclusive<usize>> {
+    let (_, count, _) = FUNCTIONS
+        .iter()
+        .find(|it| it.0.eq_ignore_ascii_case(name))?;
+    Some(*count..=*count)
 }
 
 /// Replaces the engine's functions in a database that is about to be opened.
 pub(crate) fn register(options: OpenOptions) -> OpenOptions {
-    let functions = FUNCTIONS
-        .into_iter()
-        .flat_map(|(name, arguments, function)| {
-            // This fails only for an invalid number of arguments.
-            ExternalFunc::new_native_aggregate(name.to_owned(), arguments, function)
-        });
+    let functions = FUNCTIONS.into_iter().flat_map(|(name, count, function)| {
+        let arguments = if count == 1 { 1 } else { packed::ANY_COUNT };
+        // This fails only for an invalid number of arguments.
+        ExternalFunc::new_native_aggregate(name.to_owned(), arguments, function)
+    });
     functions.fold(options, OpenOptions::extension_function)
 }
 
@@ -70,8 +75,8 @@ impl AggregateFunction for Function {
     }
 }
 
-fn number(value: Option<&Value>) -> Option<f64> {
-    match ValueRef::from(value?) {
+fn number(value: Option<&ValueRef<'_>>) -> Option<f64> {
+    match *value? {
         ValueRef::Integer(integer) => Some(integer as f64),
         ValueRef::Real(real) => Some(real),
         ValueRef::Text(text) => text.parse().ok(),
@@ -122,11 +127,17 @@ impl Group {
 
 impl Aggregate for Group {
     fn step(&mut self, arguments: &[Value]) -> IOResultOr<()> {
-        let position = match self.function {
-            Function::Median => Some(0.5),
-            _ => number(arguments.get(1)),
+        let (value, position) = if self.function == Function::Median {
+            (
+                number(arguments.first().map(ValueRef::from).as_ref()),
+                Some(0.5),
+            )
+        } else {
+            let unpacked = arguments.first().and_then(packed::unpack);
+            let both = unpacked.unwrap_or_else(|| arguments.iter().map(ValueRef::from).collect());
+            (number(both.first()), number(both.get(1)))
         };
-        if let Some((value, position)) = number(arguments.first()).zip(position) {
+        if let Some((value, position)) = value.zip(position) {
             self.add(value, position)?;
         }
         Ok(IOResult::Done(()))

@@ -17,7 +17,7 @@ use turso_ext::{
 
 use super::names::{self, Kind, Names};
 use super::{catalog, defaults, foreign_key_check, integrity_check, setting_functions};
-use crate::functions::{function_exists, guard_functions};
+use crate::functions::{application, function_exists, guard_functions};
 use crate::transaction::Nested;
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -413,8 +413,9 @@ impl Listed {
             }
             "function_list" => {
                 rows.retain(|row| {
-                    row.first()
-                        .is_some_and(|name| function_exists(&name.to_string()))
+                    row.first().map(ToString::to_string).is_some_and(|name| {
+                        function_exists(&name) || application::find(&name).is_some()
+                    })
                 });
             }
             "index_info" | "index_xinfo" => {

@@ -20,19 +20,19 @@
 pub(crate) mod write_order;
 
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema, Table};
-use limbo_core::{
-    Dialect as _, Func, LimboError, NamespaceId, SqliteDialect, WalkControl, walk_expr_mut,
-};
+use limbo_core::{LimboError, NamespaceId, WalkControl, walk_expr_mut};
 use turso_parser::ast::{
     CreateTableBody, Expr, Indexed, InsertBody, Name, OneSelect, ResultColumn, Select, SelectTable,
     SortOrder, SortedColumn, Stmt, Update,
 };
 
 use super::create_table_text::{Edits, Part, TableText, Word};
+use crate::ast::aggregates::contents;
 use crate::ast::scope::{self, Scope};
 use crate::ast::tables::{MARK, has_rowid};
 use crate::ast::visit::{Descend, Result, Visitor};
 use crate::context::temporary;
+use crate::functions::application;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -367,7 +367,7 @@ fn order_query(select: &mut Select, schema: &Schema) {
         .collect();
 }
 
-/// Whether a result column calls a window function, or an aggregate that concatenates.
+/// Whether a result column calls a window function, or an aggregate that concatenates or is the application's.
 fn depends_on_order(column: &mut ResultColumn) -> bool {
     const CONCATENATING: [&str; 4] = ["group_concat", "string_agg", "json_group_", "jsonb_group_"];
     let ResultColumn::Expr(expr, _) = column else {
@@ -381,7 +381,8 @@ fn depends_on_order(column: &mut ResultColumn) -> bool {
         {
             let name = name.as_str().to_ascii_lowercase();
             found |= filter_over.over_clause.is_some()
-                || CONCATENATING.iter().any(|start| name.starts_with(start));
+                || CONCATENATING.iter().any(|start| name.starts_with(start))
+                || application::find(&name).is_some_and(|it| it.is_aggregate());
         }
         Ok(WalkControl::Continue)
     });
@@ -396,25 +397,7 @@ fn aggregates(column: &mut ResultColumn) -> bool {
     let mut found = false;
     // This traversal does not enter subqueries, whose aggregates are their own.
     let walked = walk_expr_mut(expr, &mut |expr| {
-        let called = match expr {
-            Expr::FunctionCall {
-                name,
-                args,
-                filter_over,
-                ..
-            } if filter_over.over_clause.is_none() => Some((name, args.len())),
-            Expr::FunctionCallStar { name, filter_over } if filter_over.over_clause.is_none() => {
-                Some((name, 0))
-            }
-            _ => None,
-        };
-        let function = called.and_then(|(name, arguments)| {
-            SqliteDialect
-                .resolve_function(name.as_str(), arguments)
-                .ok()
-                .flatten()
-        });
-        found |= matches!(function, Some(Func::Agg(_)));
+        found |= contents::is_aggregate(expr);
         Ok(WalkControl::Continue)
     });
     found || walked.is_err()

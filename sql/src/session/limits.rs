@@ -6,6 +6,7 @@ use ferrolite_sql_text::lexer::Scanner;
 
 use super::{Session, Statement};
 use crate::budget::{self, Limits, Stoppable};
+use crate::context::functions;
 use crate::engine::reader;
 use crate::error::Error;
 
@@ -45,7 +46,8 @@ impl Session {
     /// Limits each following statement to about this many instructions, or lifts the limit.
     ///
     /// A statement that needs more ends with [`Error::AllowanceExceeded`]. It has then had no effect, inside a transaction too, and
-    /// can be run again with the same result. A statement that could not be undone in that way runs to its end.
+    /// can be run again with the same result. A statement that could not be undone in that way runs to its end. One that may
+    /// call a function that is not [fast](crate::FunctionKind::Fast) ends with that error before it starts.
     pub fn set_allowance(&self, instructions: Option<u64>) {
         self.budget.set_allowance(instructions);
     }
@@ -64,13 +66,20 @@ impl Session {
         self.budget.had_large_values()
     }
 
-    /// Makes the session's budget and connection current on this thread.
-    pub(super) fn enter(&self) -> (budget::Scope, reader::Scope) {
+    /// Makes the session's budget, connection and functions current on this thread.
+    pub(super) fn enter(&self) -> (budget::Scope, reader::Scope, functions::Scope) {
         let max_value_bytes = self.max_value_bytes.load(Ordering::Relaxed);
         (
             self.budget.enter(max_value_bytes),
             reader::enter(&self.connection),
+            self.client.functions.enter(),
         )
+    }
+
+    /// Whether the session has an allowance, and the statement may call a function whose duration that cannot limit.
+    pub(super) fn needs_blocking_thread(&self, statement: &mut Statement) -> bool {
+        let functions = &self.client.functions;
+        functions.iter().len() > 0 && statement.may_block(functions) && self.budget.has_allowance()
     }
 
     /// Checks that there is time and memory to compile the statement `sql`.
@@ -91,6 +100,9 @@ impl Session {
         statement: &mut Statement,
         in_transaction: bool,
     ) -> Result<(), Error> {
+        if self.needs_blocking_thread(statement) {
+            return Err(Error::AllowanceExceeded);
+        }
         let (kind, may_recurse) = if statement.is_transaction_control() {
             (Stoppable::Never, false)
         } else if statement.writes() {

@@ -476,6 +476,9 @@ impl Session {
                 Ok(StepResult::Done) => return Ok(Step::Done),
                 Ok(StepResult::Interrupt) => return Err(self.explain_write(LimboError::Interrupt)),
                 Ok(StepResult::Busy) => return Err(self.explain_write(LimboError::Busy)),
+                Ok(StepResult::Yield) if self.needs_blocking_thread(statement) => {
+                    return Err(Error::AllowanceExceeded);
+                }
                 // Ferrolite's I/O is synchronous, so these results are only the engine's own pauses.
                 Ok(StepResult::IO | StepResult::Yield | StepResult::Sleep { .. }) => {
                     if let Err(error) = statement.inner._io().step() {

@@ -10,6 +10,7 @@ use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter, TEMP_DB_ID
 use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
+use crate::context::functions::Functions;
 use crate::dialect::{ColumnOrigin, StatementInfo};
 use crate::engine::{scans, session_dependence};
 use crate::error::{Error, code};
@@ -43,6 +44,7 @@ pub(super) struct Shape {
     needs_journal: bool,
     pub(super) scans: bool,
     depends_on_session: OnceLock<bool>,
+    may_block: OnceLock<bool>,
 }
 
 /// The columns of a statement's result.
@@ -81,6 +83,7 @@ impl Statement {
             needs_journal: self.marks.returning || transaction::needs_journal(program),
             scans: scans::has_full_scan(program),
             depends_on_session: OnceLock::new(),
+            may_block: OnceLock::new(),
             program: Arc::clone(program),
         })
     }
@@ -92,6 +95,14 @@ impl Statement {
 
     pub(super) fn may_recurse(&mut self) -> bool {
         self.shape().may_recurse
+    }
+
+    /// Whether the statement may call a function that blocks. `functions` are those of its session.
+    pub(super) fn may_block(&mut self, functions: &Functions) -> bool {
+        let shape = self.shape();
+        *shape
+            .may_block
+            .get_or_init(|| functions.may_block(&shape.program))
     }
 
     /// Gives the next run a statement journal if it can fail half-way, or `may_be_stopped`.

@@ -2,6 +2,7 @@
 //!
 //! Most run after the optimizer, because flattening can move a subquery or an outer column into any of these positions.
 
+pub(crate) mod aggregate_arguments;
 pub(crate) mod grouped_subquery;
 pub(crate) mod inner_aggregates;
 pub(crate) mod repeated_group_term;

@@ -63,6 +63,7 @@ fn may_be_blob(expr: &Expr) -> bool {
         Expr::FunctionCall { name, .. } => {
             let mut known = MAY_BE_BLOB.iter();
             known.any(|known| known.eq_ignore_ascii_case(name.as_str()))
+                || functions::application::find(name.as_str()).is_some()
         }
         Expr::Binary(left, Operator::Concat, right) => may_be_blob(left) && may_be_blob(right),
         Expr::Id(_)

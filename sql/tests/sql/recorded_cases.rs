@@ -7,7 +7,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use ferrolite_sql::{Error, Session, Step, ValueRef};
+use ferrolite_sql::{
+    Accumulator, Error, Function, FunctionKind, Functions, OwnedValue, Session, Step, ValueRef,
+};
 use serde_json::{Value, json};
 
 use crate::support::{open, run};
@@ -201,6 +203,49 @@ fn plain() {
 #[test]
 fn unoptimized() {
     check_form("unoptimized", &["PRAGMA ferrolite_optimizer = OFF"]);
+}
+
+/// `count()` as an application would define it.
+struct Tally(i64);
+
+impl Accumulator for Tally {
+    fn step(&mut self, arguments: &[ValueRef<'_>]) -> Result<(), String> {
+        self.0 += i64::from(arguments != [ValueRef::Null]);
+        Ok(())
+    }
+
+    fn finish(self: Box<Self>) -> Result<OwnedValue, String> {
+        Ok(OwnedValue::Integer(self.0))
+    }
+}
+
+/// Each rule treats an application-defined aggregate like a built-in one: the cases pass with it in the place of `count()`.
+#[test]
+fn application_defined_aggregate() {
+    let tally = Function::aggregate("tally", 0..=1, FunctionKind::Fast, || Box::new(Tally(0)));
+    let functions = Functions::new(vec![tally]).unwrap();
+    let is_window = |sql: &str| sql.to_ascii_lowercase().contains(" over");
+    let (mut checked, mut failures) = (0, Vec::new());
+    for mut case in case_files().iter().flat_map(|file| read_cases(file)) {
+        let mut is_changed = false;
+        for statement in &mut case.statements {
+            let sql = statement["sql"].as_str().unwrap();
+            // Window functions are not supported, and nor are functions in the definitions of tables and indexes.
+            let calls_count = sql.contains("count(") && !sql.contains("account(");
+            if calls_count && !is_window(sql) && !sql.starts_with("CREATE") {
+                *statement =
+                    serde_json::from_str(&statement.to_string().replace("count(", "tally("))
+                        .unwrap();
+                is_changed = true;
+            }
+        }
+        if is_changed && !case.header["skipped"].is_string() {
+            checked += 1;
+            failures.extend(functions.provide(|| check_case(&case, "plain", &[])));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(checked > 100, "only {checked} cases were found");
 }
 
 /// The comparison distinguishes types and large integers, and reports a statement that only SQLite refuses.

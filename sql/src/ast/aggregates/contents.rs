@@ -1,6 +1,5 @@
 //! Where a statement has aggregates and window functions, as far as that can be determined without resolving names.
 
-use limbo_core::Func;
 use turso_parser::ast::{
     Expr, FunctionTail, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
 };
@@ -9,7 +8,7 @@ use crate::ast::properties::window_terms;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{patterns, properties};
-use crate::functions::percentile;
+use crate::functions;
 
 /// Returns the name, the number of arguments, and the FILTER and OVER clauses of a function call.
 pub(crate) fn call(expr: &Expr) -> Option<(&str, usize, &FunctionTail)> {
@@ -28,9 +27,7 @@ pub(crate) fn call(expr: &Expr) -> Option<(&str, usize, &FunctionTail)> {
 /// Whether an expression is a call of an aggregate function without OVER.
 pub(crate) fn is_aggregate(expr: &Expr) -> bool {
     call(expr).is_some_and(|(name, arguments, tail)| {
-        let function = || Func::resolve_function(name, arguments);
-        tail.over_clause.is_none()
-            && (matches!(function(), Ok(Some(Func::Agg(_)))) || percentile::is_named(name))
+        tail.over_clause.is_none() && functions::is_aggregate(name, arguments)
     })
 }
 

@@ -46,8 +46,8 @@ use crate::rule::Rule;
 use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
 use crate::schema::{autoincrement, without_rowid};
 use crate::workarounds::aggregates::{
-    grouped_subquery, inner_aggregates, repeated_group_term, ungrouped_bare_columns,
-    window_collation, window_subquery,
+    aggregate_arguments, grouped_subquery, inner_aggregates, repeated_group_term,
+    ungrouped_bare_columns, window_collation, window_subquery,
 };
 use crate::workarounds::conflicts::upsert_resolution::Allowed;
 use crate::workarounds::conflicts::{update_order, upsert_resolution, upsert_target};
@@ -999,16 +999,26 @@ pub(in crate::dialect) const SESSION: &[Rule<Rewrite<'static>>] = &[
     },
 ];
 
-/// Stage 9: runs last, so that no other rule sees the conditions that it adds. It also runs with the optimizer off.
-pub(in crate::dialect) const FINAL: &[Rule<Rewrite<'static>>] = &[Rule {
-    name: "interrupt_points",
-    kind: Optimization,
-    applies: |it| {
-        let min_terms = match it.owner {
-            Owner::Session { .. } => interrupt_points::MIN_TERMS,
-            Owner::Schema | Owner::TemporaryTrigger(..) => interrupt_points::MIN_TRIGGER_TERMS,
-        };
-        it.measured.terms >= min_terms && patterns::is_dml(it.stmt)
+/// Stage 9: runs last, so that no other rule sees the calls that it adds. It also runs with the optimizer off.
+pub(in crate::dialect) const FINAL: &[Rule<Rewrite<'static>>] = &[
+    Rule {
+        name: "aggregate_arguments",
+        kind: Workaround,
+        applies: |it| {
+            it.features.added_aggregate && (!it.is_definition() || it.features.has_query())
+        },
+        apply: |it| it.visit(aggregate_arguments::AggregateArguments),
     },
-    apply: |it| it.visit(interrupt_points::InterruptPoints),
-}];
+    Rule {
+        name: "interrupt_points",
+        kind: Optimization,
+        applies: |it| {
+            let min_terms = match it.owner {
+                Owner::Session { .. } => interrupt_points::MIN_TERMS,
+                Owner::Schema | Owner::TemporaryTrigger(..) => interrupt_points::MIN_TRIGGER_TERMS,
+            };
+            it.measured.terms >= min_terms && patterns::is_dml(it.stmt)
+        },
+        apply: |it| it.visit(interrupt_points::InterruptPoints),
+    },
+];

@@ -1,5 +1,6 @@
 //! SQL functions and operators stay within the limits of their statement.
 
+mod application;
 mod extreme_arguments;
 mod json;
 mod limits;

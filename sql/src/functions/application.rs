@@ -1,0 +1,130 @@
+//! Application-defined functions: their names, their registration with the engine, and the statements that call them.
+//!
+//! They cannot replace a built-in function, because rules rely on what those do. Like every function that SQLite lacks,
+//! they are [refused](crate::checks::definitions) in CHECK constraints, generated columns and indexes. The stored data
+//! therefore never depends on a function that the next leader may lack or define differently.
+
+mod calls;
+pub(crate) mod packed;
+
+use limbo_core::native_ext::FunctionArity;
+use limbo_core::vdbe::insn::Insn;
+use limbo_core::{ExternalFunc, Func, OpenOptions, PreparedProgram};
+
+use super::arguments::Result;
+use super::{subquery, table};
+use crate::context::functions::{Function, Functions};
+use crate::engine::programs;
+use crate::error::Error;
+
+pub(crate) use crate::context::functions::find;
+
+/// SQLite's limit for the name of a function.
+const MAX_NAME_BYTES: usize = 255;
+const RESERVED_PREFIXES: [&str; 2] = ["ferrolite_", "sqlite_"];
+/// Names to which the parser or the planner gives a meaning of its own.
+const RESERVED_NAMES: [&str; 8] = [
+    "cast",
+    "current_date",
+    "current_time",
+    "current_timestamp",
+    "exists",
+    "mode",
+    "not",
+    "raise",
+];
+/// The engine's name for each aggregate that is not one of its own.
+const EXTERNAL_AGGREGATE: &str = "extension function";
+
+impl Functions {
+    /// Collects functions for [`provide`](Self::provide).
+    ///
+    /// # Errors
+    /// Returns [`Error::Refused`] if a name is not an identifier, is that of a built-in function or occurs twice, or if
+    /// an arity is an empty range.
+    pub fn new(mut functions: Vec<Function>) -> std::result::Result<Self, Error> {
+        functions.sort_by(|one, other| one.0.name.cmp(&other.0.name));
+        let mut previous = None;
+        for function in &functions {
+            let name = function.0.name.as_str();
+            let reason = if !is_identifier(name) {
+                "a name consists of up to 255 ASCII letters, digits and underscores, and does not begin with a digit"
+            } else if is_reserved(name) {
+                "the name is that of a built-in function, or is reserved"
+            } else if previous.replace(name) == Some(name) {
+                "it is already defined; to accept several numbers of arguments, give a range"
+            } else if function.0.arity.is_empty() {
+                "its range of argument counts is empty"
+            } else {
+                continue;
+            };
+            let message = format!("cannot define the SQL function {name:?}: {reason}");
+            return Err(Error::Refused(message));
+        }
+        Ok(Self((!functions.is_empty()).then(|| functions.into())))
+    }
+
+    /// Whether a program may call a function that is not [fast](crate::FunctionKind::Fast).
+    pub(crate) fn may_block(&self, program: &PreparedProgram) -> bool {
+        let blocking = || self.iter().filter(|it| it.may_block());
+        let may_call = |instruction: &Insn| match instruction {
+            Insn::Function { func, .. } => match &func.func {
+                Func::External(called) => blocking().any(|it| it.0.name == called.name),
+                // The query is not compiled until it runs.
+                Func::Dialect(name) => {
+                    [subquery::FUNCTION, subquery::UNCORRELATED].contains(&&**name)
+                }
+                _ => false,
+            },
+            // The instruction does not show which aggregate it is.
+            Insn::AggStep { data } if data.func.as_str() == EXTERNAL_AGGREGATE => {
+                blocking().any(Function::is_aggregate)
+            }
+            _ => false,
+        };
+        blocking().next().is_some()
+            && programs::any(program, &|one| programs::instructions(one).any(may_call))
+    }
+}
+
+fn is_identifier(name: &str) -> bool {
+    name.len() <= MAX_NAME_BYTES
+        && name.starts_with(|first: char| !first.is_ascii_digit())
+        && name
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || it == b'_')
+}
+
+fn is_reserved(name: &str) -> bool {
+    let is_known = |count| {
+        !matches!(Func::resolve_function(name, count), Ok(None))
+            || !matches!(super::resolve_built_in(name, count), Ok(None))
+    };
+    table::exists(name)
+        || (0..=3).any(is_known)
+        || RESERVED_NAMES.contains(&name)
+        || RESERVED_PREFIXES.iter().any(|it| name.starts_with(it))
+}
+
+/// Adds the functions of the current thread to a database that is about to be opened.
+pub(crate) fn register(options: OpenOptions) -> OpenOptions {
+    let functions = Functions::current();
+    // This fails only for an invalid number of arguments.
+    let external = functions.iter().flat_map(external);
+    external.fold(options, OpenOptions::extension_function)
+}
+
+/// Wraps a function for the engine. The engine knows no ranges, so the arguments are counted elsewhere.
+fn external(function: &Function) -> Result<ExternalFunc> {
+    let (name, call) = (function.0.name.clone(), function.clone());
+    if function.is_aggregate() {
+        return ExternalFunc::new_native_aggregate(name, packed::ANY_COUNT, call);
+    }
+    ExternalFunc::new_native_scalar(name, FunctionArity::Variadic, !function.is_volatile(), call)
+}
+
+/// Resolves a call of a scalar function.
+pub(super) fn resolve(function: &Function, arguments: usize) -> Result<Func> {
+    calls::check_count(function, arguments)?;
+    Ok(Func::External(external(function)?.into()))
+}
