@@ -119,6 +119,8 @@ mod embedded;
 
 mod node;
 
+pub mod functions;
+
 #[cfg(feature = "simulation")]
 pub mod simulation;
 

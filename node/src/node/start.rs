@@ -40,6 +40,8 @@ impl NodeBuilder {
         open: impl FnOnce(&Path) -> Result<Environment, Error>,
     ) -> Result<Node, Error> {
         self.check()?;
+        let functions = ferrolite_sql::Functions::new(self.functions.clone())
+            .map_err(|error| Error::Options(error.to_string()))?;
         let browsers = Browsers::new(&self.options.allowed_origins, &self.options.allowed_hosts);
         let browsers = browsers.map_err(Error::Options)?;
         let (files, optional) = (self.certificates.clone(), self.tls_optional);
@@ -49,8 +51,9 @@ impl NodeBuilder {
         let (address, listeners) = self.bind()?;
         let joins = !self.join.is_empty();
         let own = (self.id, &*address);
-        let awaited =
-            dqlite_migration::prepare(&self.directory, own, &self.take_over, joins, &self.options)?;
+        let awaited = functions.provide(|| {
+            dqlite_migration::prepare(&self.directory, own, &self.take_over, joins, &self.options)
+        })?;
         let promised = recovered_members::promised(&self.directory)?;
         let (writes, to_write) = WorkQueue::new();
         let (jobs, to_do) = WorkQueue::new();
@@ -69,6 +72,7 @@ impl NodeBuilder {
             jobs,
         })?;
         handle.journal.cluster.get_or_init(|| cluster.clone());
+        handle.store.functions.get_or_init(|| functions);
         let store = Arc::clone(&handle.store);
         let driver = Arc::clone(&handle.driver);
         let following = Arc::clone(&handle.following);

@@ -8,6 +8,7 @@
 //! hello    (first frame, from the connecting node)
 //!          "FRLP" · u16 version = 1 · u16 capabilities · u128 cluster (0: none yet) · u64 from · u64 to · u64 incarnation
 //!          · u64 log index up to which its database files hold everything
+//!          · optionally u32 checksum of its application's SQL functions (absent: it has none)
 //! answer   (the only frame back) u8 1: accepted, or u8 0 and a reason in UTF-8
 //! message  (every further frame) see `messages`
 //! ```
@@ -42,6 +43,19 @@ pub(super) struct Hello {
     pub(super) to: NodeId,
     pub(super) incarnation: u64,
     pub(super) files_done: Index,
+    /// See [`functions_checksum`].
+    pub(super) functions: Option<u32>,
+}
+
+/// The CRC-32 of a line `name min max` for each SQL function of the application, or `None` if there are none.
+pub(super) fn functions_checksum(functions: &ferrolite_sql::Functions) -> Option<u32> {
+    // Counts are limited so that "any number" is the same on 32-bit and 64-bit machines.
+    let count = |count: &usize| u32::try_from(*count).unwrap_or(u32::MAX);
+    let lines: String = functions
+        .signatures()
+        .map(|(name, arity)| format!("{name} {} {}\n", count(arity.start()), count(arity.end())))
+        .collect();
+    (!lines.is_empty()).then(|| crc32fast::hash(lines.as_bytes()))
 }
 
 impl Hello {
@@ -55,6 +69,9 @@ impl Hello {
         hello.put_u64_le(self.to);
         hello.put_u64_le(self.incarnation);
         hello.put_u64_le(self.files_done);
+        if let Some(checksum) = self.functions {
+            hello.put_u32_le(checksum);
+        }
         hello
     }
 
@@ -79,6 +96,7 @@ impl Hello {
             to,
             incarnation: bytes.get_u64_le(),
             files_done: bytes.get_u64_le(),
+            functions: bytes.try_get_u32_le().ok(),
         })
     }
 

@@ -99,6 +99,12 @@ pub(crate) async fn accept(
     if is_genuine {
         addresses.note(from, address.clone(), member.map(|member| member.address));
     }
+    if hello.functions != super::handshake::functions_checksum(&handle.store.functions()) {
+        log::warn!(
+            peer = from;
+            "a peer has other SQL functions than this node; statements that call a function fail on a node that lacks it"
+        );
+    }
     handle.store.note_peer(from, hello.files_done);
     handle.freshness.note_peer(from, hello.capabilities);
     handle.update_name_format();

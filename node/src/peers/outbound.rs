@@ -198,6 +198,7 @@ impl Outbound {
             to: self.to,
             incarnation: self.identity.incarnation,
             files_done: self.handle.store.mark.done(),
+            functions: super::handshake::functions_checksum(&self.handle.store.functions()),
         };
         put_frame(&mut out, &hello.encode()).map_err(said)?;
         socket.write_all(&out).await.map_err(said)?;

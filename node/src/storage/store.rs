@@ -112,6 +112,8 @@ pub(crate) struct Store {
     process_id: u64,
     max_transaction_bytes: u64,
     statement_limits: Limits,
+    /// The application's SQL functions. They are set before a database is opened.
+    pub(crate) functions: OnceLock<ferrolite_sql::Functions>,
     pub(crate) thresholds: Thresholds,
     /// The shared budget of the page caches of all sessions.
     pub(crate) caches: Arc<Caches>,
@@ -202,6 +204,7 @@ impl Store {
             max_transaction_bytes: options.max_transaction_bytes,
             // A simulated node has an engine environment, and must not depend on the host.
             statement_limits: statement_limits(options, engine.is_none()),
+            functions: OnceLock::new(),
             thresholds: Thresholds::new(options.tiny_thresholds),
             caches: Arc::new(Caches::new(options.cache_bytes)),
             reader_log_bytes: options.reader_log_bytes,
@@ -512,13 +515,21 @@ impl Store {
             .path()
             .join(ferrolite_pager::file_name(name).map_err(|e| unable(e.into()))?);
         let surroundings = self.engine.clone().map(|engine| engine.0);
-        Database::open_any(
-            Arc::clone(&self.caches),
-            surroundings,
-            &path.display().to_string(),
-            file,
-            Arc::new(view),
-        )
-        .inspect(|database| database.set_limits(self.statement_limits.clone()))
+        self.functions()
+            .provide(|| {
+                Database::open_any(
+                    Arc::clone(&self.caches),
+                    surroundings,
+                    &path.display().to_string(),
+                    file,
+                    Arc::new(view),
+                )
+            })
+            .inspect(|database| database.set_limits(self.statement_limits.clone()))
+    }
+
+    /// The application's SQL functions.
+    pub(crate) fn functions(&self) -> ferrolite_sql::Functions {
+        self.functions.get().cloned().unwrap_or_default()
     }
 }

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod common;
+mod functions;
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};

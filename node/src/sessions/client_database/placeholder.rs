@@ -36,7 +36,9 @@ impl ClientDatabase {
             opened => return opened,
         }
         let (name, page_size) = (self.name.clone(), self.handle.store.page_size);
-        let empty = self.handle.workers.run(move || empty(name, page_size));
+        let functions = self.handle.store.functions();
+        let open = move || functions.provide(|| empty(name, page_size));
+        let empty = self.handle.workers.run(open);
         let empty = empty.await.map_err(|_| Failure::engine_failed())??;
         self.reconnect((empty, None)).await?;
         self.is_placeholder = true;

@@ -139,7 +139,9 @@ impl Import {
         let progress = Arc::clone(progress);
         // The closure owns the new file, so that the file is deleted if the import is cancelled.
         let convert = move || {
-            let found = convert::convert(&old, new.path(), &target, &conversion, &progress.watch);
+            let found = new.functions.provide(|| {
+                convert::convert(&old, new.path(), &target, &conversion, &progress.watch)
+            });
             found.map(|found| (new, found))
         };
         match run_blocking(convert).await?? {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ferrolite_pager::validate::{self, InvalidText, InvalidTexts};
 use ferrolite_sql::convert::{self, ConversionOptions};
-use ferrolite_sql::import_check;
+use ferrolite_sql::{Functions, import_check};
 
 use super::refused;
 use crate::error::Error;
@@ -20,6 +20,8 @@ use crate::sys::fs::{FileExt, private_file};
 pub(super) struct StagingFile {
     file: Arc<File>,
     path: PathBuf,
+    /// The file's triggers and default values may call them.
+    pub(super) functions: Functions,
 }
 
 /// The result of validating a file.
@@ -54,6 +56,7 @@ impl StagingFile {
         Ok(Self {
             file: Arc::new(file),
             path,
+            functions: handle.store.functions(),
         })
     }
 
@@ -96,8 +99,8 @@ impl StagingFile {
         kind: FileTraits,
         conversion: ConversionOptions,
     ) -> Result<Verdict, Failure> {
-        let path = self.path.clone();
-        run_blocking(move || examine(&path, kind, &conversion)).await?
+        let (path, functions) = (self.path.clone(), self.functions.clone());
+        run_blocking(move || functions.provide(|| examine(&path, kind, &conversion))).await?
     }
 }
 
