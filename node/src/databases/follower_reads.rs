@@ -1,4 +1,4 @@
-//! Follower reads: the databases that a follower has open for stale reads.
+//! Follower reads: the databases that a follower has open for stale and linearizable reads.
 //!
 //! A follower needs no engine, and has none until a client reads from it. The first read opens the database: its file
 //! is brought up to the applied index, and an engine is opened on it with an empty log view. From then on the
@@ -41,7 +41,7 @@ use std::time::Duration;
 
 use ferrolite_consensus::Index;
 use parking_lot::{Condvar, Mutex};
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::Instant;
 
 use self::feed::Feed;
@@ -51,6 +51,8 @@ use crate::error::Error;
 use crate::storage::store::Store;
 
 pub(crate) use self::feed::run;
+#[cfg(feature = "simulation")]
+pub(crate) use self::feed::simulate;
 pub(crate) use self::redo::redo;
 
 /// Interval between checks for idle databases.
@@ -65,6 +67,8 @@ pub(crate) struct FollowedDatabase {
     needed_from: AtomicU64,
     /// Highest log index visible to readers.
     applied: watch::Sender<Index>,
+    /// Signals a change of `applied`. Unlike the channel, it wakes tasks in a deterministic order.
+    advanced: Notify,
     usage: Mutex<Usage>,
 }
 
@@ -89,6 +93,21 @@ impl FollowedDatabase {
     /// Subscribes to changes of the applied index.
     pub(crate) fn progress(&self) -> watch::Receiver<Index> {
         self.applied.subscribe()
+    }
+
+    /// Waits until all transactions up to `index` are visible to readers, or the database is closed.
+    pub(crate) async fn reached(&self, index: Index) {
+        loop {
+            let advanced = self.advanced.notified();
+            if self.applied() >= index {
+                return;
+            }
+            tokio::select! {
+                biased;
+                () = advanced => {}
+                () = self.live.closed() => return,
+            }
+        }
     }
 
     /// The first entry that is not completely applied to the engine.
@@ -163,6 +182,9 @@ pub(crate) struct FollowerReads {
     state: Mutex<State>,
     /// Wakes the feed.
     changed: Condvar,
+    /// Wakes the task that replaces the feed thread in a simulation.
+    #[cfg(feature = "simulation")]
+    bell: Notify,
     idle: Duration,
     written: Mutex<Option<Written>>,
 }
@@ -174,6 +196,8 @@ impl FollowerReads {
         Self {
             state: Mutex::default(),
             changed: Condvar::new(),
+            #[cfg(feature = "simulation")]
+            bell: Notify::new(),
             idle,
             written: Mutex::default(),
         }
@@ -231,8 +255,14 @@ impl FollowerReads {
         let mut state = self.state.lock();
         state.applied = index;
         if !state.databases.is_empty() {
-            self.changed.notify_one();
+            self.wake_feed();
         }
+    }
+
+    fn wake_feed(&self) {
+        self.changed.notify_one();
+        #[cfg(feature = "simulation")]
+        self.bell.notify_one();
     }
 
     /// Stops the feed.
@@ -252,7 +282,7 @@ impl FollowerReads {
         }
         let name = database.live.name.clone();
         state.databases.insert(name, database);
-        self.changed.notify_one();
+        self.wake_feed();
         Ok(attached)
     }
 
@@ -413,6 +443,7 @@ fn open(
         feed: Mutex::new(feed),
         needed_from: AtomicU64::new(done.saturating_add(1)),
         applied: watch::Sender::new(to),
+        advanced: Notify::new(),
         usage: Mutex::new(Usage {
             sessions: 0,
             last: Instant::now(),

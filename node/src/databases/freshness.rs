@@ -1,4 +1,4 @@
-//! Bounded staleness of follower reads: Raft's ReadIndex for followers.
+//! Bounded staleness of follower reads. A bound of zero needs no clock; see [`read_index`](super::read_index).
 //!
 //! No clocks are compared between nodes. A follower notes the time on its own clock and queries the leader. The leader
 //! responds with its commit index once it has confirmed that it was the leader *after* it received the query.

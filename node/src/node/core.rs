@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use crate::databases::checkpoint::Job;
 use crate::databases::follower_reads::FollowerReads;
 use crate::databases::freshness::Freshness;
+use crate::databases::read_index::ReadIndex;
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::journal::{Journal, Limits};
@@ -85,6 +86,11 @@ impl NodeCore {
             drain: Default::default(),
             following: Arc::new(FollowerReads::new(options.stale_idle)),
             freshness: Arc::new(Freshness::new(store.process_id())),
+            // As far as possible from the numbers of the other freshness queries.
+            read_index: ReadIndex::new(
+                store.process_id() ^ (1 << 63),
+                options.election_timeout().1,
+            ),
             lease: Arc::new(Lease::new(clock)),
             store: Arc::new(store),
         });

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Index, State, Term};
+use tokio::time::Instant;
 
 use super::{Answer, Replica, reply};
 use crate::databases::checkpoint::Job;
@@ -161,6 +162,9 @@ impl Replica {
     pub(super) fn state_changed(&mut self, state: State, term: Term, leader: Option<u64>) {
         self.term = term;
         self.leader = leader;
+        self.node
+            .read_index
+            .leader_changed(leader.is_some(), Instant::now());
         if state == State::Leader {
             log::info!(term; "this node is now the leader");
         } else {

@@ -7,6 +7,7 @@ use ferrolite_consensus::NodeId;
 use crate::databases::follower_reads::FollowerReads;
 use crate::databases::freshness::Freshness;
 use crate::databases::live::Registry;
+use crate::databases::read_index::ReadIndex;
 use crate::journal::Journal;
 use crate::replica::drain::Drain;
 use crate::replica::lease::Lease;
@@ -23,6 +24,8 @@ pub(crate) struct NodeState {
     /// The databases that are open for stale reads, while it is a follower.
     pub(crate) following: Arc<FollowerReads>,
     pub(crate) freshness: Arc<Freshness>,
+    /// The confirmations of linearizable reads, while it is a follower.
+    pub(crate) read_index: ReadIndex,
     pub(crate) lease: Arc<Lease>,
     /// The sessions that a planned handover waits for.
     pub(crate) drain: Drain,

@@ -17,6 +17,8 @@ pub(super) struct Requests {
     confirms: BTreeMap<u64, Answer>,
     /// Freshness queries, which need the same confirmation: the peer and the query number, by token.
     questions: BTreeMap<u64, (NodeId, u64)>,
+    /// The commit indexes that were sent in response to followers that did not have those entries yet.
+    pub(super) awaited_commits: BTreeMap<NodeId, Index>,
     /// Membership changes.
     pub(super) changes: VecDeque<PendingChange>,
     /// Leadership transfers that have not begun, and those that have.
@@ -39,6 +41,7 @@ impl Requests {
             reply(answer, Err(Refusal::NotLeader { leader }.into()));
         }
         self.questions.clear();
+        self.awaited_commits.clear();
     }
 }
 

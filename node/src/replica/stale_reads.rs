@@ -1,4 +1,4 @@
-//! The replica's part in stale reads: decides when a follower may open a database, and handles freshness queries.
+//! The replica's part in follower reads: decides when a follower may open a database, and handles freshness queries.
 
 use ferrolite_consensus::{Index, NodeId};
 use tokio::sync::oneshot;
@@ -81,7 +81,9 @@ impl Replica {
         match message {
             FreshnessMessage::Question { number } => self.question(now, from, number),
             FreshnessMessage::Answer { number, commit } => {
-                self.node.freshness.answered(number, commit)
+                if !self.node.read_index.answered(number, commit) {
+                    self.node.freshness.answered(number, commit);
+                }
             }
             FreshnessMessage::WhichDomain => {
                 let domain = PeerMessage::Freshness(self.roles.own_domain());
@@ -95,7 +97,24 @@ impl Replica {
     pub(super) fn answer_question(&mut self, to: NodeId, number: u64, commit: Index) {
         // Otherwise the follower would learn of the commit only with the next message, possibly the next heartbeat.
         self.raft.send_commit(to);
+        if !self.has_replicated(to, commit) {
+            self.requests.awaited_commits.insert(to, commit);
+        }
         let answer = FreshnessMessage::Answer { number, commit };
         self.messages.push((to, PeerMessage::Freshness(answer)));
+    }
+
+    /// Sends a follower the commit index that its readers wait for, once it has acknowledged those entries.
+    pub(super) fn send_awaited_commit(&mut self, peer: NodeId) {
+        let awaited = self.requests.awaited_commits.get(&peer);
+        if awaited.is_some_and(|commit| self.has_replicated(peer, *commit)) {
+            self.requests.awaited_commits.remove(&peer);
+            self.raft.send_commit(peer);
+        }
+    }
+
+    fn has_replicated(&self, peer: NodeId, index: Index) -> bool {
+        let mut peers = self.raft.peers();
+        peers.any(|it| it.id == peer && it.matched >= index)
     }
 }

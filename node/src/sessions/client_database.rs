@@ -189,6 +189,15 @@ impl ClientDatabase {
         matches!(&self.state, SessionState::Open(session) if session.sql.in_transaction())
     }
 
+    /// Whether a statement begins with one of these keywords.
+    pub(super) fn begins_with(&self, text: &Text, keywords: &[&str]) -> bool {
+        let sql = match text {
+            Text::Sql { sql, at } => sql.get(*at..).unwrap_or_default(),
+            Text::Prepared(_) => self.prepared_text(text),
+        };
+        reuse::begins_with(sql, keywords)
+    }
+
     pub(crate) fn set_staleness(&mut self, staleness: Option<Staleness>) {
         self.staleness = staleness;
         if let SessionState::Open(session) = &mut self.state {
@@ -311,8 +320,13 @@ impl ClientDatabase {
         work: impl Fn(&mut ClientSession) -> Result<T, Failure> + Clone + Send + 'static,
     ) -> Result<T, Failure> {
         let attempt = self.attempt();
+        // The statement is confirmed when it runs, so only an error can be the effect of an old schema.
+        let mut is_unconfirmed =
+            self.uses_read_index() && self.is_usable() && !attempt.in_transaction;
         loop {
-            self.ensure_session(&attempt).await?;
+            if !is_unconfirmed {
+                self.ensure_session(&attempt).await?;
+            }
             let work = work.clone();
             let prepared = self.run_with_permit(move |session| {
                 // Preparing has no effect, so it is safe to retry.
@@ -320,7 +334,7 @@ impl ClientDatabase {
                 work(session)
             });
             match prepared.await? {
-                Err(_) if self.may_retry(&attempt) => {}
+                Err(_) if std::mem::take(&mut is_unconfirmed) || self.may_retry(&attempt) => {}
                 prepared => return prepared,
             }
         }

@@ -87,6 +87,17 @@ impl Failure {
         )
     }
 
+    /// This node cannot prove that its data is current.
+    pub(super) fn not_current(reason: &str) -> Self {
+        Self::new(
+            ErrorCode::BUSY_TOO_STALE,
+            format!(
+                "too stale: this node cannot serve a linearizable read because {reason}; use another node, or retry \
+                 later"
+            ),
+        )
+    }
+
     /// The database was reopened during a read transaction. The message begins with SQLite's text for the code, because
     /// applications match on it to retry.
     pub(super) fn snapshot_lost() -> Self {

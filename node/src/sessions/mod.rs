@@ -16,7 +16,7 @@
 //! The handle owns a [`ClientSession`](client_session::ClientSession) on the engine, which runs cached [`statements`]
 //! and waits for the write lock. Small writes of many clients share a [`group_commit`], and their repeated queries
 //! share [`readers`]. No response is sent before a quorum has everything that it reports or can have seen
-//! ([`commit_wait`]). Followers also serve [`stale`] reads.
+//! ([`commit_wait`]). Followers also serve [`stale`] and [`linearizable`] reads.
 //! [`export`] and [`import`] transfer whole databases by pages.
 
 pub(crate) mod change_counters;
@@ -29,6 +29,7 @@ pub(crate) mod group_commit;
 pub(crate) mod import;
 pub(crate) mod internal_queries;
 pub(crate) mod interrupts;
+mod linearizable;
 mod meter;
 pub(crate) mod params;
 mod readers;

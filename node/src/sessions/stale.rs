@@ -7,12 +7,14 @@
 //! Only a transaction cannot be moved.
 //!
 //! A staleness bound is measured from the arrival of the statement: everything committed more than the bound before
-//! that is visible. A bound of zero can therefore be met, and makes follower reads linearizable. A bound measured from
-//! the snapshot could not be zero, because of network latency.
+//! that is visible. A bound of zero can therefore be met, and makes follower reads
+//! [linearizable](super::linearizable). A bound measured from the snapshot could not be zero, because of network
+//! latency.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolite_consensus::Index;
 use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
@@ -30,9 +32,12 @@ const QUERY_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 impl ClientDatabase {
-    /// Opens the database at any staleness. A bound applies only to the statements that follow.
+    /// Opens the database at any staleness. A bound other than zero applies only to the statements that follow.
     pub(super) async fn open_stale(&mut self) -> Result<(), Failure> {
         let attempt = self.attempt();
+        if self.uses_read_index() {
+            return self.ensure_current(&attempt).await;
+        }
         while !self.is_usable() {
             let staleness = self.staleness.unwrap_or(Staleness::Unlimited);
             let source = self.source(staleness, &attempt).await?;
@@ -62,9 +67,10 @@ impl ClientDatabase {
         attempt: &Attempt,
     ) -> Result<Source, Failure> {
         loop {
-            let (leads, serves) = {
+            // `applied` must be read before the database is looked up, which may be created in between.
+            let (leads, serves, applied) = {
                 let status = self.handle.status.borrow();
-                (status.leads, status.serves)
+                (status.leads, status.serves, status.applied)
             };
             if serves {
                 match self.open_live(false).await {
@@ -77,7 +83,7 @@ impl ClientDatabase {
                 match self.handle.follow_database(&self.name).await {
                     Ok(attached) => return Ok((Arc::clone(&attached.live), Some(attached))),
                     Err(Unopened::Failed(error)) => return Err(error.into()),
-                    Err(Unopened::Missing) if self.is_up_to_date(staleness, attempt) => {
+                    Err(Unopened::Missing) if self.is_up_to_date(applied, staleness, attempt) => {
                         let is_alone = self.handle.status.borrow().leader.is_none();
                         return Err(if is_alone {
                             Failure::no_database_known(&self.name)
@@ -98,13 +104,12 @@ impl ClientDatabase {
         }
     }
 
-    /// Whether this node is current enough to report that a database does not exist.
-    fn is_up_to_date(&self, staleness: Staleness, attempt: &Attempt) -> bool {
+    /// Whether the state at `applied` is current enough to report that a database does not exist.
+    fn is_up_to_date(&self, applied: Index, staleness: Staleness, attempt: &Attempt) -> bool {
         let Staleness::Within(bound) = staleness else {
             return true;
         };
         let since = self.since(bound, attempt);
-        let applied = self.handle.status.borrow().applied;
         if self.handle.freshness.as_of(applied) >= Some(since) {
             return true;
         }

@@ -2,13 +2,13 @@
 //!
 //! There are three ways to set it, because drivers differ in what they can send:
 //!
-//! | Where | Unbounded | Bound of 500 ms |
-//! |---|---|---|
-//! | The VFS in OPEN | `stale` | `stale:500` |
-//! | The name in OPEN | `app?stale` | `app?stale=500` |
-//! | A statement | `PRAGMA ferrolite_staleness = unlimited` | `PRAGMA ferrolite_staleness = 500` |
+//! | Where | Unbounded | Bound of 500 ms | Bound of zero |
+//! |---|---|---|---|
+//! | The VFS in OPEN | `stale` | `stale:500` | `linearizable` |
+//! | The name in OPEN | `app?stale` | `app?stale=500` | `app?linearizable` |
+//! | `PRAGMA ferrolite_staleness =` | `unlimited` | `500` | `0` |
 //!
-//! `PRAGMA ferrolite_staleness = off` restores the default, linearizable reads. Without a value, the PRAGMA returns the
+//! `PRAGMA ferrolite_staleness = off` restores the default, reads on the leader. Without a value, the PRAGMA returns the
 //! current setting. Any other VFS is ignored, because clients send arbitrary ones.
 
 use std::time::Duration;
@@ -21,6 +21,7 @@ use super::failure::Failure;
 const PRAGMA: &str = "ferrolite_staleness";
 const DELETE: &str = "delete_database";
 const STALE: &str = "stale";
+const LINEARIZABLE: &str = "linearizable";
 const UNLIMITED: &str = "unlimited";
 const OFF: &str = "off";
 
@@ -34,23 +35,28 @@ pub(crate) enum Staleness {
 }
 
 impl Staleness {
+    /// Reads are [linearizable](super::linearizable), on any node.
+    pub(crate) const LINEARIZABLE: Self = Self::Within(Duration::ZERO);
+
     /// Parses the VFS in OPEN.
     pub(crate) fn of_vfs(vfs: &str) -> Result<Option<Self>, Failure> {
         match vfs.split_once(':') {
             None if vfs == STALE => Ok(Some(Self::Unlimited)),
+            None if vfs == LINEARIZABLE => Ok(Some(Self::LINEARIZABLE)),
             Some((STALE, bound)) => Self::within(bound).map(Some),
             _ => Ok(None),
         }
     }
 
     /// Splits the parameters off the name in OPEN. Applications add parameters for their SQLite driver, so all but
-    /// `stale` are ignored.
+    /// `stale` and `linearizable` are ignored.
     pub(crate) fn of_name(name: &str) -> Result<(&str, Option<Self>), Failure> {
         let (name, parameters) = name.split_once('?').unwrap_or((name, ""));
         let mut staleness = None;
         for parameter in parameters.split('&') {
             match parameter.split_once('=') {
                 None if parameter == STALE => staleness = Some(Self::Unlimited),
+                None if parameter == LINEARIZABLE => staleness = Some(Self::LINEARIZABLE),
                 Some((STALE, bound)) => staleness = Some(Self::within(bound)?),
                 _ => {}
             }
@@ -148,6 +154,13 @@ mod tests {
         assert_eq!(unlimited, Some(Staleness::Unlimited));
         assert_eq!(Staleness::of_vfs("stale:500").unwrap(), Some(HALF_A_SECOND));
 
+        let zero = Some(Staleness::LINEARIZABLE);
+        for vfs in ["linearizable", "stale:0"] {
+            assert_eq!(Staleness::of_vfs(vfs).unwrap(), zero, "{vfs}");
+        }
+        for name in ["app?linearizable", "app?x=1&linearizable", "app?stale=0"] {
+            assert_eq!(Staleness::of_name(name).unwrap(), ("app", zero), "{name}");
+        }
         assert_eq!(Staleness::of_name("app").unwrap(), ("app", None));
         let unlimited = Staleness::of_name("a=b?stale").unwrap();
         assert_eq!(unlimited, ("a=b", Some(Staleness::Unlimited)));

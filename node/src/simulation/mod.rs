@@ -4,10 +4,10 @@
 //! A [`SimNode`] consists of the same replica, log, page store, engine and gateway as a [`Node`](crate::Node). The
 //! simulator provides what a process gets from the operating system ([`Setup`]): a disk, a clock, random numbers, and a
 //! network that carries frames. The node's threads become tasks for an executor with simulated time:
-//! [`run_replica`](SimNode::run_replica), [`run_log`](SimNode::run_log), [`run_pages`](SimNode::run_pages) and
-//! [`run_backup`](SimNode::run_backup).
+//! [`run_replica`](SimNode::run_replica), [`run_log`](SimNode::run_log), [`run_pages`](SimNode::run_pages),
+//! [`run_feed`](SimNode::run_feed) and [`run_backup`](SimNode::run_backup).
 //!
-//! Only the sockets are left out, and with them message framing, protocol decoding, imports and stale reads.
+//! Only the sockets are left out, and with them message framing, protocol decoding, imports and bounded staleness.
 
 mod backup;
 mod disk;

@@ -20,6 +20,7 @@ use super::world::{NodeClock, SeededRandom, SimClock, SimEngineEnvironment};
 use crate::backup::progress::Progress;
 use crate::backup::shipper::Shipper;
 use crate::databases::checkpoint::{Checkpointer, Job};
+use crate::databases::follower_reads;
 use crate::environment::{Engine, Environment, Random, Workers};
 use crate::error::Error;
 use crate::liveness::Redial;
@@ -34,6 +35,9 @@ use crate::sessions::export;
 use crate::sessions::failure::Failure;
 use crate::storage::Next;
 use crate::storage::log_writer::LogWriter;
+
+/// The capabilities of simulated nodes. The one for names is omitted, because it would change what the engine writes.
+const CAPABILITIES: u16 = SUPPORTS_FRESHNESS | SUPPORTS_USERS | SUPPORTS_HISTORY_CHECK;
 
 /// The simulated network, which carries a node's outgoing frames.
 pub trait Network: Send {
@@ -322,6 +326,11 @@ impl SimNode {
         self.checkpointer.borrow_mut().step(&*self.handle.driver)
     }
 
+    /// Applies the log to the databases that are open for follower reads. `takes` returns the duration of each step.
+    pub async fn run_feed(&self, takes: impl FnMut() -> Duration) {
+        follower_reads::simulate(&self.handle.store, &self.handle.following, takes).await;
+    }
+
     /// Runs the backup uploader, if the settings enable it. It is active while this node is the leader.
     pub async fn run_backup(&self) {
         if let Some(shipper) = self.shipper.take() {
@@ -385,9 +394,7 @@ impl SimNode {
             return false;
         }
         self.handle.store.note_peer(peer.id, peer.files_done);
-        // The capability for names is omitted, because it would change what the engine writes.
-        let capabilities = SUPPORTS_FRESHNESS | SUPPORTS_USERS | SUPPORTS_HISTORY_CHECK;
-        self.handle.freshness.note_peer(peer.id, capabilities);
+        self.handle.freshness.note_peer(peer.id, CAPABILITIES);
         self.handle.send(Event::PeerAt {
             id: peer.id,
             incarnation: peer.incarnation,
@@ -426,6 +433,21 @@ impl SimNode {
     /// Returns the failure that a client would receive.
     pub async fn open(&self, database: &str) -> Result<SimSession, Refused> {
         SimSession::open(self.handle.clone(), database, self.busy_timeout).await
+    }
+
+    /// Opens a database for linearizable reads, whether or not this node is the leader. A follower needs its
+    /// [feed](Self::run_feed).
+    ///
+    /// # Errors
+    /// Returns the failure that a client would receive.
+    pub async fn open_linearizable(&self, database: &str) -> Result<SimSession, Refused> {
+        SimSession::open_linearizable(&self.handle, database, self.busy_timeout).await
+    }
+
+    /// Treats a peer as a node of a version without freshness queries, until its next handshake.
+    pub fn downgrade_peer(&self, peer: NodeId) {
+        let capabilities = CAPABILITIES & !SUPPORTS_FRESHNESS;
+        self.handle.freshness.note_peer(peer, capabilities);
     }
 
     /// Adds a member as a spare, which does not vote yet.

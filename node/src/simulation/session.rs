@@ -13,10 +13,11 @@ use tokio::time::Instant;
 
 use crate::gateway::rows::{BatchSink, Messages};
 use crate::replica::handle::Handle;
-use crate::sessions::client_database::{ClientDatabase, OpenOptions};
+use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
+use crate::sessions::staleness::Staleness;
 use crate::sessions::text::Text;
 
 /// Interval between checks whether a node is serving yet.
@@ -104,6 +105,23 @@ impl Session {
         Ok(Self {
             database: database.with(session),
         })
+    }
+
+    /// Opens the database `name`, as OPEN with the VFS `linearizable` does.
+    pub(crate) async fn open_linearizable(
+        handle: &Handle,
+        name: &str,
+        busy_timeout: Duration,
+    ) -> Result<Self, Refused> {
+        let options = OpenOptions {
+            name,
+            level: Level::Admin,
+            staleness: Some(Staleness::LINEARIZABLE),
+            busy_timeout,
+            interrupts: Arc::default(),
+        };
+        let database = ClientDatabase::open(handle, options, Create::OnOpen).await?;
+        Ok(Self { database })
     }
 
     /// Sets the client's user, as LOGIN does.

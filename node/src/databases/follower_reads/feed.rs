@@ -212,19 +212,39 @@ impl Pages<'_> {
 /// Feeds the open databases until the feed is stopped.
 pub(crate) fn run(store: &Store, following: &FollowerReads) {
     while let Some((databases, to)) = following.next() {
-        if let Err(error) = feed(store, following, &databases, to) {
-            let are_open = |database: &&Arc<FollowedDatabase>| !database.live.sql.is_closed();
-            for database in databases.iter().filter(are_open) {
-                log::error!(
-                    database = database.live.name,
-                    error:%;
-                    "cannot read the log for stale reads; closing the database"
-                );
-                following.close(database);
-            }
-        }
-        following.close_idle();
+        step(store, following, &databases, to);
     }
+}
+
+/// [`run`] as a task. `takes` returns the duration of each step.
+#[cfg(feature = "simulation")]
+pub(crate) async fn simulate(
+    store: &Store,
+    following: &FollowerReads,
+    mut takes: impl FnMut() -> Duration,
+) {
+    loop {
+        following.bell.notified().await;
+        let (databases, to) = (following.all(), following.state.lock().applied);
+        tokio::time::sleep(takes()).await;
+        step(store, following, &databases, to);
+    }
+}
+
+/// Feeds these databases up to `to`, and closes those that have failed or are idle.
+fn step(store: &Store, following: &FollowerReads, databases: &[Arc<FollowedDatabase>], to: Index) {
+    if let Err(error) = feed(store, following, databases, to) {
+        let are_open = |database: &&Arc<FollowedDatabase>| !database.live.sql.is_closed();
+        for database in databases.iter().filter(are_open) {
+            log::error!(
+                database = database.live.name,
+                error:%;
+                "cannot read the log for stale reads; closing the database"
+            );
+            following.close(database);
+        }
+    }
+    following.close_idle();
 }
 
 /// Applies the log up to `to` to all databases.
@@ -293,6 +313,7 @@ fn note(database: &FollowedDatabase, feed: &Feed) {
         *applied = seen.max(*applied);
         moves
     });
+    database.advanced.notify_waiters();
 }
 
 fn log_failure(database: &FollowedDatabase, reason: &FeedError) {

@@ -91,6 +91,7 @@ impl Replica {
             self.node.store.counters.round_trips.answered(from, round);
         }
         self.step(now, Input::Message(message));
+        self.send_awaited_commit(from);
         self.check_history(now, from);
     }
 

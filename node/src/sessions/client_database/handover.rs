@@ -3,7 +3,6 @@
 use ferrolite_sql::Error;
 
 use super::ClientDatabase;
-use super::reuse::begins_with;
 use crate::sessions::failure::Failure;
 use crate::sessions::text::Text;
 
@@ -14,11 +13,7 @@ impl ClientDatabase {
         if self.try_admit() {
             return Ok(());
         }
-        let sql = match text {
-            Text::Sql { sql, at } => sql.get(*at..).unwrap_or_default(),
-            Text::Prepared(_) => self.prepared_text(text),
-        };
-        if begins_with(sql, &["select", "values", "explain"]) {
+        if self.begins_with(text, &["select", "values", "explain"]) {
             return Ok(());
         }
         Box::pin(self.admit_writes()).await

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::{ClientDatabase, Parked, SessionState};
 use crate::databases::follower_reads::Attached;
 use crate::databases::live::{DeletionWatch, LiveDatabase};
+use crate::databases::read_index::Ticket;
 use crate::scheduling::permits::Purpose;
 use crate::sessions::client_session::ClientSession;
 use crate::sessions::failure::Failure;
@@ -24,7 +25,9 @@ pub(crate) const REOPEN_PAUSE: Duration = Duration::from_millis(5);
 pub(crate) struct Attempt {
     pub(crate) arrived: Instant,
     pub(crate) deadline: Instant,
-    in_transaction: bool,
+    pub(crate) in_transaction: bool,
+    /// Set for a [linearizable](crate::sessions::linearizable) session.
+    pub(crate) ticket: Ticket,
 }
 
 /// An open database and, on a follower, the attachment that keeps it open.
@@ -34,14 +37,17 @@ impl ClientDatabase {
     /// Starts the clock for a statement that has just arrived.
     pub(crate) fn attempt(&self) -> Attempt {
         let arrived = Instant::now();
-        let bound = match self.staleness {
-            Some(Staleness::Within(bound)) => bound,
-            _ => Duration::ZERO,
+        let reads = &self.handle.read_index;
+        let (wait, ticket) = match self.staleness {
+            Some(Staleness::LINEARIZABLE) => (reads.timeout(), reads.ticket()),
+            Some(Staleness::Within(bound)) => (bound, Ticket::NONE),
+            _ => (Duration::ZERO, Ticket::NONE),
         };
         Attempt {
             arrived,
-            deadline: arrived + self.busy_timeout.max(bound),
+            deadline: arrived + self.busy_timeout.max(wait),
             in_transaction: self.in_transaction(),
+            ticket,
         }
     }
 
@@ -65,6 +71,9 @@ impl ClientDatabase {
         let Some(staleness) = self.staleness else {
             return self.ensure_leader_session(attempt).await;
         };
+        if self.uses_read_index() {
+            return self.ensure_current(attempt).await;
+        }
         loop {
             if self.is_usable() {
                 if self.is_fresh(staleness, attempt).await? {

@@ -110,7 +110,7 @@ impl ClientDatabase {
         }
         let (attempt, mut params) = (self.attempt(), Arc::new(Params::new(params)));
         loop {
-            if !self.touch_leader_session() {
+            if !self.touch_leader_session() && !self.skips_read_index(text) {
                 Box::pin(self.ensure_session(&attempt)).await?;
             }
             if D::GROUP_COMMIT && !self.in_transaction() {

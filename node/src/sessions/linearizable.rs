@@ -1,0 +1,166 @@
+//! Linearizable reads on any node: sessions with a staleness bound of zero.
+//!
+//! Before a statement takes a snapshot, a follower obtains a [read index](crate::databases::read_index) and waits until
+//! the database's engine has applied it. The leader confirms its leadership instead. A follower exposes only committed
+//! data, and the leader waits for the commit of what it has read, so a read never sees more than a later one does.
+//!
+//! The existence of a database and its schema are read in the same way. A node that cannot prove that it is current
+//! returns an error, and the client continues on another node.
+
+use std::sync::Arc;
+
+use ferrolite_consensus::{Index, Role};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::client_database::{Attempt, ClientDatabase, REOPEN_PAUSE};
+use super::failure::Failure;
+use super::staleness::Staleness;
+use super::text::Text;
+use crate::databases::read_index::{RETRY_INTERVAL, Step};
+use crate::replica::event::Event;
+
+const NO_LEADER: &str = "it cannot reach a leader";
+const LAGGING: &str = "it is still catching up with the leader";
+
+/// What a node has learned after a read arrived.
+#[derive(Debug, Clone, Copy)]
+enum Confirmation {
+    /// This node is the leader.
+    Leader,
+    /// Nothing after this index was committed.
+    ReadIndex(Index),
+}
+
+impl ClientDatabase {
+    /// Whether the session reads linearizably on whichever node it is.
+    pub(super) fn uses_read_index(&self) -> bool {
+        self.staleness == Some(Staleness::LINEARIZABLE)
+    }
+
+    /// Whether a statement can run unconfirmed, because it only begins or ends a transaction. BEGIN takes no snapshot.
+    pub(super) fn skips_read_index(&self, text: &Text) -> bool {
+        self.uses_read_index()
+            && self.is_usable()
+            && self.begins_with(text, &["begin", "commit", "end", "rollback"])
+    }
+
+    /// Ensures that there is a session whose next snapshot has every commit from before the statement arrived.
+    pub(super) async fn ensure_current(&mut self, attempt: &Attempt) -> Result<(), Failure> {
+        loop {
+            if attempt.in_transaction {
+                if !self.is_usable() {
+                    return Err(self.abort_transaction());
+                }
+                // The first condition implies that a statement of this transaction was confirmed.
+                let session = self.session()?;
+                if session.transaction.has_snapshot && session.sql.has_snapshot() {
+                    return Ok(());
+                }
+            }
+            let confirmation = self.confirm(attempt).await?;
+            if !self.is_usable() && !attempt.in_transaction {
+                if let Confirmation::ReadIndex(index) = confirmation {
+                    self.wait_until_applied(index, attempt).await?;
+                }
+                // The node is current, so a database that it lacks does not exist.
+                let source = self.source(Staleness::Unlimited, attempt).await?;
+                self.reconnect(source).await?;
+            }
+            if self.is_usable() && self.catch_up(confirmation, attempt).await? {
+                return Ok(());
+            }
+            self.check_progress(attempt)?;
+            sleep(REOPEN_PAUSE).await;
+        }
+    }
+
+    /// Obtains a confirmation for the node's current role.
+    async fn confirm(&self, attempt: &Attempt) -> Result<Confirmation, Failure> {
+        let (handle, reads) = (&self.handle, &self.handle.read_index);
+        let deadline = Instant::now() + reads.timeout();
+        loop {
+            let changed = reads.changed();
+            if handle.status.borrow().leads {
+                if let Ok(Ok(())) = timeout_at(deadline, handle.confirm()).await {
+                    return Ok(Confirmation::Leader);
+                }
+            } else {
+                self.check_follower()?;
+                match reads.step(attempt.ticket, Instant::now()) {
+                    Step::Confirmed(index) => return Ok(Confirmation::ReadIndex(index)),
+                    Step::Ask(number) => handle.send(Event::AskFreshness(number)),
+                    Step::Wait => {}
+                }
+            }
+            if Instant::now() >= deadline {
+                return Err(Failure::not_current(NO_LEADER));
+            }
+            let _ = timeout(RETRY_INTERVAL, changed).await;
+        }
+    }
+
+    /// Fails if waiting for a read index is pointless.
+    fn check_follower(&self) -> Result<(), Failure> {
+        let handle = &self.handle;
+        let (leader, has_halted) = {
+            let status = handle.status.borrow();
+            let leader = status.leader.as_ref().map(|(id, _)| *id);
+            (leader, status.halted.is_some())
+        };
+        let is_old = |leader| leader != handle.id && !handle.freshness.can_ask(leader);
+        let reason = if has_halted {
+            "it has halted"
+        } else if handle.role() == Some(Role::Spare) {
+            "it is a spare, which stores no data"
+        } else if handle.read_index.is_cut_off(Instant::now()) {
+            NO_LEADER
+        } else if leader.is_some_and(is_old) {
+            "the leader runs an older version, which does not confirm reads for followers"
+        } else {
+            return Ok(());
+        };
+        Err(Failure::not_current(reason))
+    }
+
+    /// Fails if a confirmed read should not wait any longer for this node to catch up.
+    fn check_progress(&self, attempt: &Attempt) -> Result<(), Failure> {
+        self.check_follower()?;
+        if Instant::now() >= attempt.deadline {
+            return Err(Failure::not_current(LAGGING));
+        }
+        Ok(())
+    }
+
+    /// Waits until the replica has applied `index`.
+    async fn wait_until_applied(&self, index: Index, attempt: &Attempt) -> Result<(), Failure> {
+        while self.handle.status.borrow().applied < index {
+            self.check_progress(attempt)?;
+            sleep(REOPEN_PAUSE).await;
+        }
+        Ok(())
+    }
+
+    /// Waits until the session's engine is current. Returns false if it was closed, or the node's role has changed.
+    async fn catch_up(
+        &mut self,
+        confirmation: Confirmation,
+        attempt: &Attempt,
+    ) -> Result<bool, Failure> {
+        let session = self.session()?;
+        let database = Arc::clone(&session.database);
+        match (confirmation, &session.attached) {
+            // An engine of an earlier term would be closed.
+            (Confirmation::Leader, None) => {}
+            (Confirmation::ReadIndex(index), Some(attached)) => {
+                attached.touch();
+                let followed = attached.shared();
+                while followed.applied() < index && !database.sql.is_closed() {
+                    self.check_progress(attempt)?;
+                    let _ = timeout(RETRY_INTERVAL, followed.reached(index)).await;
+                }
+            }
+            _ => return Ok(false),
+        }
+        Ok(!database.sql.is_closed())
+    }
+}
