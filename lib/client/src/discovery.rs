@@ -415,6 +415,12 @@ struct Probe {
     leader: String,
 }
 
+/// Connects to one server, and checks that it responds.
+pub(crate) async fn connect_to(address: &str, config: &Config) -> Result<Connection> {
+    let probed = probe(address.to_owned(), Duration::ZERO, config.clone());
+    probed.await.connection
+}
+
 async fn probe(address: String, delay: Duration, config: Config) -> Probe {
     sleep(delay).await;
     let ask = async {

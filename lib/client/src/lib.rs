@@ -26,7 +26,8 @@
 //! ```
 //!
 //! # Behaviour
-//! A cluster has one leader at a time, which runs all SQL except [stale reads](Client::stale). The client discovers the
+//! A cluster has one leader at a time, which runs all SQL except [stale reads](Client::stale) and linearizable
+//! [follower reads](Client::follower_reads). The client discovers the
 //! leader through any server, follows leader changes, and learns the cluster's members. A failed call is retried only
 //! if it cannot be applied twice. Otherwise the error indicates how to proceed ([`Error::is_retryable`],
 //! [`Error::is_outcome_unknown`]). Results are streamed in batches.
@@ -89,7 +90,7 @@ pub use ferrolite_wire::{
 pub use params::IntoParams;
 pub use row::{FromRow, FromValue, Row};
 pub use session::{ExecResult, Session};
-pub use stale::{StaleClient, Staleness};
+pub use stale::{ReadClient, StaleClient, Staleness};
 pub use statement::Statement;
 pub use stream::RowStream;
 pub use transaction::{Transaction, TransactionMode};

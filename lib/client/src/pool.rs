@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::config::Config;
 use crate::connection::Connection;
-use crate::discovery::Servers;
+use crate::discovery::{Servers, connect_to};
 use crate::session::OpenParams;
 use crate::stale::PreferredServer;
 use crate::{Error, Result, Session};
@@ -62,19 +62,13 @@ impl Pool {
         tried: &HashSet<String>,
         deadline: Instant,
     ) -> Result<PooledSession> {
-        let permit = match self.permits.clone().try_acquire_owned() {
-            Ok(permit) => permit,
-            Err(_) => Box::pin(self.wait_for_permit(deadline)).await?,
-        };
+        let permit = self.acquire(deadline).await?;
         let replica = self.local_replica(tried);
         while let Some(mut session) = self.pop_idle(replica) {
             if tried.contains(session.address()) || session.connection.looks_dead() {
                 continue;
             }
-            let connection = &mut session.connection;
-            if connection.drain().await.is_ok()
-                && connection.is_alive(self.config.connect_timeout).await
-            {
+            if self.is_ready(&mut session).await {
                 return Ok(PooledSession {
                     session,
                     pool: self.clone(),
@@ -90,6 +84,44 @@ impl Pool {
             pool: self.clone(),
             _permit: permit,
         })
+    }
+
+    /// Returns an idle or new session with one server. The inner error is the failure to connect to it.
+    ///
+    /// # Errors
+    /// Returns [`Error::NoLeader`] if all connections are in use until the deadline.
+    pub(crate) async fn checkout_at(
+        self: &Arc<Self>,
+        address: &str,
+        deadline: Instant,
+    ) -> Result<Result<PooledSession>> {
+        let permit = self.acquire(deadline).await?;
+        let pooled = |session| PooledSession {
+            session,
+            pool: self.clone(),
+            _permit: permit,
+        };
+        if let Some(mut session) = self.pop_idle(Some(address)) {
+            if !session.connection.looks_dead() && self.is_ready(&mut session).await {
+                return Ok(Ok(pooled(session)));
+            }
+            self.close_idle(address);
+        }
+        let connection = Box::pin(connect_to(address, &self.config)).await;
+        Ok(connection.map(|it| pooled(Session::new(it, self.open_params.clone()))))
+    }
+
+    /// Discards the outstanding responses of an idle session, and returns whether it can be used.
+    async fn is_ready(&self, session: &mut Session) -> bool {
+        let connection = &mut session.connection;
+        connection.drain().await.is_ok() && connection.is_alive(self.config.connect_timeout).await
+    }
+
+    async fn acquire(&self, deadline: Instant) -> Result<OwnedSemaphorePermit> {
+        match self.permits.clone().try_acquire_owned() {
+            Ok(permit) => Ok(permit),
+            Err(_) => Box::pin(self.wait_for_permit(deadline)).await,
+        }
     }
 
     async fn wait_for_permit(&self, deadline: Instant) -> Result<OwnedSemaphorePermit> {

@@ -13,6 +13,10 @@
 //! | the server is too stale, lacks the database, or is temporarily unreadable | on each other server once |
 //! | a batch of the result was already returned | no |
 //! | any other failure | no |
+//!
+//! Linearizable reads are monotonic on any server, so [`Client::follower_reads`] can [`spread`] them.
+
+mod spread;
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -22,6 +26,7 @@ use ferrolite_wire::{DatabaseInfo, ErrorCode, Request, Response};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use self::spread::Spread;
 use crate::config::Config;
 use crate::connection::{check, is_not_leader, unexpected};
 use crate::discovery::{Backoff, Servers};
@@ -38,7 +43,7 @@ pub enum Staleness {
     Unlimited,
     /// The read sees everything that was committed at least this long before the server received the statement. The
     /// bound is in whole milliseconds, up to 49 days. Zero makes the read linearizable, at the cost of a request to the
-    /// leader.
+    /// leader; see also [`Client::follower_reads`].
     Within(Duration),
 }
 
@@ -66,7 +71,7 @@ impl Staleness {
     }
 }
 
-/// A client whose reads may be stale; see [`Client::stale`].
+/// A read-only client for any server; see [`Client::stale`] and [`Client::follower_reads`].
 ///
 /// ```no_run
 /// # async fn example() -> ferrolite_client::Result<()> {
@@ -89,7 +94,12 @@ impl Staleness {
 #[derive(Debug, Clone)]
 pub struct StaleClient {
     pool: Arc<Pool>,
+    /// Selects the servers of linearizable follower reads.
+    spread: Option<Arc<Spread>>,
 }
+
+/// The client that [`Client::follower_reads`] returns. Its reads are never stale.
+pub type ReadClient = StaleClient;
 
 /// The server that a pool most recently selected for stale reads.
 #[derive(Debug, Default)]
@@ -121,7 +131,33 @@ impl Client {
                 self.pool.servers.clone(),
                 open_params,
             ),
+            spread: None,
         }
+    }
+
+    /// Returns a client for linearizable reads of the same database that are spread over the voters and standbys.
+    ///
+    /// Like the reads of this client, each sees every write that was acknowledged before it began. A follower asks the
+    /// leader for its commit index, in one request for all waiting reads, and runs the query on its own files. If a
+    /// server cannot do that, the leader serves the read, as it does with dqlite. The client of an embedded node reads
+    /// that node's files whenever it can.
+    ///
+    /// The result has its own connections, so keep it for further reads. It is cheap to clone.
+    ///
+    /// ```no_run
+    /// # async fn example(client: ferrolite_client::Client) -> ferrolite_client::Result<()> {
+    /// let reads = client.follower_reads();
+    /// client.execute("UPDATE sensor SET value = 72 WHERE name = 'boiler'", ()).await?;
+    /// let value: f64 = reads.query_one("SELECT value FROM sensor WHERE name = 'boiler'", ()).await?;
+    /// assert_eq!(value, 72.0);
+    /// # Ok(())
+    /// # }
+    /// ```
+    #[must_use]
+    pub fn follower_reads(&self) -> ReadClient {
+        let StaleClient { pool, .. } = self.stale(Duration::ZERO);
+        let spread = Some(Arc::new(Spread::new(Arc::clone(&pool), self.clone())));
+        StaleClient { pool, spread }
     }
 }
 
@@ -139,6 +175,7 @@ impl StaleClient {
         let servers = Arc::new(Servers::new(servers, &config));
         let client = Self {
             pool: Pool::new(config, servers, open_params),
+            spread: None,
         };
         // Fail early if the cluster is unreachable. The connection stays in the pool.
         drop(Search::new(&client.pool).checkout().await?);
@@ -158,7 +195,7 @@ impl StaleClient {
             .unwrap_or(Staleness::Unlimited)
     }
 
-    /// Returns the address of the server that currently serves the reads.
+    /// Returns the address of the server that was most recently selected for reads.
     pub fn server(&self) -> Option<String> {
         self.pool.preferred.server()
     }
@@ -171,6 +208,9 @@ impl StaleClient {
     /// Returns [`Error::NoServer`] if no server is readable within the retry deadline, or the error that a server
     /// returned when the database was opened.
     pub async fn session(&self) -> Result<Session> {
+        if let Some(spread) = &self.spread {
+            return spread.session().await;
+        }
         let mut search = Search::new(&self.pool);
         loop {
             let mut session = search.checkout().await?;
@@ -208,12 +248,15 @@ impl StaleClient {
     }
 
     /// Lists the databases on a server that this client may read. This needs no leader, and the staleness bound does
-    /// not apply.
+    /// not apply. For [`Client::follower_reads`], the leader lists them.
     ///
     /// # Errors
     /// Returns [`Error::NoServer`] if no server responds within the retry deadline. Returns [`Error::Server`] if there
     /// is no leader and all servers are of an older release, in which only the leader lists databases.
     pub async fn databases(&self) -> Result<Vec<DatabaseInfo>> {
+        if let Some(spread) = &self.spread {
+            return spread.leader.databases().await;
+        }
         let request = Request::StaleDatabases;
         let mut search = Search::new(&self.pool);
         loop {
@@ -239,7 +282,10 @@ impl StaleClient {
     /// - [`Error::Misuse`] if the statement is not a query.
     /// - The errors of [`FromRow`].
     pub async fn query<T: FromRow>(&self, sql: &str, params: impl IntoParams) -> Result<Vec<T>> {
-        let mut call = Call::query(sql, params.into_params());
+        let mut call = only_read(Call::query(sql, params.into_params()))?;
+        if let Some(spread) = &self.spread {
+            return spread.collect(call).await;
+        }
         let mut search = Search::new(&self.pool);
         loop {
             let (session, first) = search.run(&mut call).await?;
@@ -283,10 +329,23 @@ impl StaleClient {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<RowStream<'static>> {
-        let mut call = Call::query(sql, params.into_params());
+        let mut call = only_read(Call::query(sql, params.into_params()))?;
+        if let Some(spread) = &self.spread {
+            return spread.stream(call).await;
+        }
         let (session, first) = Search::new(&self.pool).run(&mut call).await?;
         RowStream::new(SessionRef::Pooled(Box::new(session)), &call, first)
     }
+}
+
+/// Rejects a call that is not certainly a read.
+fn only_read(call: Call) -> Result<Call> {
+    if call.effect != Effect::Read {
+        return Err(Error::Misuse(
+            "a client for stale or follower reads is read-only: use the original client for other requests",
+        ));
+    }
+    Ok(call)
 }
 
 /// The retry state of one call. See the table in the module documentation.
@@ -325,11 +384,6 @@ impl<'a> Search<'a> {
 
     /// Retries a call and returns the first message of the final response.
     async fn run(&mut self, call: &mut Call) -> Result<(PooledSession, Response)> {
-        if call.effect != Effect::Read {
-            return Err(Error::Misuse(
-                "a client that allows stale reads is read-only: use the original client for other requests",
-            ));
-        }
         loop {
             let mut session = self.checkout().await?;
             match session.start(call).await {

@@ -1,6 +1,7 @@
 //! Client connections, statements, transactions and read consistency.
 
 pub mod connections;
+mod follower_reads;
 mod group_commit;
 mod large_values;
 mod protocol;

@@ -21,6 +21,9 @@ pub struct StaleClient {
     executor: Executor,
 }
 
+/// A blocking [`ReadClient`](crate::ReadClient).
+pub type ReadClient = StaleClient;
+
 /// A blocking [`Statement`](crate::Statement).
 #[derive(Debug, Clone)]
 pub struct Statement {
@@ -78,6 +81,15 @@ impl Client {
     pub fn stale(&self, staleness: impl Into<Staleness>) -> StaleClient {
         StaleClient {
             inner: self.inner.stale(staleness),
+            executor: self.executor.clone(),
+        }
+    }
+
+    /// See [`Client::follower_reads`](crate::Client::follower_reads).
+    #[must_use]
+    pub fn follower_reads(&self) -> ReadClient {
+        StaleClient {
+            inner: self.inner.follower_reads(),
             executor: self.executor.clone(),
         }
     }

@@ -21,7 +21,7 @@ pub(crate) mod executor;
 mod session;
 mod streams;
 
-pub use self::client::{Client, StaleClient, Statement};
+pub use self::client::{Client, ReadClient, StaleClient, Statement};
 pub use self::session::{Session, Transaction};
 pub use self::streams::{ChangeStream, RowStream};
 

@@ -2,6 +2,7 @@
 
 mod access;
 mod changes;
+mod follower_reads;
 mod retries;
 mod scripted;
 mod sessions;

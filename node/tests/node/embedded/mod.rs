@@ -2,6 +2,7 @@
 
 mod blocking;
 mod clients;
+mod follower_reads;
 mod peers;
 
 use std::collections::HashMap;
