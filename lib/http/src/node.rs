@@ -53,7 +53,8 @@ pub enum ReadConsistency {
     Newest,
     /// Reads see this node's data, however stale.
     Any,
-    /// Bounded staleness: reads see every commit older than this, or fail with [`ErrorCode::BUSY_TOO_STALE`].
+    /// Bounded staleness: reads see every commit older than this, or fail with [`ErrorCode::BUSY_TOO_STALE`]. With a
+    /// bound of zero, reads are linearizable on any node.
     Within(Duration),
 }
 

@@ -255,6 +255,16 @@ impl<N: Node> Service<N> {
                 .await;
         }
         let body = self.read_body(Upload::new(body, pace)).await?;
+        let begun = Instant::now();
+        if rqlite::is_follower_read(route, &head.method, &authorized.parameters)
+            && self.leader(leader_timeout, &head).await?.is_some()
+        {
+            let call = authorized.call(head.clone(), Upload::whole(body.clone()));
+            if let Ok(response) = rqlite::follower_read(self, call).await {
+                return Ok(response);
+            }
+        }
+        let leader_timeout = leader_timeout.saturating_sub(begun.elapsed());
         self.answer_at_leader(&authorized, head, body, leader_timeout)
             .await
     }

@@ -79,6 +79,24 @@ pub(crate) async fn answer<N: Node>(
     }
 }
 
+/// Whether a request asks for a linearizable read that a follower should [serve itself](follower_read).
+pub(crate) fn is_follower_read(route: &str, method: &Method, parameters: &QueryString) -> bool {
+    let level = parameters.get("level").unwrap_or_default();
+    route == "/db/query"
+        && matches!(*method, Method::GET | Method::POST)
+        && level.eq_ignore_ascii_case("linearizable")
+}
+
+/// Serves a linearizable read on a follower. After a refusal, the request can be forwarded to the leader.
+pub(crate) async fn follower_read<N: Node>(
+    service: &Service<N>,
+    call: Call,
+) -> Result<Response<Body>, Refusal> {
+    let mut options = RequestOptions::new(&call.parameters, Kind::Query, call.rights)?;
+    options.is_follower_read = true;
+    run_statements(service, call, options).await
+}
+
 /// Whether the body of a request has only statements that cannot change a database.
 pub(crate) fn only_reads(body: &[u8]) -> bool {
     request::parse(body).is_ok_and(|statements| !run::may_write(&statements))
@@ -136,6 +154,7 @@ impl RequestOptions {
             },
             transaction: parameters.has("transaction"),
             is_queued: false,
+            is_follower_read: false,
             foreign_keys_off: false,
             timings: parameters.has("timings"),
             statement_timeout: parameters
@@ -150,7 +169,7 @@ impl RequestOptions {
 }
 
 /// The requested read consistency. Only `level=none` allows stale reads; all other levels are linearizable.
-fn reads(parameters: &QueryString) -> Result<ReadConsistency, Refusal> {
+fn reads(parameters: &QueryString, is_follower_read: bool) -> Result<ReadConsistency, Refusal> {
     let freshness = parameters
         .duration("freshness")?
         .filter(|bound| !bound.is_zero());
@@ -161,6 +180,7 @@ fn reads(parameters: &QueryString) -> Result<ReadConsistency, Refusal> {
     }
     let level = parameters.get("level").unwrap_or_default();
     Ok(match freshness {
+        _ if is_follower_read => ReadConsistency::Within(Duration::ZERO),
         _ if !level.eq_ignore_ascii_case("none") => ReadConsistency::Newest,
         None => ReadConsistency::Any,
         Some(bound) => ReadConsistency::Within(bound),
@@ -172,11 +192,19 @@ async fn statements<N: Node>(
     call: Call,
     kind: Kind,
 ) -> Result<Response<Body>, Refusal> {
-    let mut options = RequestOptions::new(&call.parameters, kind, call.rights)?;
+    let options = RequestOptions::new(&call.parameters, kind, call.rights)?;
+    run_statements(service, call, options).await
+}
+
+async fn run_statements<N: Node>(
+    service: &Service<N>,
+    call: Call,
+    mut options: RequestOptions,
+) -> Result<Response<Body>, Refusal> {
     options.is_queued = queue::is_forwarded_batch(&call);
     options.foreign_keys_off = foreign_keys::are_off(&call.headers);
-    let reads = if kind == Kind::Query {
-        reads(&call.parameters)?
+    let reads = if options.form.kind == Kind::Query {
+        reads(&call.parameters, options.is_follower_read)?
     } else {
         ReadConsistency::Newest
     };

@@ -34,6 +34,8 @@ pub(super) struct RequestOptions {
     pub(super) transaction: bool,
     /// The statements come from a queue. They have been acknowledged, so they can no longer be refused as a whole.
     pub(super) is_queued: bool,
+    /// The request is forwarded to the leader if this follower cannot serve it.
+    pub(super) is_follower_read: bool,
     /// An earlier request of the connection has turned foreign keys off.
     pub(super) foreign_keys_off: bool,
     pub(super) timings: bool,
@@ -54,11 +56,25 @@ impl RequestOptions {
         },
         transaction: false,
         is_queued: true,
+        is_follower_read: false,
         foreign_keys_off: false,
         timings: false,
         statement_timeout: None,
         extent: AccessLevel::Writes,
     };
+
+    /// Whether the leader may succeed where this follower has failed.
+    fn needs_leader(&self, failure: &Failure) -> bool {
+        self.is_follower_read
+            && matches!(
+                failure.code.primary(),
+                ErrorCode::BUSY
+                    | ErrorCode::CANTOPEN
+                    | ErrorCode::CORRUPT
+                    | ErrorCode::DQLITE_NOTFOUND
+                    | ErrorCode::IOERR
+            )
+    }
 
     pub(super) fn wrapping(&self) -> Wrapping {
         if self.transaction {
@@ -86,6 +102,7 @@ pub(super) async fn answer(
         Err(failure) => {
             let nothing_left = out.rewind(start);
             let is_undone = failure.code == ErrorCode::IOERR_NOT_LEADER
+                || options.needs_leader(&failure)
                 || failure.is_leadership_error()
                     && !session.has_hidden_write()
                     && (options.extent == AccessLevel::Reads || !may_write(statements));
@@ -272,7 +289,7 @@ async fn run_one(
         took,
     );
     match ran {
-        Err(failure) if is_fatal(&failure) => Err(failure),
+        Err(failure) if is_fatal(&failure) || options.needs_leader(&failure) => Err(failure),
         ran => Ok(ran.is_ok()),
     }
 }

@@ -79,6 +79,71 @@ async fn old_reads_stay() {
     assert_eq!(follower.ran(), ["open default Any", "SELECT"]);
 }
 
+/// The follower serves `level=linearizable` itself, and forwards the other linearizable levels.
+#[tokio::test]
+async fn linearizable_reads_stay() {
+    let (leader, follower, mut client) = pair().await;
+    for node in [&leader, &follower] {
+        node.on("SELECT", Outcome::default());
+    }
+    for parameters in [
+        "level=linearizable",
+        "level=LINEARIZABLE&freshness=1h&redirect",
+    ] {
+        let head = format!("POST /db/query?{parameters}");
+        let answer = client.ask(&head, "[\"SELECT\"]").await;
+        assert_eq!(answer.header("x-rqlite-served-by"), "http://h2:4001");
+        assert_eq!(follower.ran(), ["open default Within(0ns)", "SELECT"]);
+    }
+    // An error in the SQL is not a reason to forward.
+    let answer = client.post("/db/query?level=linearizable", "[\"x\"]").await;
+    assert!(answer.contains("syntax error"), "{answer}");
+    assert_eq!(follower.ran().last().unwrap(), "x");
+    assert!(leader.ran().is_empty());
+    for path in [
+        "/db/query",
+        "/db/query?level=weak",
+        "/db/query?level=strong",
+        "/db/query?level=auto",
+        "/db/request?level=linearizable",
+    ] {
+        client.post(path, "[\"SELECT\"]").await;
+        assert_eq!(leader.ran().last().unwrap(), "SELECT", "{path}");
+        assert!(follower.ran().is_empty(), "{path}");
+    }
+}
+
+/// A linearizable read that the follower cannot complete is forwarded as a whole.
+#[tokio::test]
+async fn linearizable_reads_fall_back() {
+    let (leader, follower, mut client) = pair().await;
+    for (node, sql) in [
+        (&follower, "first"),
+        (&leader, "first"),
+        (&leader, "second"),
+    ] {
+        node.on(sql, Outcome::default());
+    }
+    for code in [
+        ErrorCode::BUSY_TOO_STALE,
+        ErrorCode::BUSY_SNAPSHOT,
+        ErrorCode::DQLITE_NOTFOUND,
+        ErrorCode::CORRUPT,
+    ] {
+        let failure = Outcome {
+            failure: Some((code, "not here")),
+            ..Outcome::default()
+        };
+        follower.on("second", failure);
+        let head = "POST /db/query?level=linearizable";
+        let answer = client.ask(head, r#"["first", "second"]"#).await;
+        assert_eq!(answer.header("x-rqlite-served-by"), "http://h1:4001");
+        assert!(!answer.text().contains("error"), "{}", answer.text());
+        assert_eq!(follower.ran().last().unwrap(), "second");
+        assert_eq!(leader.ran(), ["first", "second"]);
+    }
+}
+
 /// `redirect` returns the leader's URL with the original path and query.
 #[tokio::test]
 async fn redirects() {

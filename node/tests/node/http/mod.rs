@@ -5,6 +5,7 @@ mod cluster;
 mod dump_cases;
 mod dumps;
 mod files;
+mod follower_reads;
 mod handover;
 mod page;
 mod parameters;
