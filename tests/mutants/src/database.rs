@@ -53,7 +53,17 @@ pub fn circumstances(mutant: &str) -> &'static [&'static str] {
         "--with",
         "partition,transfer,suspension,clients,clock-drift,clock-jump",
     ];
+    const FOLLOWERS: &[&str] = &[
+        "--workload",
+        "register",
+        "--with",
+        "follower-reads,partition,transfer,suspension",
+    ];
     match mutant {
+        "follower-unconfirmed"
+        | "read-index-predates-read"
+        | "read-index-unapplied"
+        | "read-index-unconfirmed" => FOLLOWERS,
         "reads-unconfirmed" | "databases-left-open" | "old-engine-confirmed" => DEPOSED,
         "idle-writer-unconfirmed" => &["--workload", "long-fork", "--with", "partition,suspension"],
         "lease-not-taken-back" | "lease-without-end" | "lease-trusts-clocks" => LEASES,

@@ -1,5 +1,7 @@
 //! Simulated clients: leader discovery, timeouts and broken connections.
 
+pub(crate) mod routed;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -59,6 +61,54 @@ impl ClientWorld {
             && client.is_multiple_of(2);
         if is_short { SHORT_TIMEOUT } else { TIMEOUT }
     }
+
+    /// Reaches a random node that is up.
+    async fn any_node(&self) -> Result<Rc<SimNode>, Failure> {
+        tokio::time::sleep(self.world.network.latency()).await;
+        let node = self.rng.borrow_mut().choice(self.world.nodes());
+        node.ok_or_else(|| refused("no node is up"))
+    }
+
+    /// Opens the database on a node, which must be the leader unless the connection is for linearizable reads.
+    async fn open(
+        &self,
+        client: u64,
+        node: Rc<SimNode>,
+        is_for_reads: bool,
+    ) -> Result<Connected, Failure> {
+        let (id, life) = (node.id(), self.world.life(node.id()));
+        let suspension = self.world.suspension(id);
+        let database = self.database;
+        let mut opening = Box::pin(async move {
+            if is_for_reads {
+                node.open_linearizable(database).await
+            } else {
+                node.open(database).await
+            }
+        });
+        let timeout = self.timeout(client);
+        let opened = suspension.gate_session(&mut opening);
+        let opened = tokio::time::timeout(timeout, opened).await;
+        let session = match opened {
+            Ok(opened) => opened.map_err(|why| refused(&why.message))?,
+            Err(_) => {
+                suspension.discard(opening);
+                return Err(refused("it was not opened in time"));
+            }
+        };
+        Ok(Connected {
+            client_world: self.clone(),
+            client,
+            node: id,
+            life,
+            session: Some(session),
+            suspension,
+        })
+    }
+}
+
+fn refused(why: &str) -> Failure {
+    Failure::new(FailureKind::Refused, why)
 }
 
 /// A client's connection to a node.
@@ -102,15 +152,7 @@ impl workloads::World for ClientWorld {
     }
 
     async fn connect(&self, client: u64) -> Result<Connected, Failure> {
-        let refused = |why: &str| Failure::new(FailureKind::Refused, why);
-        tokio::time::sleep(self.world.network.latency()).await;
-        let asked = {
-            let nodes = self.world.nodes();
-            self.rng
-                .borrow_mut()
-                .choice(nodes)
-                .ok_or_else(|| refused("no node is up"))?
-        };
+        let asked = self.any_node().await?;
         let status = asked.status();
         let node: Rc<SimNode> = if status.serves {
             asked
@@ -118,28 +160,7 @@ impl workloads::World for ClientWorld {
             let leader = status.leader.and_then(|leader| self.world.node(leader));
             leader.ok_or_else(|| refused("no leader is known"))?
         };
-        let (id, life) = (node.id(), self.world.life(node.id()));
-        let suspension = self.world.suspension(id);
-        let database = self.database;
-        let mut opening = Box::pin(async move { node.open(database).await });
-        let timeout = self.timeout(client);
-        let opened = suspension.gate_session(&mut opening);
-        let opened = tokio::time::timeout(timeout, opened).await;
-        let session = match opened {
-            Ok(opened) => opened.map_err(|why| refused(&why.message))?,
-            Err(_) => {
-                suspension.discard(opening);
-                return Err(refused("it was not opened in time"));
-            }
-        };
-        Ok(Connected {
-            client_world: self.clone(),
-            client,
-            node: id,
-            life,
-            session: Some(session),
-            suspension,
-        })
+        self.open(client, node, false).await
     }
 }
 

@@ -11,7 +11,8 @@ use std::time::Duration;
 use fastrand::Rng;
 use ferrolite_workloads::{Connection, Failure, FailureKind, Value, World as _};
 
-use crate::clients::{ClientWorld, Connected};
+use crate::clients::ClientWorld;
+use crate::clients::routed::{Routed, RoutedWorld, is_missing};
 use crate::plan::Fault;
 use crate::trace::Source;
 use crate::world::{SCRATCH, World};
@@ -61,7 +62,7 @@ impl Expected {
 
 /// Deletes, writes and reads the database at random until the cluster is healed, and then reads it once more.
 pub(crate) async fn owner(world: Rc<World>) {
-    let client_world = ClientWorld::of(&world, OWNER, SCRATCH);
+    let client_world = RoutedWorld(ClientWorld::of(&world, OWNER, SCRATCH));
     let mut rng = world.plan.rng_for("deletions", OWNER);
     let (mut expected, mut open) = (Expected::default(), None);
     while world.is_running() {
@@ -87,8 +88,8 @@ pub(crate) async fn owner(world: Rc<World>) {
 
 async fn step(
     world: &World,
-    client_world: &ClientWorld,
-    open: &mut Option<Connected>,
+    client_world: &RoutedWorld,
+    open: &mut Option<Routed>,
     expected: &mut Expected,
     rng: &mut Rng,
 ) {
@@ -141,14 +142,14 @@ async fn step(
 }
 
 /// Drops the connection if this failure has made it unusable.
-fn drop_if_broken(open: &mut Option<Connected>, failure: Option<Failure>) {
+fn drop_if_broken(open: &mut Option<impl Connection>, failure: Option<Failure>) {
     if failure.is_some_and(|failure| failure.kind != FailureKind::Statement) {
         *open = None;
     }
 }
 
 /// Reads and checks all rows. Returns whether the read succeeded.
-async fn read_and_check(world: &World, open: &mut Option<Connected>, expected: &Expected) -> bool {
+async fn read_and_check(world: &World, open: &mut Option<Routed>, expected: &Expected) -> bool {
     let Some(connection) = open else {
         return false;
     };
@@ -168,6 +169,11 @@ async fn read_and_check(world: &World, open: &mut Option<Connected>, expected: &
             true
         }
         Err(failure) => {
+            if is_missing(&failure) && !expected.is_unsure {
+                world.fail(format!(
+                    "a table that was just created is missing: {failure}"
+                ));
+            }
             drop_if_broken(open, Some(failure));
             false
         }

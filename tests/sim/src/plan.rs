@@ -75,13 +75,16 @@ pub enum Fault {
     Clone,
     /// After the final checks, a database is dropped before its last write is backed up.
     DropDuringBackup,
+    /// Half of the clients send their reads to any node, as linearizable follower reads.
+    FollowerReads,
 }
 
 impl Fault {
     /// Returns all faults.
     pub fn all() -> impl Iterator<Item = Self> {
         let all = Self::FIRST.iter().chain(Self::LATER);
-        all.chain(Self::DISASTERS).copied()
+        let all = all.chain(Self::DISASTERS).copied();
+        all.chain([Self::FollowerReads])
     }
 
     /// Faults that were added later. They are selected after everything else, so that existing seeds keep the rest of
@@ -162,6 +165,7 @@ impl fmt::Display for Fault {
             Self::LostVolume => "lost volume",
             Self::Clone => "clone",
             Self::DropDuringBackup => "drop during backup",
+            Self::FollowerReads => "follower reads",
         })
     }
 }
@@ -326,6 +330,9 @@ impl Plan {
         plan.faults.extend(drawn);
         let drawn = Fault::DISASTERS.iter().filter(|_| later.u8(..100) < 10);
         plan.faults.extend(drawn);
+        if later.u8(..100) < 35 {
+            plan.faults.insert(Fault::FollowerReads);
+        }
         let mut backup = rng_for(seed, "backup", 0);
         plan.keep = (backup.u8(..3) == 0).then(|| Duration::from_millis(backup.u64(1_000..8_000)));
         plan.snapshot_log_bytes = *backup

@@ -10,6 +10,7 @@ use tokio::sync::mpsc::unbounded_channel;
 use crate::backups;
 use crate::checks;
 use crate::clients::ClientWorld;
+use crate::clients::routed::RoutedWorld;
 use crate::disasters;
 use crate::faults;
 use crate::network::deliver_frames;
@@ -153,7 +154,7 @@ async fn simulate(plan: Plan, options: RunOptions) -> Report {
             tasks.push(tokio::task::spawn_local(async move {
                 match loads.get(place) {
                     Some(Running::Workload(scenario)) => {
-                        let client_world = ClientWorld::new(&world, number);
+                        let client_world = RoutedWorld(ClientWorld::new(&world, number));
                         let mut rng = world.plan.rng_for("workload", number);
                         let until = Length::Until(world.plan.time);
                         scenario

@@ -419,13 +419,19 @@ impl World {
         let writer = async move { two.gate(writer.run_log(log)).await };
         let checkpointer = async move { three.gate(checkpointer.run_pages(pages, compare)).await };
         let shipper = async move { four.gate(shipper.run_backup()).await };
-        vec![
+        let mut tasks = vec![
             tokio::task::spawn_local(log_context.scope(shipper)),
             tokio::task::spawn_local(log_context.scope(replica)),
             tokio::task::spawn_local(log_context.scope(writer)),
             tokio::task::spawn_local(log_context.scope(checkpointer)),
             tokio::task::spawn_local(async move { world.watch(&watched).await }),
-        ]
+        ];
+        if self.plan.has(Fault::FollowerReads) {
+            let (node, takes, suspension) = (Rc::clone(node), takes("feed"), pauses());
+            let feed = async move { suspension.gate(node.run_feed(takes)).await };
+            tasks.push(tokio::task::spawn_local(log_context.scope(feed)));
+        }
+        tasks
     }
 
     /// Returns a node's handle to the bucket.

@@ -67,6 +67,42 @@ pub(super) const MUTANTS: &[Mutant] = &[
         )],
     },
     Mutant {
+        name: "follower-unconfirmed",
+        defect: "a follower serves a linearizable read without asking the leader",
+        edits: &[expression(
+            "node/src/sessions/linearizable.rs",
+            "reads.step(attempt.ticket, Instant::now())",
+            "Step::Confirmed(handle.status.borrow().applied)",
+        )],
+    },
+    Mutant {
+        name: "read-index-predates-read",
+        defect: "a follower's read is confirmed by a query that was sent before it arrived",
+        edits: &[expression(
+            "node/src/databases/read_index.rs",
+            "Ticket(self.state.lock().sent)",
+            "{ let it = self.state.lock(); Ticket(it.sent - u64::from(it.in_flight.is_some())) }",
+        )],
+    },
+    Mutant {
+        name: "read-index-unapplied",
+        defect: "a follower reads before its engine has applied the read index",
+        edits: &[expression(
+            "node/src/sessions/linearizable.rs",
+            "followed.applied() < index",
+            "false",
+        )],
+    },
+    Mutant {
+        name: "read-index-unconfirmed",
+        defect: "a node sends a follower its commit index without proof that it leads",
+        edits: &[statements(
+            "node/src/replica/stale_reads.rs",
+            "self.question(now, from, number)",
+            "self.answer_question(from, number, self.raft.commit())",
+        )],
+    },
+    Mutant {
         name: "changes-of-all",
         defect: "a shared write is answered with the changes of all that share its session",
         edits: &[expression(

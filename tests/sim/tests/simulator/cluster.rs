@@ -47,41 +47,44 @@ pub(crate) struct Machine {
     pub(crate) node: Rc<SimNode>,
     /// Distinguishes this run of the node from all others.
     life: u64,
-    tasks: [JoinHandle<()>; 3],
+    tasks: [JoinHandle<()>; 4],
     disk: FaultBackend,
     capacity: Arc<AtomicU64>,
     pub(crate) hangs: Rc<Cell<bool>>,
+    /// The duration of a write to the log.
+    pub(crate) latency: Rc<Cell<Duration>>,
 }
 
 impl Machine {
-    fn start(id: u64, life: u64, disk: FaultBackend, wires: &UnboundedSender<Frame>) -> Self {
+    fn start(id: u64, life: u64, disk: FaultBackend, cluster: &Cluster) -> Self {
         let capacity = Arc::new(AtomicU64::new(DEFAULT_CAPACITY));
-        let mut options = Options::default();
-        options.reserve_bytes = 1 << 20;
         let node = SimNode::start(Setup {
             id,
             address: format!("node-{id}"),
-            options,
+            options: cluster.options.clone(),
             disk: disk.clone(),
             capacity: Arc::clone(&capacity),
             life,
             clock: Arc::new(Clock(Instant::now())),
             seed: life,
-            network: Box::new(Wire(id, wires.clone())),
+            network: Box::new(Wire(id, cluster.wires.clone())),
             bucket: None,
             bootstrap: id == 1,
             leaves_role: false,
         });
         let (node, hangs) = (Rc::new(node.unwrap()), Rc::new(Cell::new(false)));
+        let latency = Rc::new(Cell::new(QUICK));
         let takes = {
-            let hangs = Rc::clone(&hangs);
-            move || if hangs.get() { FOREVER } else { QUICK }
+            let (hangs, latency) = (Rc::clone(&hangs), Rc::clone(&latency));
+            move || if hangs.get() { FOREVER } else { latency.get() }
         };
         let (replica, log, pages) = (Rc::clone(&node), Rc::clone(&node), Rc::clone(&node));
+        let feed = Rc::clone(&node);
         let tasks = [
             spawn_local(async move { replica.run_replica().await }),
             spawn_local(async move { log.run_log(takes).await }),
             spawn_local(async move { pages.run_pages(|_| QUICK, |_| {}).await }),
+            spawn_local(async move { feed.run_feed(|| QUICK).await }),
         ];
         Self {
             node,
@@ -90,6 +93,7 @@ impl Machine {
             disk,
             capacity,
             hangs,
+            latency,
         }
     }
 
@@ -108,21 +112,42 @@ pub(crate) struct Cluster {
     machines: Machines,
     wires: UnboundedSender<Frame>,
     starts: Cell<u64>,
+    options: Options,
+    /// The node whose frames are lost, in both directions.
+    pub(crate) isolated: Rc<Cell<Option<u64>>>,
+    /// Counts the queries for the leader's commit index.
+    pub(crate) queries: Rc<Cell<u64>>,
 }
 
 impl Cluster {
     /// Starts three voters, with the first as leader.
     pub(crate) async fn start() -> Self {
+        Self::with(|_| {}).await
+    }
+
+    /// Like [`start`](Self::start), with changed options.
+    pub(crate) async fn with(configure: impl FnOnce(&mut Options)) -> Self {
+        let mut options = Options::default();
+        options.reserve_bytes = 1 << 20;
+        configure(&mut options);
         let (wires, frames) = unbounded_channel();
         let cluster = Self {
             machines: Machines::default(),
             wires,
             starts: Cell::new(0),
+            options,
+            isolated: Rc::default(),
+            queries: Rc::default(),
         };
         for id in 1..=3 {
             cluster.power_on(id, FaultBackend::new());
         }
-        spawn_local(carry(Rc::clone(&cluster.machines), frames));
+        spawn_local(carry(
+            Rc::clone(&cluster.machines),
+            Rc::clone(&cluster.isolated),
+            Rc::clone(&cluster.queries),
+            frames,
+        ));
         let first = cluster.leader_other_than(0).await;
         for id in [2, 3] {
             let node = &cluster.machine(first).node;
@@ -139,7 +164,7 @@ impl Cluster {
 
     pub(crate) fn power_on(&self, id: u64, disk: FaultBackend) {
         self.starts.set(self.starts.get() + 1);
-        let machine = Machine::start(id, self.starts.get(), disk, &self.wires);
+        let machine = Machine::start(id, self.starts.get(), disk, self);
         self.machines.borrow_mut().insert(id, Rc::new(machine));
     }
 
@@ -182,9 +207,21 @@ impl Cluster {
     }
 }
 
-async fn carry(machines: Machines, mut frames: UnboundedReceiver<Frame>) {
+async fn carry(
+    machines: Machines,
+    isolated: Rc<Cell<Option<u64>>>,
+    queries: Rc<Cell<u64>>,
+    mut frames: UnboundedReceiver<Frame>,
+) {
     let mut met = BTreeSet::new();
     while let Some((from, to, frame)) = frames.recv().await {
+        if isolated.get().is_some_and(|id| id == from || id == to) {
+            continue;
+        }
+        // The highest number requests a failure domain.
+        let number = frame.strip_prefix(b"F\x01\x00");
+        let is_query = number.is_some_and(|number| number != [0xff; 8]);
+        queries.set(queries.get() + u64::from(is_query));
         let machines = machines.borrow();
         let (Some(sender), Some(receiver)) = (machines.get(&from), machines.get(&to)) else {
             continue;

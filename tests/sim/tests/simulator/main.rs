@@ -4,6 +4,7 @@
 mod cluster;
 mod disks;
 mod divergence;
+mod follower_reads;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -67,8 +68,8 @@ fn run_each(plans: &[Plan], on_report: impl Fn(&Report) + Sync) -> Vec<String> {
 #[test]
 fn the_same_seed_is_the_same_simulation() {
     capture_panics();
-    for seed in [2, 9, 24, 30, 57] {
-        let plan = Plan::draw(seed, None);
+    let plans = [2, 9, 24, 30, 57].map(|seed| Plan::draw(seed, None));
+    for plan in plans.into_iter().chain([with_follower_reads(1)]) {
         let (first, second) = (
             run(&plan, RunOptions::default()),
             run(&plan, RunOptions::default()),
@@ -181,6 +182,42 @@ fn operational_accidents() {
     });
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert_eq!(complete.into_inner(), SEEDS);
+}
+
+/// A short simulation in which registers are also read on followers, while leaders are deposed.
+fn with_follower_reads(seed: u64) -> Plan {
+    let faults = [
+        Fault::FollowerReads,
+        Fault::Partition,
+        Fault::Suspension,
+        Fault::Transfer,
+        Fault::Delay,
+        Fault::Duplication,
+        Fault::Deletion,
+    ];
+    Plan {
+        faults: faults.into(),
+        nodes: 3,
+        clients: 5,
+        time: Duration::from_secs(6),
+        ..Plan::draw(seed, Some("register".parse().unwrap()))
+    }
+}
+
+/// The linearizability checker covers follower reads: it accepts histories in which followers have served many.
+#[test]
+fn follower_reads_are_linearizable() {
+    const SEEDS: u64 = 8;
+    let plans: Vec<_> = (1..=SEEDS).map(with_follower_reads).collect();
+    let served = AtomicU64::new(0);
+    let failures = run_each(&plans, |report| {
+        let count = report.counts.faults.get(&Fault::FollowerReads);
+        served.fetch_add(count.copied().unwrap_or(0), Ordering::Relaxed);
+    });
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    let served = served.into_inner();
+    println!("followers served {served} reads");
+    assert!(served >= 10 * SEEDS, "followers served only {served} reads");
 }
 
 /// All guarantees hold under the faults that these seeds generate.
