@@ -58,8 +58,12 @@ fn main() -> Result<(), Box<dyn Error>> {
 
     let runtime = tokio::runtime::Runtime::new()?;
     let client = node.client("app");
-    runtime.block_on(report!("async", async |key| client.query_one(query, (key,)).await))?;
+    runtime.block_on(report!("async", async |key| client
+        .query_one(query, (key,))
+        .await))?;
     let prepared = runtime.block_on(client.prepare(query))?;
-    runtime.block_on(report!("async-prepared", async |key| prepared.query_one((key,)).await))?;
+    runtime.block_on(report!("async-prepared", async |key| prepared
+        .query_one((key,))
+        .await))?;
     Ok(node.close(false)?)
 }

@@ -111,7 +111,8 @@ const ENTRIES: &[Entry] = &[
         "[MS|off]",
         "Allow reads from any node, at most MS ms stale",
         "Stale reads need no leader. MS may be unlimited; off reads from the leader again. Writes always\ngo to \
-         the leader. A node that lags by more than MS waits to catch up, or returns an error.",
+         the leader. A node that lags by more than MS waits to catch up, or returns an error.\n\
+         With 0, reads on any node are linearizable and need a leader.",
     ),
     entry(
         "tables",

@@ -95,7 +95,7 @@ pub struct ShellArgs {
     #[arg(long)]
     pub timer: bool,
     /// Allow stale reads from any node, even without a leader. MS is the maximum staleness, in milliseconds; unlimited
-    /// if omitted
+    /// if omitted. With 0, reads on any node are linearizable and need a leader
     #[arg(long, value_name = "MS", num_args = 0..=1, require_equals = true, default_missing_value = "unlimited", value_parser = parse_staleness)]
     pub stale: Option<Staleness>,
     /// Continue a script after a failed statement; the exit status is still 1

@@ -4,6 +4,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use ferrolite_client::Staleness;
+
 use super::batch_inserts::InsertBatch;
 use super::editor::{Editor, PromptInput};
 use super::output::Output;
@@ -140,6 +142,7 @@ impl Shell {
     pub async fn prompt(&mut self, editor: Editor) -> Result<()> {
         let from = match self.connection.staleness() {
             None => "leader",
+            Some(Staleness::Within(bound)) if bound.is_zero() => "linearizable reads from",
             Some(_) => "stale reads from",
         };
         self.output.print(&format!(
