@@ -33,6 +33,7 @@ use crate::replica::transport::Transport;
 use crate::replica::work_queue::WorkQueue;
 use crate::sessions::export;
 use crate::sessions::failure::Failure;
+use crate::sessions::staleness::Staleness;
 use crate::storage::Next;
 use crate::storage::log_writer::LogWriter;
 
@@ -441,7 +442,17 @@ impl SimNode {
     /// # Errors
     /// Returns the failure that a client would receive.
     pub async fn open_linearizable(&self, database: &str) -> Result<SimSession, Refused> {
-        SimSession::open_linearizable(&self.handle, database, self.busy_timeout).await
+        let staleness = Staleness::LINEARIZABLE;
+        SimSession::open_for_reads(&self.handle, database, staleness, self.busy_timeout).await
+    }
+
+    /// Like [`open_linearizable`](Self::open_linearizable), but reads skip the confirmation and may be stale.
+    ///
+    /// # Errors
+    /// Returns the failure that a client would receive.
+    pub async fn open_stale(&self, database: &str) -> Result<SimSession, Refused> {
+        let staleness = Staleness::Unlimited;
+        SimSession::open_for_reads(&self.handle, database, staleness, self.busy_timeout).await
     }
 
     /// Treats a peer as a node of a version without freshness queries, until its next handshake.

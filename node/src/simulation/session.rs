@@ -107,16 +107,17 @@ impl Session {
         })
     }
 
-    /// Opens the database `name`, as OPEN with the VFS `linearizable` does.
-    pub(crate) async fn open_linearizable(
+    /// Opens the database `name`, for reads on any node, as OPEN with the VFS `linearizable` or `stale` does.
+    pub(crate) async fn open_for_reads(
         handle: &Handle,
         name: &str,
+        staleness: Staleness,
         busy_timeout: Duration,
     ) -> Result<Self, Refused> {
         let options = OpenOptions {
             name,
             level: Level::Admin,
-            staleness: Some(Staleness::LINEARIZABLE),
+            staleness: Some(staleness),
             busy_timeout,
             interrupts: Arc::default(),
         };

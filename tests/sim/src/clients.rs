@@ -78,9 +78,11 @@ impl ClientWorld {
     ) -> Result<Connected, Failure> {
         let (id, life) = (node.id(), self.world.life(node.id()));
         let suspension = self.world.suspension(id);
-        let database = self.database;
+        let (database, is_unconfirmed) = (self.database, self.world.plan.unconfirmed_reads);
         let mut opening = Box::pin(async move {
-            if is_for_reads {
+            if is_for_reads && is_unconfirmed {
+                node.open_stale(database).await
+            } else if is_for_reads {
                 node.open_linearizable(database).await
             } else {
                 node.open(database).await

@@ -264,6 +264,9 @@ pub struct Plan {
     pub moments: usize,
     /// Whether the nodes' internal size thresholds are set very low.
     pub tiny_thresholds: bool,
+    /// Whether [follower reads](Fault::FollowerReads) skip their confirmation. This is a defect that the checkers must
+    /// detect.
+    pub unconfirmed_reads: bool,
     /// The statements that are not sent, as pairs of client and sequence number.
     pub omitted: BTreeSet<(u64, u64)>,
 }
@@ -311,6 +314,7 @@ impl Plan {
             snapshot_log_bytes: u64::MAX,
             moments: 2,
             tiny_thresholds: false,
+            unconfirmed_reads: false,
             omitted: BTreeSet::new(),
         };
         let drawn = match rng.u8(..10) {

@@ -220,6 +220,27 @@ fn follower_reads_are_linearizable() {
     assert!(served >= 10 * SEEDS, "followers served only {served} reads");
 }
 
+/// The checker rejects follower reads that skip their confirmation, in a simulation that it otherwise accepts.
+#[test]
+fn unconfirmed_follower_reads_are_detected() {
+    let simulate = |unconfirmed_reads| {
+        let plan = Plan {
+            faults: [Fault::FollowerReads].into(),
+            time: Duration::from_secs(4),
+            unconfirmed_reads,
+            ..with_follower_reads(1)
+        };
+        run(&plan, RunOptions::default())
+    };
+    let sound = simulate(false);
+    let served = sound.counts.faults.get(&Fault::FollowerReads);
+    println!("followers served {served:?} reads");
+    assert_eq!(sound.failure, None);
+    let failure = simulate(true).failure.expect("a violation");
+    println!("{failure}");
+    assert!(failure.starts_with("register: "), "{failure}");
+}
+
 /// All guarantees hold under the faults that these seeds generate.
 #[test]
 fn seeds() {
