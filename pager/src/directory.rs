@@ -15,7 +15,8 @@ use ferrolite_wal::backend::{Backend, BackendFile};
 use crate::blank::is_blank_page;
 use crate::checksums::CHECKSUMS_SUFFIX;
 use crate::error::Error;
-use crate::{naming, parallel, sys};
+use crate::naming::FileNames;
+use crate::{parallel, sys};
 
 /// Suffixes of the files that the checksums and SQLite keep next to a database file. They must not outlive that file.
 pub(crate) const SIDECAR_SUFFIXES: [&str; 4] = [CHECKSUMS_SUFFIX, "-wal", "-shm", "-journal"];
@@ -159,16 +160,17 @@ impl Directory {
             .map_err(|e| Error::io("rename to", &self.path_of(to), e))
     }
 
-    /// Moves a file to another directory on the same file system, keeping its name.
-    pub(crate) fn move_to(&self, other: &Directory, name: &str) -> Result<(), Error> {
+    /// Moves a file to another directory on the same file system, where it gets the name `to`.
+    pub(crate) fn move_to(&self, from: &str, other: &Directory, to: &str) -> Result<(), Error> {
         let result = if self.is_real && other.is_real {
-            fs::rename(self.path.join(name), other.path.join(name))
+            sys::entry_path(&self.path, from)
+                .and_then(|from| sys::replace_file(&from, &sys::entry_path(&other.path, to)?))
         } else if Arc::ptr_eq(&self.backend, &other.backend) {
-            self.backend.rename(&self.own(name), &other.own(name))
+            self.backend.rename(&self.own(from), &other.own(to))
         } else {
             Err(io::ErrorKind::CrossesDevices.into())
         };
-        result.map_err(|e| Error::io("rename to", &other.path_of(name), e))
+        result.map_err(|e| Error::io("rename to", &other.path_of(to), e))
     }
 
     /// Returns the name of a file in the backend.
@@ -190,13 +192,7 @@ impl Directory {
     /// # Errors
     /// Returns [`Error::Name`] if the name is invalid, and [`Error::Io`] if the removal fails. It can be retried.
     pub fn remove_database(&self, database: &str) -> Result<(), Error> {
-        let file = naming::file_name(database)?;
-        // Remove the database file last, so that an interrupted removal is found and repeated.
-        for beside in SIDECAR_SUFFIXES {
-            self.remove(&format!("{file}{beside}"))?;
-        }
-        self.remove(&file)?;
-        self.sync()
+        FileNames::list(self)?.remove(self, database)
     }
 
     /// Returns whether a database has no file, or a file that consists only of the [blank page](crate::blank).
@@ -204,15 +200,22 @@ impl Directory {
     /// # Errors
     /// Returns [`Error::Name`] if the name is invalid, and [`Error::Io`] if reading fails.
     pub fn is_blank(&self, database: &str, page_size: u32) -> Result<bool, Error> {
-        let name = naming::file_name(database)?;
+        self.is_blank_file(&FileNames::list(self)?.peek(database)?, page_size)
+    }
+
+    /// Like [`is_blank`](Self::is_blank), for a caller that knows the file name.
+    ///
+    /// # Errors
+    /// Returns [`Error::Io`] if reading fails.
+    pub fn is_blank_file(&self, name: &str, page_size: u32) -> Result<bool, Error> {
         let mut page = vec![0; usize::try_from(page_size).unwrap_or(0)];
-        let Some(file) = self.open(&name, false)? else {
+        let Some(file) = self.open(name, false)? else {
             return Ok(true);
         };
         let mut read = |file: Arc<dyn BackendFile>| {
             Ok(file.len()? == u64::from(page_size) && file.read_at(0, &mut page)? == page.len())
         };
-        let is_one_page = read(file).map_err(|e| Error::io("read", &self.path_of(&name), e))?;
+        let is_one_page = read(file).map_err(|e| Error::io("read", &self.path_of(name), e))?;
         Ok(is_one_page && is_blank_page(&page))
     }
 
@@ -305,8 +308,11 @@ impl Backend for RealDirectory {
     fn list(&self) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path)? {
-            // This crate never creates names that are not UTF-8.
-            names.extend(entry?.file_name().into_string());
+            let entry = entry?;
+            if !sys::is_removed(&entry) {
+                // This crate never creates names that are not UTF-8.
+                names.extend(entry.file_name().into_string());
+            }
         }
         Ok(names)
     }
@@ -320,18 +326,21 @@ impl Backend for RealDirectory {
             .write(!self.is_read_only)
             .create(create)
             .truncate(false)
-            .open(self.path.join(name))?;
+            .open(sys::entry_path(&self.path, name)?)?;
         Ok(Arc::new(RealFile(file)))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
         self.check()?;
-        fs::rename(self.path.join(from), self.path.join(to))
+        fs::rename(
+            sys::entry_path(&self.path, from)?,
+            sys::entry_path(&self.path, to)?,
+        )
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
         self.check()?;
-        fs::remove_file(self.path.join(name))
+        sys::remove_file(&sys::entry_path(&self.path, name)?)
     }
 
     fn sync(&self) -> io::Result<()> {

@@ -83,7 +83,7 @@ pub use corruption::CorruptPage;
 pub use directory::Directory;
 pub use error::Error;
 pub use mark::CheckpointMark;
-pub use naming::{database_name, file_name};
+pub use naming::{FileNames, database_name, file_name};
 pub use page_file::{PageFile, write_outcome, write_transaction, write_transaction_at};
 pub use scrub::{ScrubReport, Scrubber};
 pub use snapshot::{

@@ -1,40 +1,68 @@
-//! Operating-system-specific calls: positional I/O, file permissions and directory syncs. Only Unix is supported.
+//! Operating-system-specific calls: positional I/O, file permissions, paths and renames.
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
-use std::path::Path;
+#[cfg(unix)]
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
 
-use ferrolite_wal::backend::wait_for_descriptor;
+use ferrolite_wal::backend::FileExt;
+pub(crate) use ferrolite_wal::backend::{is_removed, remove_file, sync_directory};
 
-/// Reads at `offset` without moving the file cursor. The read may be short.
+use crate::naming::is_device_name;
+
+/// Reads at `offset`. The read may be short.
 pub(crate) fn read_at(file: &File, buf: &mut [u8], offset: u64) -> io::Result<usize> {
     file.read_at(buf, offset)
 }
 
-/// Writes at `offset` without moving the file cursor. The write may be short.
+/// Writes at `offset`. The write may be short.
 pub(crate) fn write_at(file: &File, buf: &[u8], offset: u64) -> io::Result<usize> {
     file.write_at(buf, offset)
 }
 
-/// Writes all of `buf` at `offset` without moving the file cursor.
+/// Writes all of `buf` at `offset`.
 pub(crate) fn write_all_at(file: &File, buf: &[u8], offset: u64) -> io::Result<()> {
     file.write_all_at(buf, offset)
 }
 
-/// Returns options that restrict a newly created file to its owner.
+/// Returns options that restrict a newly created file to its owner, on Unix.
+#[cfg_attr(not(unix), allow(unused_mut))]
 pub(crate) fn private_file_options() -> OpenOptions {
     let mut options = OpenOptions::new();
+    #[cfg(unix)]
     options.mode(0o600);
     options
 }
 
-/// Creates a directory that only its owner can access.
+/// Creates a directory that only its owner can access, on Unix.
+#[cfg_attr(not(unix), allow(unused_mut))]
 pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
-    DirBuilder::new().mode(0o700).create(path)
+    let mut builder = DirBuilder::new();
+    #[cfg(unix)]
+    builder.mode(0o700);
+    builder.create(path)
 }
 
-/// Makes the entries of a directory durable.
-pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
-    wait_for_descriptor(|| File::open(path))?.sync_all()
+/// Returns the path of the file `name` in `directory`.
+pub(crate) fn entry_path(directory: &Path, name: &str) -> io::Result<PathBuf> {
+    if cfg!(windows) && is_device_name(name) {
+        // An earlier release created this file on Linux. Only a verbatim path reaches it instead of the device.
+        return Ok(directory.canonicalize()?.join(name));
+    }
+    Ok(directory.join(name))
+}
+
+/// Renames a file over another, which may be open. On Windows, a crash may leave `to` removed and `from` in place.
+pub(crate) fn replace_file(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::rename(from, to) {
+        // Only NTFS can replace an open file.
+        Err(error)
+            if cfg!(windows) && error.kind() == io::ErrorKind::PermissionDenied && to.is_file() =>
+        {
+            remove_file(to)?;
+            fs::rename(from, to)
+        }
+        renamed => renamed,
+    }
 }

@@ -12,13 +12,13 @@
 use std::error::Error;
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use ferrolite_wal::backend::FileExt;
 use ferrolite_wal::backend::{Backend, BackendFile, DirBackend};
 use ferrolite_wal::{Log, LogOptions, Record};
 

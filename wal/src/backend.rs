@@ -29,11 +29,13 @@ mod mem;
 mod read_only;
 
 pub use descriptors::{is_out_of_descriptors, wait_for_descriptor};
-pub use dir::DirBackend;
+pub use dir::{DirBackend, sync_directory};
 #[cfg(any(test, feature = "testing"))]
 pub use fault::{FaultBackend, FaultKind, Operation, SECTOR_BYTES};
 pub use mem::MemBackend;
 pub use read_only::ReadOnlyDir;
+
+pub use crate::sys::{FileExt, is_removed, remove_file};
 
 #[doc(hidden)]
 pub use wait_for_descriptor as once_there_is_a_descriptor;

@@ -1,16 +1,16 @@
 //! Operating system interface: every platform-specific call of this crate.
 //!
 //! The log's durability depends on the guarantees below. A port to another platform must provide all of them, and the
-//! function of the same name there is often weaker. Only Linux is implemented and tested.
+//! function of the same name there is often weaker. `docs/platforms.md` says what is tested where.
 //!
-//! | operation | required guarantee | on Linux |
-//! |---|---|---|
-//! | [`sync_file`] | On success, all earlier writes to the file, and its length, survive a power failure. They must have left the device's volatile cache. | `fdatasync` |
-//! | [`sync_directory`] | On success, all earlier creations, renames and removals in the directory survive a power failure. Syncing a file does not make its name durable. | `fsync` on the directory |
-//! | [`rename`] | Atomic, also across a crash: the target name refers to either the old file or the new one. Replaces an existing target, and works while either file is open. | `rename` |
-//! | [`remove_file`] | Works while the file is open. The name is free for reuse at once, and open handles keep access to the data until they are closed. | `unlink` |
-//! | [`read_fully`], [`write_all_at`] | Use no shared file position, so threads may call them concurrently on one handle. A write is visible at once through every handle. | `pread`, `pwrite` |
-//! | [`LockedFile`] | The lock excludes other handles in the same process too, and is released when the process exits for any reason. | `flock` |
+//! | operation | required guarantee | on Linux | on Windows |
+//! |---|---|---|---|
+//! | [`sync_file`] | On success, all earlier writes to the file, and its length, survive a power failure. They must have left the device's volatile cache. | `fdatasync` | `FlushFileBuffers` |
+//! | [`sync_directory`] | On success, all earlier creations, renames and removals in the directory survive a power failure. Syncing a file does not make its name durable. | `fsync` on the directory | `FlushFileBuffers` on the directory |
+//! | [`rename`] | Atomic, also across a crash: the target name refers to either the old file or the new one. Replaces an existing target, and works while either file is open. | `rename` | `MoveFileExW`; replacing an open file needs NTFS, and fails cleanly elsewhere |
+//! | [`remove_file`] | Works while the file is open. The name is free for reuse at once, and open handles keep access to the data until they are closed. | `unlink` | a rename, then `DeleteFileW` |
+//! | [`read_fully`], [`write_all_at`] | Use no shared file position, so threads may call them concurrently on one handle. A write is visible at once through every handle. | `pread`, `pwrite` | `ReadFile`, `WriteFile` with an offset |
+//! | [`LockedFile`] | The lock excludes other handles in the same process too, and is released when the process exits for any reason. | `flock` | `LockFileEx`, which also keeps others from reading the file |
 //!
 //! The crate does **not** assume that:
 //!
@@ -20,33 +20,26 @@
 //!   known to be durable.
 
 mod lock;
+#[cfg_attr(unix, path = "sys/unix.rs")]
+#[cfg_attr(windows, path = "sys/windows.rs")]
+mod platform;
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 
 pub(crate) use lock::LockedFile;
-
-/// Error number: the system has reached its limit of open files. The same on every Unix.
-pub(crate) const ENFILE: i32 = 23;
-/// Error number: the process has reached its limit of open files. The same on every Unix.
-pub(crate) const EMFILE: i32 = 24;
+pub(crate) use platform::{EMFILE, ENFILE, create_directory, open_directory};
+pub use platform::{FileExt, is_removed, remove_file};
 
 /// Opens a file for reading and writing. With `create`, a missing file is created, accessible to its owner only.
 pub(crate) fn open_file(path: &Path, create: bool) -> io::Result<File> {
-    OpenOptions::new()
+    platform::private_file_options()
         .read(true)
         .write(true)
         .create(create)
         .truncate(false)
-        .mode(0o600)
         .open(path)
-}
-
-/// Creates a directory that is accessible to its owner only. The parent must exist.
-pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
-    DirBuilder::new().mode(0o700).create(path)
 }
 
 /// Reads at `offset` until `buf` is full or the file ends. Returns the number of bytes read.
@@ -73,11 +66,6 @@ pub(crate) fn sync_file(file: &File) -> io::Result<()> {
     file.sync_data()
 }
 
-/// Opens a directory for [`sync_directory`]. This is a separate step because it may be retried, unlike the sync.
-pub(crate) fn open_directory(path: &Path) -> io::Result<File> {
-    File::open(path)
-}
-
 /// Makes the entries of a directory durable.
 pub(crate) fn sync_directory(directory: &File) -> io::Result<()> {
     directory.sync_all()
@@ -86,9 +74,4 @@ pub(crate) fn sync_directory(directory: &File) -> io::Result<()> {
 /// Renames a file atomically, replacing `to` if it exists.
 pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     fs::rename(from, to)
-}
-
-/// Removes the name of a file. Open handles remain valid.
-pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
-    fs::remove_file(path)
 }

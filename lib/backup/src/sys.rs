@@ -1,12 +1,13 @@
 //! Operating-system-specific calls: file permissions, directory syncs and socket options.
 
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::{DirBuilder, OpenOptions};
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use tokio::net::TcpStream;
 
 /// Returns options that restrict a newly created file to its owner.
+#[cfg_attr(not(unix), allow(unused_mut))]
 pub(crate) fn private_file_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     #[cfg(unix)]
@@ -15,6 +16,7 @@ pub(crate) fn private_file_options() -> OpenOptions {
 }
 
 /// Creates a directory that only its owner can access.
+#[cfg_attr(not(unix), allow(unused_mut))]
 pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
@@ -25,7 +27,7 @@ pub(crate) fn create_private_directory(path: &Path) -> io::Result<()> {
 /// Makes a directory's entries durable.
 #[cfg(unix)]
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
-    match File::open(path)?.sync_all() {
+    match std::fs::File::open(path)?.sync_all() {
         // Some network file systems cannot sync directories.
         Err(error)
             if matches!(
@@ -39,10 +41,36 @@ pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Does nothing: on other systems, the rename makes the entry durable.
-#[cfg(not(unix))]
-pub(crate) fn sync_directory(_path: &Path) -> io::Result<()> {
-    Ok(())
+/// Makes a directory's entries durable.
+#[cfg(windows)]
+pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
+    use std::os::windows::fs::OpenOptionsExt;
+    const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
+    const ERROR_INVALID_FUNCTION: i32 = 1;
+    const ERROR_NOT_SUPPORTED: i32 = 50;
+    let mut options = OpenOptions::new();
+    options.write(true).custom_flags(FILE_FLAG_BACKUP_SEMANTICS);
+    match options.open(path).and_then(|opened| opened.sync_all()) {
+        // Network shares may be unable to sync directories, and the bucket's parent need not be writable.
+        Err(error)
+            if error.kind() == ErrorKind::PermissionDenied
+                || matches!(
+                    error.raw_os_error(),
+                    Some(ERROR_INVALID_FUNCTION | ERROR_NOT_SUPPORTED)
+                ) =>
+        {
+            Ok(())
+        }
+        synced => synced,
+    }
+}
+
+/// Converts the path of a `file:` URL. On Windows, `/C:/backups` means `C:/backups`.
+pub(crate) fn path_from_url(path: &str) -> PathBuf {
+    match path.as_bytes() {
+        [b'/', _, b':', ..] if cfg!(windows) => path.trim_start_matches('/').into(),
+        _ => path.into(),
+    }
 }
 
 /// Keeps the kernel from queueing megabytes, so that completed writes reflect progress on the network.

@@ -7,7 +7,10 @@ use socket2::SockRef;
 
 /// Performs a vectored write that fails instead of raising SIGPIPE if the peer has closed the connection.
 pub(crate) fn send_vectored(socket: SockRef<'_>, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
-    socket.send_vectored_with_flags(pieces, libc::MSG_NOSIGNAL)
+    #[cfg(unix)]
+    return socket.send_vectored_with_flags(pieces, libc::MSG_NOSIGNAL);
+    #[cfg(windows)]
+    return socket.send_vectored(pieces);
 }
 
 /// Limits how long sent data may remain unacknowledged (`TCP_USER_TIMEOUT`). Does nothing except on Linux.

@@ -17,7 +17,7 @@ use crate::options::Options;
 use crate::storage;
 use crate::storage::snapshot::{ChunkWritten, Snapshots, Write, last_chunk};
 use crate::storage::store::Store;
-use crate::sys::fs::FileExt;
+use crate::sys::fs::{FileExt, sync_directory};
 
 /// The node id of the temporary data directory.
 const NODE: u64 = 1;
@@ -228,7 +228,7 @@ impl Rebuilt {
     /// # Errors
     /// Returns an error if the database does not exist or the file cannot be written.
     pub fn file(&self, database: &str) -> Result<PathBuf, Error> {
-        let name = ferrolite_pager::file_name(database)?;
+        let name = self.store.files.file_name(database)?;
         let path = self.store.databases.path().join(name);
         let file = std::fs::OpenOptions::new().write(true).open(&path);
         file.and_then(|file| {
@@ -258,7 +258,7 @@ impl Rebuilt {
             _ => Path::new("."),
         };
         std::fs::rename(from, to)
-            .and_then(|()| std::fs::File::open(directory)?.sync_all())
+            .and_then(|()| sync_directory(directory))
             .map_err(failed)
     }
 

@@ -12,8 +12,8 @@ use std::io;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use ferrolite_pager::{CheckpointMark, Directory, Error, PageFile};
-use parking_lot::Mutex;
+use ferrolite_pager::{CheckpointMark, Directory, Error, FileNames, PageFile};
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 
 use crate::storage::capacity::Capacity;
 
@@ -25,6 +25,8 @@ pub(crate) struct Files {
     mark: Arc<CheckpointMark>,
     capacity: Capacity,
     state: Mutex<State>,
+    /// The file names, once the directory has been listed. Locked after `state`, and while files are created or removed.
+    file_names: Mutex<Option<FileNames>>,
 }
 
 #[derive(Debug, Default)]
@@ -58,7 +60,38 @@ impl Files {
             mark,
             capacity,
             state: Mutex::default(),
+            file_names: Mutex::default(),
         }
+    }
+
+    fn file_names(&self) -> Result<MappedMutexGuard<'_, FileNames>, Error> {
+        let mut names = self.file_names.lock();
+        if names.is_none() {
+            *names = Some(FileNames::list(&self.directory)?);
+        }
+        Ok(MutexGuard::map(names, Option::get_or_insert_default))
+    }
+
+    /// Returns the name that the file of the database `name` has, or would get now.
+    pub(crate) fn file_name(&self, name: &str) -> Result<String, Error> {
+        self.file_names()?.peek(name)
+    }
+
+    /// Calls `inspect` with the [file name](Self::file_name) of a database. No other database gets that name meanwhile.
+    pub(crate) fn with_file_name<T>(
+        &self,
+        name: &str,
+        inspect: impl FnOnce(&str) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let names = self.file_names()?;
+        inspect(&names.peek(name)?)
+    }
+
+    /// Calls `replace`, which adds and removes files. No file is opened meanwhile.
+    pub(crate) fn while_replacing<T>(&self, replace: impl FnOnce() -> T) -> T {
+        let mut names = self.file_names.lock();
+        *names = None;
+        replace()
     }
 
     /// Returns the file of the database `name`, creating it if necessary. Its name is durable after the next
@@ -74,12 +107,14 @@ impl Files {
         state.close_unused(self.capacity.unused_files());
         // Even if the file exists, the previous process may not have synced its name.
         state.has_new_names |= !state.closed.contains(name);
+        let mut file_names = self.file_names()?;
         let file = Arc::new(PageFile::open_without_directory_sync(
             &self.directory,
-            &ferrolite_pager::file_name(name)?,
+            &file_names.assign(name)?,
             self.page_size,
             Arc::clone(&self.mark),
         )?);
+        drop(file_names);
         if let Some(unsynced) = state.unsynced.get_mut(name) {
             unsynced.resume(&file)?;
         }
@@ -186,7 +221,7 @@ impl Files {
         state.open.remove(name);
         state.closed.remove(name);
         state.unsynced.remove(name);
-        self.directory.remove_database(name)
+        self.file_names()?.remove(&self.directory, name)
     }
 
     /// Closes the files that are not in use, if they are many or their descriptors are needed.

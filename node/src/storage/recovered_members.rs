@@ -32,6 +32,7 @@ use ferrolite_wal::slot::SlotFile;
 use crate::error::Error;
 use crate::storage::identity::{HARD_STATE, IDENTITY, is_data_directory, owner};
 use crate::storage::{membership, recovery};
+use crate::sys::fs::sync_directory;
 
 const SUCCESSORS: &str = "successors";
 /// The name of the same folder once the founder has started.
@@ -164,10 +165,9 @@ pub(super) fn move_into(from: &Path, to: &Path, name: &str) -> Result<(), Error>
     if new.is_dir() {
         remove(&new)?;
     }
-    let sync = |directory: &Path| std::fs::File::open(directory)?.sync_all();
     let moved = std::fs::rename(&old, &new)
-        .and_then(|()| sync(to))
-        .and_then(|()| sync(from));
+        .and_then(|()| sync_directory(to))
+        .and_then(|()| sync_directory(from));
     moved.map_err(|error| Error::io(format!("moving {}", old.display()), error))
 }
 

@@ -203,7 +203,7 @@ pub(crate) fn from_peer(store: &Store, from: NodeId, given: &PageCopy) -> Result
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use std::os::unix::fs::FileExt;
+    use crate::sys::fs::FileExt;
 
     use super::*;
     use crate::options::Options;

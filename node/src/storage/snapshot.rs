@@ -463,7 +463,8 @@ impl Install {
         if let Some(witness) = store.witness.get() {
             witness.replacing_files();
         }
-        self.pending.apply_in(&store.databases)?;
+        let apply = || self.pending.apply_in(&store.databases);
+        store.files.while_replacing(apply)?;
         let meta = &self.note.meta;
         // Partly updated files may hold pages that this node had written beyond its own mark.
         let newest = self

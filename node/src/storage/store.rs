@@ -18,7 +18,7 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus as consensus;
 use ferrolite_consensus::{Entry, EntryKind, HardState};
-use ferrolite_pager::{CheckpointMark, CorruptPage, Directory, PageFile};
+use ferrolite_pager::{CheckpointMark, CorruptPage, Directory, FileNames, PageFile};
 use ferrolite_sql::{Caches, Database, Limits};
 use ferrolite_users::schema::DATABASE as USERS;
 use ferrolite_wal::backend::Backend;
@@ -163,6 +163,9 @@ impl Store {
         let mark = Arc::new(CheckpointMark::open(&*root)?);
         let databases = disk.pages().subdirectory("databases");
         databases.make()?;
+        for (from, to) in FileNames::make_portable(&databases)? {
+            log::info!(from, to; "renamed a database file whose name is not valid on every file system");
+        }
         let capacity = Capacity::new(options, engine.is_none());
         let files = Files::new(
             databases.clone(),
@@ -403,7 +406,7 @@ impl Store {
 
     /// Removes the file of a database that is not open, if nothing was ever written to it.
     pub(crate) fn remove_if_blank(&self, name: &str) -> Result<(), Error> {
-        if self.databases.is_blank(name, self.page_size)? {
+        if self.is_blank(name)? {
             self.remove_file(name)?;
         }
         Ok(())
@@ -412,22 +415,30 @@ impl Store {
     /// Whether the file of the database `name` has content. A database that was only opened, or whose import failed,
     /// counts as nonexistent.
     pub(crate) fn has_written(&self, name: &str) -> Result<bool, Error> {
-        Ok(self.has_file(name)? && !self.databases.is_blank(name, self.page_size)?)
+        Ok(self.has_file(name)? && !self.is_blank(name)?)
+    }
+
+    fn is_blank(&self, name: &str) -> Result<bool, ferrolite_pager::Error> {
+        let is_blank = |file: &str| self.databases.is_blank_file(file, self.page_size);
+        self.files.with_file_name(name, is_blank)
     }
 
     /// Whether the database `name` is in the [list](Self::list).
     pub(crate) fn has_file(&self, name: &str) -> Result<bool, ferrolite_pager::Error> {
-        let Ok(file) = ferrolite_pager::file_name(name) else {
-            return Ok(false);
-        };
-        Ok(self.databases.len_of(&file)?.is_some_and(|len| len > 0))
+        match self
+            .files
+            .with_file_name(name, |file| self.databases.len_of(file))
+        {
+            Err(ferrolite_pager::Error::Name { .. }) => Ok(false),
+            len => Ok(len?.is_some_and(|len| len > 0)),
+        }
     }
 
     /// The names and sizes in bytes of the databases that have content.
     pub(crate) fn list_written(&self) -> Result<BTreeMap<String, u64>, Error> {
         let mut written = BTreeMap::new();
         for (name, len) in self.list()? {
-            if !self.databases.is_blank(&name, self.page_size)? {
+            if !self.is_blank(&name)? {
                 written.insert(name, len);
             }
         }
@@ -510,10 +521,7 @@ impl Store {
                 Arc::new(SpillFile::new(Arc::clone(&self.spill), spill_name)),
                 self.thresholds.spill_bytes,
             );
-        let path = self
-            .databases
-            .path()
-            .join(ferrolite_pager::file_name(name).map_err(|e| unable(e.into()))?);
+        let path = file.path().to_owned();
         let surroundings = self.engine.clone().map(|engine| engine.0);
         self.functions()
             .provide(|| {

@@ -1,14 +1,20 @@
 //! File system calls: positioned I/O, permissions and free space.
+//!
+//! On Windows, files inherit the access control list of their directory instead of getting a mode.
+#![cfg_attr(windows, allow(unused_mut))]
 
 use std::fs::{DirBuilder, OpenOptions};
 use std::io;
-pub(crate) use std::os::unix::fs::FileExt;
+#[cfg(unix)]
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::Path;
+
+pub(crate) use ferrolite_wal::backend::{FileExt, sync_directory};
 
 /// Returns a builder for directories that only their owner can access.
 pub(crate) fn private_directory() -> DirBuilder {
     let mut builder = DirBuilder::new();
+    #[cfg(unix)]
     builder.mode(0o700);
     builder
 }
@@ -16,13 +22,22 @@ pub(crate) fn private_directory() -> DirBuilder {
 /// Returns options for creating a file that only its owner can access.
 pub(crate) fn private_file() -> OpenOptions {
     let mut options = OpenOptions::new();
+    #[cfg(unix)]
     options.mode(0o600);
     options
 }
 
 /// Returns the total and the available bytes of the file system that contains `path`.
+#[cfg(unix)]
 pub(crate) fn space(path: &Path) -> io::Result<(u64, u64)> {
     let found = rustix::fs::statvfs(path)?;
     let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
     Ok((bytes(found.f_blocks), bytes(found.f_bavail)))
+}
+
+/// Returns the total and the available bytes of the volume that contains `path`.
+#[cfg(windows)]
+pub(crate) fn space(path: &Path) -> io::Result<(u64, u64)> {
+    let found = fs4::statvfs(path)?;
+    Ok((found.total_space(), found.available_space()))
 }

@@ -4,25 +4,24 @@
 //! independent of its advertised address. TCP and Unix sockets differ only here: every accepted connection becomes
 //! [the same kind of stream](super::stream::register).
 
-use std::fs::Permissions;
+#[cfg_attr(unix, path = "listener/unix.rs")]
+#[cfg_attr(windows, path = "listener/windows.rs")]
+mod platform;
+
 use std::io::{self, ErrorKind};
 use std::net::ToSocketAddrs;
-use std::os::fd::{AsRawFd, OwnedFd};
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
-use listenfd::ListenFd;
-use socket2::{Domain, SockAddr, Socket, Type};
-use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
+use socket2::{Socket, Type};
+use tokio::net::{TcpListener, TcpStream};
 
-use super::stream::{register, set_nodelay};
+use self::platform::{SocketFile, UnixAcceptor, bind_file, bind_name, format_address};
+use super::stream::{OwnedFd, set_nodelay, set_not_inherited};
 use crate::error::Error;
 
 /// The listen backlog. The system caps it at its own maximum.
 const BACKLOG: i32 = 4096;
-/// The mode of a socket file: its owner and its group may connect.
-const FILE_MODE: u32 = 0o660;
 /// The address prefix of a socket in the file system.
 const FILE: &str = "unix:";
 
@@ -47,7 +46,7 @@ struct Bound {
 
 impl Listener {
     /// Listens on `HOST:PORT`, `unix:PATH`, or the abstract Unix socket `@NAME`. With port 0, or `@` alone, the system
-    /// chooses the port or the name.
+    /// chooses the port or the name. Only Linux has abstract sockets, and Windows supports only `HOST:PORT`.
     ///
     /// The owner and the group of a socket at `PATH` may connect to it (mode 0660). A stale socket file left by a dead
     /// process is replaced.
@@ -94,7 +93,7 @@ impl Listener {
     /// # Errors
     /// Returns an error if the descriptor is not such a socket.
     pub fn adopt(socket: OwnedFd) -> Result<Self, Error> {
-        let given = format!("descriptor {}", socket.as_raw_fd());
+        let given = platform::describe(&socket);
         Self::of(socket.into(), None).map_err(|source| Error::Listen {
             address: given,
             source,
@@ -110,38 +109,25 @@ impl Listener {
     /// # Errors
     /// Returns an error if one of the descriptors is not a listening socket.
     pub fn systemd() -> Result<Vec<Self>, Error> {
-        let mut given = ListenFd::from_env();
-        let mut take = |index| -> io::Result<Option<OwnedFd>> {
-            // `ListenFd` checks a socket's type before handing it over, and keeps one of another type.
-            match given.take_unix_listener(index) {
-                Ok(socket) => Ok(socket.map(Into::into)),
-                Err(_) => Ok(given.take_tcp_listener(index)?.map(Into::into)),
-            }
-        };
-        let mut listeners = Vec::new();
-        let failed = |source| Error::Listen {
+        let sockets = platform::activated_sockets().map_err(|source| Error::Listen {
             address: "the socket passed by systemd".to_owned(),
             source,
-        };
-        // `take` returns `None` after the last socket.
-        while let Some(socket) = take(listeners.len()).map_err(failed)? {
-            listeners.push(Self::adopt(socket)?);
-        }
-        Ok(listeners)
+        })?;
+        sockets.into_iter().map(Self::adopt).collect()
     }
 
     fn of(socket: Socket, file: Option<SocketFile>) -> io::Result<Self> {
         let invalid = |what| io::Error::new(ErrorKind::InvalidInput, what);
-        if socket.r#type()? != Type::STREAM || !socket.is_listener()? {
+        if socket.r#type()? != Type::STREAM || !is_listening(&socket)? {
             return Err(invalid("it is not a listening socket"));
         }
         let name = socket.local_addr()?;
         let address = match name.as_socket() {
             Some(address) => address.to_string(),
-            None if name.is_unix() => format_address(&name),
+            None if name.is_unix() => format_address(&name)?,
             None => return Err(invalid("it is neither a TCP nor a Unix socket")),
         };
-        socket.set_cloexec(true)?;
+        set_not_inherited(&socket)?;
         socket.set_nonblocking(true)?;
         let bound = Bound {
             _file: file,
@@ -178,13 +164,12 @@ impl Listener {
     /// Starts accepting connections. Must be called inside the runtime that serves them.
     pub(crate) fn open(self) -> io::Result<Acceptor> {
         let socket = self.bound.socket.try_clone()?;
+        // On Windows, the clone need not share this mode.
+        socket.set_nonblocking(true)?;
         let is_file = self.bound.is_unix && self.address().starts_with(FILE);
         let is_local = is_file || self.own_process_only;
         let accepting = if self.bound.is_unix {
-            Accepting::Unix {
-                socket: UnixListener::from_std(socket.into())?,
-                own_process_only: self.own_process_only,
-            }
+            Accepting::Unix(UnixAcceptor::new(socket, self.own_process_only)?)
         } else {
             Accepting::Tcp(TcpListener::from_std(socket.into())?)
         };
@@ -205,10 +190,7 @@ pub(crate) struct Acceptor {
 
 enum Accepting {
     Tcp(TcpListener),
-    Unix {
-        socket: UnixListener,
-        own_process_only: bool,
-    },
+    Unix(UnixAcceptor),
 }
 
 impl Acceptor {
@@ -226,123 +208,32 @@ impl Acceptor {
                 set_nodelay(&stream);
                 Ok(stream)
             }
-            Accepting::Unix {
-                socket,
-                own_process_only,
-            } => loop {
-                let (stream, _) = socket.accept().await?;
-                if !own_process_only || is_of_this_process(&stream)? {
-                    return register(stream.into_std()?.into());
-                }
-                log::debug!("closed a connection from another process");
-            },
+            Accepting::Unix(socket) => socket.accept().await,
         }
     }
 }
 
-fn is_of_this_process(stream: &UnixStream) -> io::Result<bool> {
-    // A process that is not visible to this one has pid 0.
-    let from = stream.peer_cred()?.pid().unwrap_or(0);
-    Ok(u32::try_from(from).is_ok_and(|from| from == std::process::id()))
+#[cfg(target_os = "linux")]
+fn is_listening(socket: &Socket) -> io::Result<bool> {
+    socket.is_listener()
 }
 
-fn unix_socket() -> io::Result<Socket> {
-    // Non-blocking, because connecting to a busy listener would otherwise wait.
-    Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)
+/// Not every system can be asked. Listening again changes nothing, and fails on a connected socket.
+#[cfg(not(target_os = "linux"))]
+fn is_listening(socket: &Socket) -> io::Result<bool> {
+    let is_bound = socket
+        .local_addr()?
+        .as_socket()
+        .is_none_or(|address| address.port() != 0);
+    Ok(is_bound && socket.listen(BACKLOG).is_ok())
 }
 
-fn bind_unix(address: &SockAddr) -> io::Result<Socket> {
-    let socket = unix_socket()?;
-    socket.bind(address)?;
-    Ok(socket)
-}
-
-/// Listens on an abstract socket.
-fn bind_name(name: &str) -> io::Result<Socket> {
-    // Abstract names begin with a NUL byte. For an empty address the system chooses a name.
-    let name = if name.is_empty() {
-        String::new()
-    } else {
-        format!("\0{name}")
-    };
-    let socket = bind_unix(&SockAddr::unix(name)?)?;
-    socket.listen(BACKLOG)?;
-    Ok(socket)
-}
-
-/// Listens on a socket in the file system, replacing a stale one left by a dead process.
-fn bind_file(path: &Path) -> io::Result<(Socket, SocketFile)> {
-    let address = SockAddr::unix(path)?;
-    let socket = match bind_unix(&address) {
-        Err(error) if error.kind() == ErrorKind::AddrInUse && is_stale(path, &address)? => {
-            std::fs::remove_file(path)?;
-            bind_unix(&address)?
-        }
-        bound => bound?,
-    };
-    let file = SocketFile::at(path)?;
-    // No client can connect before `listen`.
-    std::fs::set_permissions(path, Permissions::from_mode(FILE_MODE))?;
-    socket.listen(BACKLOG)?;
-    Ok((socket, file))
-}
-
-/// Whether a socket file no longer has a listener.
-fn is_stale(path: &Path, address: &SockAddr) -> io::Result<bool> {
-    if !path.symlink_metadata()?.file_type().is_socket() {
-        return Err(io::Error::other("the path exists and is not a socket"));
-    }
-    let refused = |error: io::Error| error.kind() == ErrorKind::ConnectionRefused;
-    Ok(unix_socket()?.connect(address).is_err_and(refused))
-}
-
-/// A socket file, which is removed on drop unless another file has replaced it.
-#[derive(Debug)]
-struct SocketFile {
-    path: PathBuf,
-    /// The device and inode numbers.
-    identity: (u64, u64),
-}
-
-impl SocketFile {
-    fn at(path: &Path) -> io::Result<Self> {
-        Ok(Self {
-            // The process may change its working directory.
-            path: std::path::absolute(path)?,
-            identity: identity(path)?,
-        })
-    }
-}
-
-fn identity(path: &Path) -> io::Result<(u64, u64)> {
-    let found = path.symlink_metadata()?;
-    Ok((found.dev(), found.ino()))
-}
-
-impl Drop for SocketFile {
-    fn drop(&mut self) {
-        if identity(&self.path).is_ok_and(|found| found == self.identity)
-            && let Err(error) = std::fs::remove_file(&self.path)
-        {
-            log::warn!(path:% = self.path.display(), error:%; "cannot remove a socket file");
-        }
-    }
-}
-
-/// Formats the address of a Unix socket as [`Listener::bind`] takes it.
-fn format_address(address: &SockAddr) -> String {
-    match address.as_abstract_namespace() {
-        Some(name) => format!("@{}", String::from_utf8_lossy(name)),
-        None => format!(
-            "{FILE}{}",
-            address.as_pathname().unwrap_or(Path::new("")).display()
-        ),
-    }
-}
-
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::platform::FILE_MODE;
     use super::*;
 
     /// A socket file is accessible to its owner and group, exists as long as its listener, and is never taken from

@@ -2,13 +2,13 @@
 //!
 //! The figures come from Linux's `/proc` and cgroup files. Where those are missing, memory is not measured.
 
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader};
-use std::os::unix::fs::FileExt;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use ferrolite_sql::{Host, Memory};
-use rustix::process::{Resource, getrlimit};
+
+use super::fs::{FileExt, space};
 
 /// Whether this process gets transparent huge pages where it requests them.
 pub(crate) fn has_huge_pages() -> bool {
@@ -19,8 +19,19 @@ pub(crate) fn has_huge_pages() -> bool {
 
 /// Returns the lower of the limits on data size and address space, in bytes.
 pub(crate) fn mapping_limit() -> Option<u64> {
-    let limits = [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current);
-    limits.into_iter().flatten().min()
+    mapping_limits().into_iter().flatten().min()
+}
+
+/// The limits on data size and on address space.
+#[cfg(unix)]
+fn mapping_limits() -> [Option<u64>; 2] {
+    use rustix::process::{Resource, getrlimit};
+    [Resource::Data, Resource::As].map(|resource| getrlimit(resource).current)
+}
+
+#[cfg(windows)]
+fn mapping_limits() -> [Option<u64>; 2] {
+    [None; 2]
 }
 
 #[derive(Debug)]
@@ -43,13 +54,14 @@ impl Machine {
         let huge_bytes = huge_bytes.trim().parse().ok().filter(|_| huge);
         let cgroups = read("/proc/self/cgroup");
         let cgroup_bytes = cgroup_limit(&cgroups, Path::new("/sys/fs/cgroup"));
+        let [data_bytes, address_bytes] = mapping_limits();
         let limits = [
             physical_memory().into_iter().chain(cgroup_bytes).min(),
-            getrlimit(Resource::Data).current,
-            getrlimit(Resource::As).current,
+            data_bytes,
+            address_bytes,
         ];
         Self {
-            statm: File::open("/proc/self/statm").ok(),
+            statm: open("/proc/self/statm"),
             page_bytes,
             fault_bytes: huge_bytes.unwrap_or(page_bytes),
             limits: limits.map(|limit| limit.unwrap_or(u64::MAX)),
@@ -71,8 +83,7 @@ impl Host for Machine {
 
     fn temporary_free_bytes(&self) -> Option<u64> {
         let directory = tempfile::env::temp_dir();
-        let space = rustix::fs::statvfs(&directory).ok()?;
-        let free_bytes = space.f_bavail.saturating_mul(space.f_frsize);
+        let (_, free_bytes) = space(&directory).ok()?;
         // Files in memory count against the same limit as the process.
         let memory = self.memory().filter(|_| is_in_memory(&directory));
         Some(free_bytes.min(memory.map_or(u64::MAX, |memory| memory.available_bytes / 4)))
@@ -90,9 +101,15 @@ fn is_in_memory(_: &Path) -> bool {
     false
 }
 
-/// The text of a file; empty if it cannot be read.
-fn read(path: impl AsRef<Path>) -> String {
-    fs::read_to_string(path).unwrap_or_default()
+/// Opens a file of the kernel. On Windows, such a path would name an ordinary file that any user can create.
+fn open(path: impl AsRef<Path>) -> Option<File> {
+    cfg!(unix).then(|| File::open(path).ok())?
+}
+
+/// The text of a file of the kernel; empty if it cannot be read.
+pub(super) fn read(path: impl AsRef<Path>) -> String {
+    let text = open(path).and_then(|file| io::read_to_string(file).ok());
+    text.unwrap_or_default()
 }
 
 fn memory(statm: &str, page_bytes: u64, limits: [u64; 3]) -> Option<Memory> {
@@ -112,7 +129,7 @@ fn memory(statm: &str, page_bytes: u64, limits: [u64; 3]) -> Option<Memory> {
 
 /// Not from the auxiliary vector: under an emulator or valgrind, the kernel's copy describes another process image.
 fn page_size() -> Option<u64> {
-    let lines = BufReader::new(File::open("/proc/self/smaps").ok()?).lines();
+    let lines = BufReader::new(open("/proc/self/smaps")?).lines();
     lines.map_while(Result::ok).find_map(|line| {
         let size = line
             .strip_prefix("KernelPageSize:")?
@@ -179,8 +196,8 @@ mod tests {
             ("memory/memory.limit_in_bytes", "3000\n"),
         ] {
             let path = root.path().join(file);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, limit).unwrap();
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            std::fs::write(path, limit).unwrap();
         }
         let limit = |cgroups| cgroup_limit(cgroups, root.path());
         assert_eq!(limit("0::/pods/a\n"), Some(2000));

@@ -1,5 +1,6 @@
-//! Operating-system interfaces. All calls that are specific to Unix or Linux are made in this module.
+//! Operating-system interfaces. All calls that are specific to a system are made in this module.
 
+#[cfg_attr(windows, path = "descriptors_windows.rs")]
 pub(crate) mod descriptors;
 pub(crate) mod fs;
 pub(crate) mod listener;

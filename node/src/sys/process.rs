@@ -14,7 +14,7 @@ pub(crate) fn cpu_seconds() -> Option<f64> {
 }
 
 pub(crate) fn open_descriptors() -> Option<usize> {
-    fs::read_dir("/proc/self/fd").map(Iterator::count).ok()
+    cfg!(unix).then(|| fs::read_dir("/proc/self/fd").map(Iterator::count).ok())?
 }
 
 pub(crate) fn max_descriptors() -> Option<f64> {
@@ -22,7 +22,7 @@ pub(crate) fn max_descriptors() -> Option<f64> {
 }
 
 fn read(name: &str) -> String {
-    fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default()
+    super::memory::read(format!("/proc/self/{name}"))
 }
 
 fn resident(status: &str) -> Option<f64> {

@@ -5,7 +5,10 @@
 //! can therefore be [adopted](adopt) as one.
 
 use std::io;
+#[cfg(unix)]
 pub(crate) use std::os::fd::OwnedFd;
+#[cfg(windows)]
+pub(crate) use std::os::windows::io::OwnedSocket as OwnedFd;
 
 use socket2::{Socket, Type};
 use tokio::net::TcpStream;
@@ -18,7 +21,7 @@ pub(crate) fn adopt(socket: OwnedFd) -> io::Result<TcpStream> {
         let other = "it is not a stream socket";
         return Err(io::Error::new(io::ErrorKind::InvalidInput, other));
     }
-    socket.set_cloexec(true)?;
+    set_not_inherited(&socket)?;
     socket.set_nonblocking(true)?;
     register(socket.into())
 }
@@ -28,6 +31,14 @@ pub(crate) fn register(socket: OwnedFd) -> io::Result<TcpStream> {
     let stream = TcpStream::from_std(socket.into())?;
     set_nodelay(&stream);
     Ok(stream)
+}
+
+/// Keeps child processes from inheriting a socket.
+pub(super) fn set_not_inherited(socket: &Socket) -> io::Result<()> {
+    #[cfg(unix)]
+    return socket.set_cloexec(true);
+    #[cfg(windows)]
+    return socket.set_no_inherit(true);
 }
 
 /// Disables Nagle's algorithm, so that small messages are sent immediately.

@@ -15,19 +15,22 @@
 //! A crash between any two steps leaves `complete`, and the next start repeats all of them. A file that is no longer in
 //! `incoming/` was already moved, and pages are simply written again. Between `apply` and `clear`, the databases may
 //! therefore be used only for repeatable operations.
+//!
+//! A staged file and the live file of its database may have different [numbers](crate::FileNames). The live name stays,
+//! so that a database never has two live files.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::format::{Database, MAX_DATABASES};
-use super::staging::ChangedPages;
+use super::staging::{ChangedPages, PAGES_SUFFIX};
 use crate::bytes::{self, Reader};
 use crate::checksums::CHECKSUMS_SUFFIX;
-use crate::directory::{Directory, SIDECAR_SUFFIXES};
+use crate::directory::Directory;
 use crate::error::Error;
 use crate::format::is_page_size;
-use crate::naming;
+use crate::naming::{self, FileNames};
 
 /// Magic number of the file `complete`.
 const MAGIC: [u8; 8] = *b"FERRINST";
@@ -285,69 +288,92 @@ impl PendingInstall {
     }
 
     fn move_files(&self, databases: &Directory) -> Result<(), Error> {
-        let mut moves = Vec::new();
-        let mut wanted = HashSet::new();
+        let entries = self.directory.names()?;
+        let (files, checksums) = (staged(&entries, ""), staged(&entries, CHECKSUMS_SUFFIX));
+        let live = FileNames::list(databases)?;
         for database in &self.complete.databases {
-            let file = naming::file_name(&database.name)?;
-            let checksums = format!("{file}{CHECKSUMS_SUFFIX}");
-            // Move the checksums first. If only one of the two files has moved, a crash interrupted an earlier attempt.
-            if self.complete.has_checksums {
-                if self.directory.open(&checksums, false)?.is_some() {
-                    moves.push(checksums.clone());
-                }
-                wanted.insert(checksums);
-            }
-            match self.directory.len_of(&file)? {
-                Some(len) => {
-                    if len != u64::from(database.pages) * u64::from(self.complete.page_size) {
-                        let path = self.directory.path_of(&file);
-                        return Err(Error::damaged(
-                            &path,
-                            "its length differs from the length written",
-                        ));
-                    }
-                    moves.push(file.clone());
-                }
+            let Some(file) = files.get(&database.name) else {
                 // Moved before a crash.
-                None => {
-                    if databases.open(&file, false)?.is_none() {
-                        let path = self.directory.path_of(&file);
-                        return Err(Error::damaged(&path, "it is gone"));
-                    }
+                let file = live.peek(&database.name)?;
+                if databases.open(&file, false)?.is_none() {
+                    return Err(Error::damaged(&self.directory.path_of(&file), "it is gone"));
+                }
+                continue;
+            };
+            let len = u64::from(database.pages) * u64::from(self.complete.page_size);
+            if self.directory.len_of(file)? != Some(len) {
+                return Err(Error::damaged(
+                    &self.directory.path_of(file),
+                    "its length differs from the length written",
+                ));
+            }
+        }
+        let targets = self.remove_others(databases, &live, self.complete.has_checksums)?;
+        for (database, target) in self.complete.databases.iter().zip(targets) {
+            // Move the checksums first. If only one of the two files has moved, a crash interrupted an earlier attempt.
+            for (staged, suffix) in [(&checksums, CHECKSUMS_SUFFIX), (&files, "")] {
+                if let Some(file) = staged.get(&database.name) {
+                    let (from, to) = (format!("{file}{suffix}"), format!("{target}{suffix}"));
+                    self.directory.move_to(&from, databases, &to)?;
                 }
             }
-            wanted.insert(file);
-        }
-        // Repeat all removals, because a crash may have persisted any subset of them.
-        remove_others(databases, &wanted)?;
-        for file in &moves {
-            self.directory.move_to(databases, file)?;
         }
         Ok(())
     }
 
     fn write_changes(&self, databases: &Directory) -> Result<(), Error> {
-        let open = |file: &str, database| {
+        let entries = self.directory.names()?;
+        let files = staged(&entries, PAGES_SUFFIX);
+        let open = |file, database| {
             ChangedPages::open(&self.directory, file, self.complete.page_size, database)
         };
-        let mut changes = Vec::new();
-        let mut wanted = HashSet::new();
+        let mut sources = Vec::new();
         for database in &self.complete.databases {
-            let file = naming::file_name(&database.name)?;
+            let Some(&file) = files.get(&database.name) else {
+                let file = naming::file_name(&database.name)? + PAGES_SUFFIX;
+                return Err(Error::damaged(&self.directory.path_of(&file), "it is gone"));
+            };
             // Opened again below: there may be more databases than file descriptors.
-            open(&file, database)?.check()?;
-            wanted.insert(format!("{file}{CHECKSUMS_SUFFIX}"));
-            wanted.insert(file.clone());
-            changes.push((file, database));
+            open(file, database)?.check()?;
+            sources.push((file, database));
         }
-        remove_others(databases, &wanted)?;
+        let targets = self.remove_others(databases, &FileNames::list(databases)?, true)?;
+        let changes: Vec<_> = sources.into_iter().zip(&targets).collect();
         for batch in changes.chunks(databases.concurrency()) {
-            let written = databases.in_parallel(batch.iter().collect(), |(file, database)| {
-                open(file, database)?.write_to(&self.directory, databases, file)
+            let written = databases.in_parallel(batch.to_vec(), |((file, database), target)| {
+                open(file, database)?.write_to(&self.directory, databases, target)
             });
             written.into_iter().collect::<Result<(), Error>>()?;
         }
         Ok(())
+    }
+
+    /// Removes the `live` databases that the snapshot lacks, and all sidecar files except, optionally, the checksums of
+    /// the others. Returns the live file name for each database of the snapshot.
+    fn remove_others(
+        &self,
+        databases: &Directory,
+        live: &FileNames,
+        keeps_checksums: bool,
+    ) -> Result<Vec<String>, Error> {
+        let names = || self.databases().map(|(name, _)| name);
+        let kept: HashSet<&str> = names().filter_map(|name| live.get(name)).collect();
+        // Repeat all removals, because a crash may have persisted any subset of them.
+        for entry in databases.names()? {
+            let is_unwanted = match naming::sidecar_owner(&entry) {
+                Some((_, file)) => {
+                    !(keeps_checksums && entry.ends_with(CHECKSUMS_SUFFIX) && kept.contains(file))
+                }
+                None => naming::database_name(&entry).is_some() && !kept.contains(entry.as_str()),
+            };
+            if is_unwanted {
+                databases.remove(&entry)?;
+            }
+        }
+        // A name may be reused in another case only when its removal is durable.
+        databases.sync()?;
+        let mut remaining = FileNames::list(databases)?;
+        names().map(|name| remaining.assign(name)).collect()
     }
 
     /// Removes the commit record and the staging directory after the snapshot was installed.
@@ -366,16 +392,12 @@ impl PendingInstall {
     }
 }
 
-/// Removes all database files and their sidecar files, except those in `wanted`.
-fn remove_others(databases: &Directory, wanted: &HashSet<String>) -> Result<(), Error> {
-    for file in databases.names()? {
-        let beside = SIDECAR_SUFFIXES
-            .iter()
-            .find_map(|suffix| file.strip_suffix(suffix));
-        let is_database = naming::database_name(beside.unwrap_or(&file)).is_some();
-        if is_database && !wanted.contains(&file) {
-            databases.remove(&file)?;
-        }
-    }
-    Ok(())
+/// Maps each database that has an entry ending in `suffix` to the name of that entry without the suffix.
+fn staged<'a>(entries: &'a [String], suffix: &str) -> HashMap<String, &'a str> {
+    let files = entries
+        .iter()
+        .filter_map(|entry| entry.strip_suffix(suffix));
+    files
+        .filter_map(|file| Some((naming::database_name(file)?, file)))
+        .collect()
 }

@@ -9,7 +9,7 @@ use super::staging::Incoming;
 use crate::bytes::Reader;
 use crate::directory::Directory;
 use crate::error::Error;
-use crate::naming;
+use crate::naming::FileNames;
 
 /// Writes a snapshot into a staging directory. See the [module documentation](super).
 ///
@@ -28,6 +28,8 @@ pub struct SnapshotSink {
     /// The database records received so far.
     databases: Vec<Database>,
     names: HashSet<String>,
+    /// The names of the staging files.
+    files: FileNames,
     /// The database whose pages are expected. `None` before the last database record and at the end of the stream.
     current: Option<Incoming>,
     /// Complete databases that wait to be synced together.
@@ -73,6 +75,7 @@ impl SnapshotSink {
             header: None,
             databases: Vec::new(),
             names: HashSet::new(),
+            files: FileNames::default(),
             current: None,
             filled: Vec::new(),
             only: None,
@@ -211,7 +214,7 @@ impl SnapshotSink {
         }
         while let Some(database) = self.databases.get(ordinal as usize) {
             let incoming = if self.is_wanted(database) {
-                let name = naming::file_name(&database.name)?;
+                let name = self.files.assign(&database.name)?;
                 Incoming::create(&self.directory, &name, header, ordinal, database)?
             } else {
                 Incoming::discarding(&self.directory, ordinal, database)

@@ -386,5 +386,5 @@ fn replace_checksums(incoming: &Directory, databases: &Directory, name: &str) ->
         at += bytes.len() as u64;
     }
     to.sync().map_err(failed)?;
-    incoming.move_to(databases, &name)
+    incoming.move_to(&name, databases, &name)
 }

@@ -12,6 +12,7 @@ mod database;
 mod common;
 mod content;
 mod crash;
+mod file_names;
 mod golden;
 mod mark;
 mod node;

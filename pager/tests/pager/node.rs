@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ferrolite_pager::snapshot::{discard_in, pending_install_in};
 use ferrolite_pager::{
-    CheckpointMark, Directory, Error, PageFile, database_name, file_name, write_transaction_at,
+    CheckpointMark, Directory, Error, FileNames, PageFile, database_name, write_transaction_at,
 };
 use ferrolite_wal::backend::{Backend, FaultBackend};
 
@@ -101,7 +101,7 @@ impl Node {
         if let Some(file) = self.files.get(database) {
             return Ok(Arc::clone(file));
         }
-        let name = file_name(database)?;
+        let name = FileNames::list(&self.databases)?.assign(database)?;
         let mark = Arc::clone(&self.mark);
         let file = PageFile::open_checked_in(&self.databases, &name, PAGE as u32, mark)?;
         let file = Arc::new(file);

@@ -221,6 +221,13 @@ fn short_reason(error: &ferrolite_client::Error) -> String {
 
 fn reason(error: &ferrolite_client::Error) -> String {
     match error {
+        // Windows has a long sentence for this.
+        ferrolite_client::Error::Connect { source, .. }
+            if source.raw_os_error().is_some()
+                && source.kind() == std::io::ErrorKind::ConnectionRefused =>
+        {
+            "Connection refused".to_owned()
+        }
         ferrolite_client::Error::Connect { source, .. }
         | ferrolite_client::Error::ConnectionLost { source, .. } => {
             let text = source.to_string();

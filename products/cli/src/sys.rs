@@ -1,4 +1,7 @@
 //! Operating-system-specific calls: file modes, directory sync, signals and terminal modes.
+//!
+//! On Windows, files inherit the access control list of their directory instead of getting a mode.
+#![cfg_attr(windows, allow(unused_mut, unused_variables))]
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
@@ -6,11 +9,14 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+#[cfg(unix)]
 use rustix::termios::{
     LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
 };
 #[cfg(unix)]
 use tokio::signal::unix::{SignalKind, signal};
+#[cfg(windows)]
+use winapi_util::console;
 
 /// Returns options that create files with mode 0600.
 pub(crate) fn private_file_options() -> OpenOptions {
@@ -45,19 +51,24 @@ pub(crate) fn make_private(file: &File) -> io::Result<()> {
 
 /// Syncs the parent directory of `file`, so that its new directory entry is durable.
 pub(crate) fn sync_directory(file: &Path) -> io::Result<()> {
+    let parent = file
+        .parent()
+        .filter(|parent| !parent.as_os_str().is_empty());
+    let parent = parent.unwrap_or(Path::new("."));
     #[cfg(unix)]
-    {
-        let parent = file
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
-        File::open(parent.unwrap_or(Path::new(".")))?.sync_all()
-    }
-    #[cfg(not(unix))]
-    {
-        let _ = file;
-        Ok(())
-    }
+    File::open(parent)?.sync_all()?;
+    // Network shares may be unable to sync directories.
+    #[cfg(windows)]
+    drop(ferrolite_pager::Directory::at(parent).sync());
+    Ok(())
 }
+
+/// The environment variable with the user's directory for program state.
+pub(crate) const STATE_VARIABLE: &str = if cfg!(windows) {
+    "LOCALAPPDATA"
+} else {
+    "XDG_STATE_HOME"
+};
 
 /// Installs the runtime's handlers for SIGINT and SIGWINCH.
 pub(crate) fn install_terminal_signal_handlers() -> io::Result<()> {
@@ -71,8 +82,10 @@ pub(crate) fn install_terminal_signal_handlers() -> io::Result<()> {
 
 /// A guard that disables terminal echo and line editing. It also passes Ctrl-C to the reader as a key, because the signal could
 /// otherwise end the process with echo still disabled.
+#[cfg(unix)]
 pub(crate) struct HiddenInput(Termios);
 
+#[cfg(unix)]
 impl HiddenInput {
     pub(crate) fn begin() -> io::Result<Self> {
         let before = tcgetattr(io::stdin())?;
@@ -88,9 +101,36 @@ impl HiddenInput {
     }
 }
 
+#[cfg(unix)]
 impl Drop for HiddenInput {
     fn drop(&mut self) {
         // This fails only if the terminal has been closed.
         let _ended = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
+}
+
+/// The same guard for a Windows console. It holds the previous console mode.
+#[cfg(windows)]
+pub(crate) struct HiddenInput(u32);
+
+#[cfg(windows)]
+impl HiddenInput {
+    pub(crate) fn begin() -> io::Result<Self> {
+        const ENABLE_PROCESSED_INPUT: u32 = 1;
+        const ENABLE_LINE_INPUT: u32 = 2;
+        const ENABLE_ECHO_INPUT: u32 = 4;
+        let input = winapi_util::HandleRef::stdin();
+        let before = console::mode(&input)?;
+        let disabled = ENABLE_PROCESSED_INPUT | ENABLE_LINE_INPUT | ENABLE_ECHO_INPUT;
+        console::set_mode(&input, before & !disabled)?;
+        Ok(Self(before))
+    }
+}
+
+#[cfg(windows)]
+impl Drop for HiddenInput {
+    fn drop(&mut self) {
+        // This fails only if the console has been closed.
+        let _ended = console::set_mode(winapi_util::HandleRef::stdin(), self.0);
     }
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::net::TcpSocket;
 
 use crate::{Result, eventually};
@@ -304,7 +304,10 @@ impl Node {
     ///
     /// # Errors
     /// Returns an error if the node is not running or `prlimit` fails.
+    #[cfg(target_os = "linux")]
     pub fn limit_descriptors(&self, limit: u64) -> Result<()> {
+        use rustix::process::{Resource, Rlimit, prlimit};
+
         let child = self.child.as_ref().ok_or("the node does not run")?;
         let limits = Rlimit {
             current: Some(limit),
@@ -312,6 +315,15 @@ impl Node {
         };
         prlimit(Some(Pid::from_child(child)), Resource::Nofile, limits)?;
         Ok(())
+    }
+
+    /// Only Linux can set the limit of another process.
+    ///
+    /// # Errors
+    /// Always returns an error.
+    #[cfg(not(target_os = "linux"))]
+    pub fn limit_descriptors(&self, _limit: u64) -> Result<()> {
+        Err("limiting the descriptors of a running node requires Linux".into())
     }
 
     /// Returns the path of a file in the process's `/proc` directory.

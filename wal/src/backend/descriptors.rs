@@ -53,8 +53,8 @@ mod tests {
     fn only_descriptors_are_waited_for() {
         let mut answers = vec![
             Ok("open"),
-            Err(io::Error::from_raw_os_error(23)),
-            Err(io::Error::from_raw_os_error(24)),
+            Err(io::Error::from_raw_os_error(ENFILE)),
+            Err(io::Error::from_raw_os_error(EMFILE)),
         ];
         let opened = wait_for_descriptor(|| answers.pop().unwrap());
         assert_eq!(opened.unwrap(), "open");

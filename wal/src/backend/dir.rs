@@ -116,7 +116,7 @@ pub(super) fn list(directory: &Path) -> io::Result<Vec<String>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if !entry.file_type()?.is_file() {
+        if sys::is_removed(&entry) || !entry.file_type()?.is_file() {
             continue;
         }
         // This crate never creates names that are not valid UTF-8.
@@ -148,7 +148,11 @@ fn make_directory(path: &Path) -> io::Result<()> {
     sync_directory(parent)
 }
 
-fn sync_directory(path: &Path) -> io::Result<()> {
+/// Makes the entries of the directory `path` durable.
+///
+/// # Errors
+/// Returns the operating system's error.
+pub fn sync_directory(path: &Path) -> io::Result<()> {
     sys::sync_directory(&wait_for_descriptor(|| sys::open_directory(path))?)
 }
 

@@ -1,14 +1,12 @@
 //! Backup locations given as URLs.
 
-use std::path::PathBuf;
-
 use percent_encoding::percent_decode_str;
 
 use super::credentials::ROLE_SETTINGS;
 use super::draft::{Cloud, Draft};
 use super::environment::Environment;
 use super::{Location, Store};
-use crate::Error;
+use crate::{Error, sys};
 
 /// The location in a URL, or `None` if the text is not a URL.
 pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Location>, Error> {
@@ -24,7 +22,7 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Option<Locat
                 return Err(wrong("must be followed by an absolute path"));
             }
             let path = decode(path).ok_or_else(|| wrong("invalid percent-encoding"))?;
-            Ok(Some(Location::Folder(PathBuf::from(path))))
+            Ok(Some(Location::Folder(sys::path_from_url(&path))))
         }
         "s3" | "gs" | "az" => Ok(Some(Location::Store(store(scheme, rest, environment)?))),
         _ => Err(wrong(

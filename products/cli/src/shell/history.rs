@@ -6,15 +6,15 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// The history file of this user: `$XDG_STATE_HOME/ferrolite/history`, by default
-/// `~/.local/state/ferrolite/history`. None if neither variable is set.
+/// `~/.local/state/ferrolite/history`. None if neither variable is set. Windows uses `%LOCALAPPDATA%`.
 pub fn path() -> Option<PathBuf> {
     let absolute = |name: &str| {
         std::env::var_os(name)
             .map(PathBuf::from)
             .filter(|path| path.is_absolute())
     };
-    let state =
-        absolute("XDG_STATE_HOME").or_else(|| Some(absolute("HOME")?.join(".local/state")))?;
+    let state = absolute(crate::sys::STATE_VARIABLE)
+        .or_else(|| Some(absolute("HOME")?.join(".local/state")))?;
     Some(state.join("ferrolite").join("history"))
 }
 

@@ -6,7 +6,7 @@ use anstream::println;
 use clap::Args;
 use ferrolite_client::{Client, ConversionOptions};
 use ferrolite_dqlite_files::{self as dqlite, Database, Directory};
-use ferrolite_pager::file_name;
+use ferrolite_pager::FileNames;
 use tempfile::TempDir;
 
 use super::import::{Options, load, refuse_existing};
@@ -145,9 +145,11 @@ fn is_refusal(error: &Error) -> bool {
 
 /// Renames the files as a node would name them, and renames their directory to `new`.
 fn name(databases: &[Database], directory: &Path, new: &Path) -> Result<()> {
-    let mut written = Vec::new();
+    let (mut names, mut written) = (FileNames::default(), Vec::new());
     for Database { name, path, .. } in databases {
-        let file = file_name(name).map_err(|error| Error::input(error.to_string()))?;
+        let file = names
+            .assign(name)
+            .map_err(|error| Error::input(error.to_string()))?;
         let named = directory.join(&file);
         std::fs::rename(path, &named).map_err(Error::file("cannot write", &named))?;
         written.push(format!("{name} written to {}", new.join(file).display()));

@@ -149,8 +149,7 @@ fn write_holder_files(
 /// Writes a file atomically, so that a node that reloads it never reads a partial file.
 fn write(path: &Path, text: &str, mode: u32, replace: bool) -> Result<()> {
     let attempt = || -> io::Result<()> {
-        let mut file = tempfile::Builder::new()
-            .permissions(crate::sys::permissions(mode))
+        let mut file = crate::sys::temporary_file_builder(mode)
             .tempfile_in(path.parent().unwrap_or(Path::new(".")))?;
         file.write_all(text.as_bytes())?;
         file.as_file().sync_all()?;

@@ -31,14 +31,15 @@ fn message(state: &str, status: &str) -> String {
 mod tests {
     #![allow(clippy::unwrap_used)]
 
-    use std::os::linux::net::SocketAddrExt;
-    use std::os::unix::net::{SocketAddr, UnixDatagram};
-
     use super::*;
 
     /// The message is delivered to both file system and abstract sockets.
+    #[cfg(target_os = "linux")]
     #[test]
     fn sends_to_both_kinds_of_socket() {
+        use std::os::linux::net::SocketAddrExt;
+        use std::os::unix::net::{SocketAddr, UnixDatagram};
+
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("notify");
         let abstract_name = format!("ferrolite-notify-{}", std::process::id());

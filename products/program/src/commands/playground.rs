@@ -1,14 +1,13 @@
 //! `ferrolite playground`: a whole cluster in one process, with a shell connected to it.
 //!
 //! Temporary data is removed however the process ends. Termination signals, including a terminal hangup, end only the
-//! shell, so that cleanup still runs. For SIGKILL, a small child process waits for this one to exit and removes the
+//! shell, so that cleanup still runs. For SIGKILL on Unix, a small child process waits for this one to exit and removes the
 //! directory. The next run removes anything that remains, for example after a power failure.
 
-use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitCode, Stdio};
+use std::process::{Child, ExitCode};
 use std::time::{Duration, Instant};
 
 use anstream::println;
@@ -119,15 +118,11 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
     }
     if let Some(temporary) = temporary {
         temporary
-            .directory
             .close()
             .map_err(unable("removing the temporary directory"))?;
     }
     Ok(status)
 }
-
-/// A shell script that removes the directory when its standard input is closed.
-const CLEANUP_SCRIPT: &str = "trap '' HUP INT TERM; cat; exec rm -rf -- \"$0\"";
 
 /// The temporary directory of a playground. It is removed on drop, and also if the process is killed.
 struct Temporary {
@@ -157,24 +152,20 @@ impl Temporary {
                 remove_unused(&entry.path());
             }
         }
-        // In its own process group, the child receives no signals from this terminal.
-        let remover = sys::spawn_in_own_group(
-            Command::new("/bin/sh")
-                .args([
-                    OsStr::new("-c"),
-                    CLEANUP_SCRIPT.as_ref(),
-                    directory.path().as_ref(),
-                ])
-                .stdin(Stdio::piped())
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .current_dir("/"),
-        );
+        let remover = sys::spawn_remover(directory.path());
         Ok(Self {
             directory,
             _remover: remover.ok(),
             _in_use: in_use,
         })
+    }
+
+    /// Removes the directory.
+    fn close(self) -> io::Result<()> {
+        // On Windows, an open file may keep its directory from being removed.
+        #[cfg(windows)]
+        drop(self._in_use);
+        self.directory.close()
     }
 }
 
@@ -269,7 +260,9 @@ mod tests {
         assert!(running.directory.path().exists() && next.directory.path().exists());
         assert!(parent.path().join("ferrolite-playground-mine").exists());
     }
+
     /// The directory of a killed playground is removed even if there is no later run.
+    #[cfg(unix)]
     #[test]
     fn a_killed_playground_leaves_nothing() {
         let parent = tempfile::tempdir().unwrap();

@@ -12,6 +12,7 @@ use ferrolite_cli::{Error, Result, Servers};
 use ferrolite_node::backup::{
     Archive, Backup, ClockStep, Database, Event, Rebuilt, Refusal, Target, Time,
 };
+use ferrolite_pager::{Directory, FileNames};
 use serde_json::json;
 
 use super::selector::{choices, title};
@@ -308,7 +309,7 @@ async fn restore(args: RestoreArgs) -> Result<()> {
     };
     let mut files = Vec::new();
     if let Destination::Directory(directory) = to {
-        files = targets(&rebuilt, &wanted, directory, args.replace)?;
+        files = targets(&wanted, directory, args.replace)?;
     }
     let mut files = files.iter();
     for found in wanted {
@@ -327,20 +328,15 @@ async fn restore(args: RestoreArgs) -> Result<()> {
 }
 
 /// Creates the directory and returns the file path for each database. Fails if a file exists and `replaces` is not set.
-fn targets(
-    rebuilt: &Rebuilt,
-    wanted: &[&Database],
-    directory: &Path,
-    replaces: bool,
-) -> Result<Vec<PathBuf>> {
+fn targets(wanted: &[&Database], directory: &Path, replaces: bool) -> Result<Vec<PathBuf>> {
     ferrolite_cli::private::create_dir_all(directory).map_err(|source| Error::File {
         doing: "cannot create",
         path: directory.to_owned(),
         source,
     })?;
+    let mut names = FileNames::list(&Directory::read_only(directory)).map_err(failed)?;
     let target = |found: &&Database| {
-        let file = rebuilt.file(&found.name).map_err(failed)?;
-        let target = directory.join(file.file_name().unwrap_or_default());
+        let target = directory.join(names.assign(&found.name).map_err(failed)?);
         if target.exists() && !replaces {
             return Err(Error::Input {
                 message: format!("{} already exists", target.display()),
