@@ -136,13 +136,16 @@ impl core::error::Error for ConfigurationError {}
 /// The members of a cluster and, during joint consensus, the outgoing voters.
 ///
 /// All constructors and decoding enforce these invariants: there is at least one voter, IDs are unique and non-zero,
-/// and both lists are sorted by ID.
+/// and both lists are sorted by ID. The configuration also records the [order](Self::members_in_join_order) in which
+/// the members joined.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(into = "Parts", try_from = "Parts"))]
 pub struct Configuration {
     members: Vec<Member>,
     outgoing: Vec<Member>,
+    /// The IDs of `members`, in join order.
+    join_order: Vec<NodeId>,
     /// Sorted IDs of the voters in `members`. Cached because every quorum calculation needs them.
     voter_ids: Vec<NodeId>,
     /// Sorted IDs of `outgoing`.
@@ -158,18 +161,29 @@ impl Configuration {
     /// The minimum encoded size of a member; see [`encode`](Self::encode).
     const MIN_MEMBER_BYTES: usize = 19;
 
-    /// Creates a non-joint configuration.
+    /// Creates a non-joint configuration whose members join together, and are therefore ordered by ID.
     ///
     /// # Errors
     /// Returns a [`ConfigurationError`] if `members` violates an invariant or exceeds a limit.
-    pub fn new(members: Vec<Member>) -> Result<Self, ConfigurationError> {
+    pub fn new(mut members: Vec<Member>) -> Result<Self, ConfigurationError> {
+        members.sort_by_key(|member| member.id);
+        Self::in_join_order(members)
+    }
+
+    /// Creates a non-joint configuration whose members have joined in the given order.
+    ///
+    /// # Errors
+    /// Returns a [`ConfigurationError`] if `members` violates an invariant or exceeds a limit.
+    pub fn in_join_order(members: Vec<Member>) -> Result<Self, ConfigurationError> {
         Self::build(members, Vec::new())
     }
 
+    /// `members` must be in join order.
     fn build(
         mut members: Vec<Member>,
         mut outgoing: Vec<Member>,
     ) -> Result<Self, ConfigurationError> {
+        let join_order = members.iter().map(|member| member.id).collect();
         for list in [&mut members, &mut outgoing] {
             list.sort_by_key(|member| member.id);
             Self::check(list)?;
@@ -189,6 +203,7 @@ impl Configuration {
         Ok(Self {
             members,
             outgoing,
+            join_order,
             voter_ids,
             outgoing_ids,
         })
@@ -199,6 +214,7 @@ impl Configuration {
         Self {
             members: Vec::new(),
             outgoing: Vec::new(),
+            join_order: Vec::new(),
             voter_ids: Vec::new(),
             outgoing_ids: Vec::new(),
         }
@@ -226,6 +242,12 @@ impl Configuration {
     #[must_use]
     pub fn members(&self) -> &[Member] {
         &self.members
+    }
+
+    /// Returns the members in the order in which they joined. Changes of role or address do not affect it.
+    pub fn members_in_join_order(&self) -> impl Iterator<Item = &Member> {
+        let ids = self.join_order.iter();
+        ids.filter_map(|id| find(&self.members, *id))
     }
 
     /// Returns the outgoing voters. Empty unless the configuration is joint.
@@ -301,12 +323,14 @@ impl Configuration {
     }
 
     /// Returns the next configuration on the way to `members`: a joint configuration if the voters differ, otherwise
-    /// the target itself.
+    /// the target itself. Existing members keep their join order, and new ones follow in the given order.
     ///
     /// # Errors
     /// Returns a [`ConfigurationError`] if `members` is not a valid configuration.
-    pub fn transition_to(&self, members: Vec<Member>) -> Result<Self, ConfigurationError> {
-        let target = Self::new(members)?;
+    pub fn transition_to(&self, mut members: Vec<Member>) -> Result<Self, ConfigurationError> {
+        let rank = |id| self.join_order.iter().position(|known| *known == id);
+        members.sort_by_cached_key(|member| rank(member.id).unwrap_or(usize::MAX));
+        let target = Self::in_join_order(members)?;
         let voters = |c: &Self| -> Vec<(NodeId, Incarnation)> {
             c.members
                 .iter()
@@ -323,7 +347,7 @@ impl Configuration {
             .filter(|m| m.role == Role::Voter)
             .cloned()
             .collect();
-        Self::build(target.members, outgoing)
+        Self::build(target.members_in_join_order().cloned().collect(), outgoing)
     }
 
     /// Returns the final configuration that follows a joint one: the same members, without outgoing voters.
@@ -332,6 +356,7 @@ impl Configuration {
         Self {
             members: self.members.clone(),
             outgoing: Vec::new(),
+            join_order: self.join_order.clone(),
             voter_ids: self.voter_ids.clone(),
             outgoing_ids: Vec::new(),
         }
@@ -343,11 +368,14 @@ impl Configuration {
     /// u8 version = 1, u32 members, members…, u32 outgoing, outgoing…
     /// member: u64 id, u8 role (0 voter, 1 standby, 2 spare), u64 incarnation, u16 length, address in UTF-8
     /// ```
+    ///
+    /// The members are in join order. Earlier versions accept any order, and write them in the order of their IDs.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::with_capacity(64);
         out.put_u8(Self::VERSION);
-        for list in [&self.members, &self.outgoing] {
+        let members: Vec<_> = self.members_in_join_order().collect();
+        for list in [members, self.outgoing.iter().collect()] {
             // Neither conversion can fail: the invariants limit the list and address lengths.
             out.put_u32_le(u32::try_from(list.len()).unwrap_or(u32::MAX));
             for member in list {
@@ -408,7 +436,7 @@ struct Parts {
 impl From<Configuration> for Parts {
     fn from(configuration: Configuration) -> Self {
         Self {
-            members: configuration.members,
+            members: configuration.members_in_join_order().cloned().collect(),
             outgoing: configuration.outgoing,
         }
     }

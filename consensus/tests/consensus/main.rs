@@ -15,6 +15,7 @@ mod codec;
 mod divergence;
 mod golden_files;
 mod invalid_input;
+mod join_order;
 mod lost_tail;
 mod quorum;
 mod replaced_node;

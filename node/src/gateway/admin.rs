@@ -119,8 +119,8 @@ impl Connection {
         }
     }
 
-    /// Lists the members. A leader first confirms its leadership, so that a client sees a node that it has just added.
-    /// A leader without a quorum still responds, because an operator may need to find the remaining members.
+    /// Lists the members in join order. A leader first confirms its leadership, so that a client sees a node that it has
+    /// just added. A leader without a quorum still responds, because an operator may need to find the remaining members.
     async fn cluster(&self, format: NodesFormat) -> Response {
         let handle = &self.context.handle;
         if handle.status().leads {
@@ -388,10 +388,10 @@ fn consensus_role(role: ferrolite_wire::Role) -> Role {
     }
 }
 
-/// The members as clients see them.
+/// The members as clients see them, in join order.
 pub(crate) fn node_infos(configuration: &ferrolite_consensus::Configuration) -> Vec<NodeInfo> {
-    let members = configuration.members().iter();
-    members
+    configuration
+        .members_in_join_order()
         .map(|member| NodeInfo {
             id: member.id,
             address: member.address.clone(),

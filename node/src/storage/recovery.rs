@@ -101,7 +101,7 @@ pub fn found_anew(directory: &Path, address: &str) -> Result<NewCluster, Error> 
 ///
 /// The voter with the lowest id bootstraps the cluster and sends the data to the others, so it must be running first.
 /// It promotes the other voters once they have the data. If the nodes have their own directories and each is given the
-/// same members, the data of that first voter is used.
+/// same members, the data of that first voter is used. The cluster lists its members in the given order.
 ///
 /// # Errors
 /// Returns an error, and changes nothing, if the directory is corrupt, in use by a running process, or not writable, or
@@ -121,7 +121,7 @@ pub fn reconfigure(directory: &Path, members: &[Member]) -> Result<(), Error> {
 fn configuration(members: &[Member]) -> Result<Configuration, Error> {
     let members = members.iter();
     let members = members.map(|m| consensus::Member::new(m.id, m.role, &*m.address));
-    Ok(Configuration::new(members.collect()).map_err(consensus::Error::from)?)
+    Ok(Configuration::in_join_order(members.collect()).map_err(consensus::Error::from)?)
 }
 
 /// Assigns the directory to the first voter, and bootstraps a cluster of these members with its data.
@@ -156,7 +156,7 @@ fn force(
     members: &Configuration,
 ) -> Result<(HardState, Entry), Error> {
     let founder = members.voter_ids().first().copied();
-    let members = members.members().iter().cloned().map(|mut member| {
+    let members = members.members_in_join_order().cloned().map(|mut member| {
         if Some(member.id) == founder {
             member.incarnation = incarnation;
         } else {
@@ -164,7 +164,8 @@ fn force(
         }
         member
     });
-    let members = Configuration::new(members.collect()).map_err(consensus::Error::from)?;
+    let members =
+        Configuration::in_join_order(members.collect()).map_err(consensus::Error::from)?;
     let cluster = initial_state::random_cluster(&SystemRandom)?;
     Ok(force_members(recovered, cluster, &members)?)
 }
@@ -173,6 +174,7 @@ fn force(
 fn members_of(recovered: &Recovered) -> Vec<(u64, String)> {
     let newest = recovered.configurations.last();
     let members = newest.or(recovered.configuration.as_ref());
-    let members = members.map_or(&[][..], |(_, configuration)| configuration.members());
-    members.iter().map(|m| (m.id, m.address.clone())).collect()
+    let members = members.into_iter();
+    let members = members.flat_map(|(_, configuration)| configuration.members_in_join_order());
+    members.map(|m| (m.id, m.address.clone())).collect()
 }
