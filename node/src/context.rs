@@ -25,6 +25,7 @@ pub(crate) struct Context {
     /// The number of requests in the dqlite protocol, by which a connection sees whether others are active.
     pub(crate) requests: AtomicU64,
     pub(crate) page_size: u32,
+    pub(crate) dqlite_parameters: bool,
     pub(crate) certificates: Option<Arc<Certificates>>,
     pub(crate) users: Arc<Users>,
     /// The backup status, if a backup is configured.

@@ -118,6 +118,9 @@ pub struct Options {
     pub node_names: Vec<String>,
     /// A PEM file of revoked certificates, which is reloaded when it changes. Default: none.
     pub revoked_certificates: Option<PathBuf>,
+    /// Treats surplus parameter values in the dqlite protocol as dqlite 1.18 does: EXEC ignores them, and QUERY fails
+    /// with `bind parameters`. The C library sets this. Default: `false`; both fail with `SQLITE_RANGE`.
+    pub dqlite_parameters: bool,
     /// Sets all internal size thresholds very low. For tests: results must not change.
     #[doc(hidden)]
     pub tiny_thresholds: bool,
@@ -161,6 +164,7 @@ impl Default for Options {
             jwt_audiences: Vec::new(),
             node_names: Vec::new(),
             revoked_certificates: None,
+            dqlite_parameters: false,
             tiny_thresholds: false,
         }
     }

@@ -26,6 +26,7 @@ mod output;
 mod polling;
 mod raft_metrics;
 pub(crate) mod rows;
+mod surplus_parameters;
 mod watch;
 
 use std::pin::{Pin, pin};
@@ -263,7 +264,10 @@ impl Connection {
         self.execute_until_revoked(request, watch).await
     }
 
-    async fn execute(&mut self, request: Request) -> Result<(), Failure> {
+    async fn execute(&mut self, mut request: Request) -> Result<(), Failure> {
+        if self.context.dqlite_parameters {
+            self.drop_surplus_values(&mut request)?;
+        }
         let response = match request {
             Request::Exec { db, stmt, params } => {
                 let (effect, _) = self
@@ -391,6 +395,10 @@ impl Connection {
         database
             .query::<Messages>(text, params, &mut self.out)
             .await
+            .map_err(|failure| match self.context.dqlite_parameters {
+                true => surplus_parameters::query_failure(failure),
+                false => failure,
+            })
     }
 }
 

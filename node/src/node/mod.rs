@@ -307,13 +307,19 @@ impl Node {
         {
             log::warn!("the latest writes are not backed up yet; the next leader will upload them");
         }
+        let successors = self.other_voters(&status);
         if hand_over
             && status.leads
-            && self.has_other_voters(&status)
+            && !successors.is_empty()
             && let Ok(network) = self.network.handle()
         {
-            let handed_over =
-                async { tokio::time::timeout(HANDOVER_TIMEOUT, self.hand_over()).await };
+            let handed_over = async {
+                tokio::select! {
+                    result = tokio::time::timeout(HANDOVER_TIMEOUT, self.hand_over()) => result,
+                    // go-dqlite cuts all connections before it stops its node.
+                    () = self.calls.cut_off_from(&successors) => Ok(Err(Error::TransferFailed)),
+                }
+            };
             match network.block_on(handed_over) {
                 Ok(Ok(())) => log::info!("transferred leadership"),
                 Ok(Err(error)) => log::warn!(error:%; "cannot transfer leadership"),
@@ -347,10 +353,11 @@ impl Node {
         }
     }
 
-    fn has_other_voters(&self, status: &Status) -> bool {
+    fn other_voters(&self, status: &Status) -> Vec<u64> {
         let members = status.configuration.iter();
-        let mut members = members.flat_map(|configuration| configuration.members());
-        members.any(|member| member.role == Role::Voter && member.id != self.id)
+        let members = members.flat_map(|configuration| configuration.members());
+        let others = members.filter(|member| member.role == Role::Voter && member.id != self.id);
+        others.map(|member| member.id).collect()
     }
 
     /// Transfers leadership to any node that accepts it. Retries, because the first choice may have just died.

@@ -163,6 +163,7 @@ impl NodeBuilder {
             failure_domain: self.options.failure_domain,
             weight: AtomicU64::new(u64::from(self.options.weight)),
             page_size: self.options.page_size,
+            dqlite_parameters: self.options.dqlite_parameters,
             certificates: certificates.clone(),
             users,
             backup,

@@ -7,6 +7,7 @@
 //! A stopping node makes no more calls, and waits [a limited time](Connector::end) for those in progress. A function
 //! that does not return cannot be cancelled: its thread stays until it returns, and the node stops regardless.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::fmt;
 use std::io;
@@ -15,11 +16,12 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use ferrolite_consensus::NodeId;
 use ferrolite_socket::Socket;
 use ferrolite_tls::{explain, speaks_tls};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::HANDSHAKE_TIMEOUT;
@@ -52,6 +54,8 @@ pub(crate) struct Connector {
     dial: Option<Dial>,
     certificates: Option<Arc<Certificates>>,
     active: Mutex<ActiveDials>,
+    /// The peers to which the latest attempt to connect through the dial function has failed.
+    unreachable: watch::Sender<BTreeSet<NodeId>>,
 }
 
 #[derive(Debug)]
@@ -75,7 +79,33 @@ impl Connector {
             dial,
             certificates,
             active: Mutex::new(active),
+            unreachable: watch::Sender::default(),
         }
+    }
+
+    pub(super) fn has_dial_function(&self) -> bool {
+        self.dial.is_some()
+    }
+
+    /// Records the outcome of an attempt to connect to a peer.
+    pub(super) fn set_reachable(&self, peer: NodeId, is_reachable: bool) {
+        if self.has_dial_function() {
+            self.unreachable
+                .send_if_modified(|unreachable| match is_reachable {
+                    true => unreachable.remove(&peer),
+                    false => unreachable.insert(peer),
+                });
+        }
+    }
+
+    /// Completes when the application's dial function reaches none of these peers. Never completes for a node that
+    /// connects by TCP.
+    pub(crate) async fn cut_off_from(&self, peers: &[NodeId]) {
+        let is_cut_off = |unreachable: &BTreeSet<NodeId>| {
+            self.has_dial_function() && peers.iter().all(|peer| unreachable.contains(peer))
+        };
+        // The sender lives as long as `self`.
+        drop(self.unreachable.subscribe().wait_for(is_cut_off).await);
     }
 
     /// The node's certificates, if it has any.

@@ -6,6 +6,13 @@
 //! for it would delay recovery by seconds, while a short timeout would exclude a peer that is merely slow. A new
 //! attempt therefore starts at a fixed interval while the earlier ones continue, and the first to succeed is used. Each
 //! attempt resolves the peer's name again.
+//!
+//! # Peers that are shutting down
+//!
+//! An application that dials for its node usually also accepts connections for it, and forwards them to the node. While
+//! it shuts down, it closes each one before the handshake, and go-dqlite panics if one arrives after the node has stopped.
+//! The node cannot announce its shutdown, because the application has already cut its connections. A peer that was
+//! connected and now hangs up in this way is therefore not dialled for [`QUIET_PERIOD`], unless it connects first.
 
 use std::io::{Error, ErrorKind};
 use std::sync::Arc;
@@ -37,6 +44,37 @@ const MIN_BACKOFF: Duration = Duration::from_millis(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(400);
 /// The maximum interval while there is nothing to send.
 const IDLE_RETRY_INTERVAL: Duration = Duration::from_millis(1200);
+/// How long a peer that is shutting down is not dialled. dqlite retries at this interval too.
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
+
+/// Why a connection attempt failed.
+struct Failed {
+    reason: String,
+    /// The peer accepted the connection, and closed it without a response.
+    hung_up: bool,
+}
+
+impl From<String> for Failed {
+    fn from(reason: String) -> Self {
+        Self {
+            reason,
+            hung_up: false,
+        }
+    }
+}
+
+impl From<Error> for Failed {
+    fn from(error: Error) -> Self {
+        Self {
+            hung_up: matches!(
+                error.kind(),
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe
+            ),
+            // If the peer does not trust this node, the TLS error appears during the handshake.
+            reason: explain_tls_error(error).to_string(),
+        }
+    }
+}
 
 /// The connection to one peer, re-established as long as the peer is a member.
 pub(super) struct Outbound {
@@ -52,8 +90,10 @@ impl Outbound {
     pub(super) async fn run(self) {
         let outbound = Arc::new(self);
         let mut pause = MIN_BACKOFF;
-        let mut cause = None;
-        while let Some((socket, distrusted)) = outbound.dial(&mut pause, cause).await {
+        let (mut cause, mut was_connected) = (None, false);
+        while let Some((socket, distrusted)) = outbound.dial(&mut pause, cause, was_connected).await
+        {
+            was_connected = true;
             let tls = !socket.certificates().is_empty();
             log::info!(peer = outbound.to, address:% = outbound.address, tls; "connected to a peer");
             let connected_at = Instant::now();
@@ -87,6 +127,7 @@ impl Outbound {
         self: &Arc<Self>,
         pause: &mut Duration,
         mut cause: Option<Redial>,
+        was_connected: bool,
     ) -> Option<(Socket, impl Future<Output = ()> + use<>)> {
         let mut attempts = JoinSet::new();
         let mut logged = String::new();
@@ -105,8 +146,12 @@ impl Outbound {
             is_due = tokio::select! {
                 biased;
                 Some(Ok(result)) = attempts.join_next() => match result {
-                    Ok(connection) => return Some(connection),
-                    Err(error) => {
+                    Ok(connection) => {
+                        self.calls.set_reachable(self.to, true);
+                        return Some(connection);
+                    }
+                    Err(Failed { reason: error, hung_up }) => {
+                        self.calls.set_reachable(self.to, false);
                         // Log once per reason, not once per attempt.
                         if logged != error {
                             let address = &self.address;
@@ -117,7 +162,9 @@ impl Outbound {
                             return None;
                         }
                         if attempts.is_empty() {
-                            next.as_mut().reset(Instant::now() + *pause);
+                            let is_quiet = was_connected && hung_up && self.calls.has_dial_function();
+                            let delay = if is_quiet { QUIET_PERIOD } else { *pause };
+                            next.as_mut().reset(Instant::now() + delay);
                             *pause = (*pause * 2).min(RETRY_INTERVAL);
                         }
                         false
@@ -155,21 +202,19 @@ impl Outbound {
     async fn connect(
         &self,
         responds: bool,
-    ) -> Result<(Socket, impl Future<Output = ()> + use<>), String> {
+    ) -> Result<(Socket, impl Future<Output = ()> + use<>), Failed> {
         let opened = self.calls.open_with_distrust(&self.address).await;
         let (socket, distrusted) = opened.map_err(|error| error.to_string())?;
         let socket = timeout(HANDSHAKE_TIMEOUT, self.greet(socket, responds))
             .await
-            .unwrap_or_else(|_| Err("timed out".to_owned()))?;
+            .unwrap_or_else(|_| Err("timed out".to_owned().into()))?;
         if let Some(certificates) = self.calls.certificates() {
             certificates.observe(self.to, &socket.certificates());
         }
         Ok((socket, distrusted))
     }
 
-    async fn greet(&self, mut socket: Socket, responds: bool) -> Result<Socket, String> {
-        // If the peer does not trust this node, the TLS error appears here.
-        let said = |error| explain_tls_error(error).to_string();
+    async fn greet(&self, mut socket: Socket, responds: bool) -> Result<Socket, Failed> {
         let mut out = BytesMut::new();
         out.put_slice(&Version::One.encode());
         let connect = Request::Connect {
@@ -200,18 +245,17 @@ impl Outbound {
             files_done: self.handle.store.mark.done(),
             functions: super::handshake::functions_checksum(&self.handle.store.functions()),
         };
-        put_frame(&mut out, &hello.encode()).map_err(said)?;
-        socket.write_all(&out).await.map_err(said)?;
-        let answer = read_frame(&mut socket, &Buffers::new())
-            .await
-            .map_err(said)?;
+        put_frame(&mut out, &hello.encode())?;
+        socket.write_all(&out).await?;
+        let answer = read_frame(&mut socket, &Buffers::new()).await?;
         match answer.split_first() {
             Some((1, _)) => Ok(socket),
             Some((0, reason)) => Err(format!(
                 "the peer refused the connection: {}",
                 String::from_utf8_lossy(reason)
-            )),
-            _ => Err("invalid handshake response".to_owned()),
+            )
+            .into()),
+            _ => Err("invalid handshake response".to_owned().into()),
         }
     }
 

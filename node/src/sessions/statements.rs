@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, OnceLock};
 
 use ferrolite_sql::{Error, Session, Statement};
+use ferrolite_sql_text::Parameters;
 use ferrolite_users::schema::is_internal;
 use ferrolite_wire::ErrorCode;
 
@@ -145,6 +146,15 @@ impl Statements {
         {
             Some(Slot::Free) | None => Err(unknown()),
             Some(_) => Ok(()),
+        }
+    }
+
+    /// The number of parameters of a prepared statement.
+    pub(crate) fn parameter_count(&mut self, number: u32) -> Option<usize> {
+        match self.slot(number)? {
+            Slot::Prepared(cached) => Some(cached.statement.parameter_count()),
+            Slot::Released(sql) | Slot::Broken(sql, _) => Some(Parameters::of(sql).count()),
+            Slot::Free | Slot::Taken | Slot::Setting(_) => None,
         }
     }
 

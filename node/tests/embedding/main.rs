@@ -5,6 +5,7 @@
 
 mod common;
 mod functions;
+mod hosted_clusters;
 
 use std::collections::HashMap;
 use std::io::{self, Read, Write};
