@@ -1,4 +1,4 @@
-//! Tests of the installed library from C programs. They require C and C++ compilers, binutils and valgrind.
+//! Tests of the installed library from C programs. They require C and C++ compilers, binutils, pkg-config and valgrind.
 #![allow(clippy::unwrap_used, clippy::expect_used, missing_docs)]
 
 use std::fs::{self, File};
@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 const TIMEOUT_SECONDS: &str = "300";
 /// The linker arguments for the shared and the static library.
 const SHARED: &[&str] = &["-ldqlite"];
-const STATIC: &[&str] = &["-l:libdqlite.a", "-lgcc_s", "-lm"];
+const STATIC: &[&str] = &["-l:libdqlite.a", "-lm"];
 
 /// An installed library and a scratch directory for a program.
 struct Fixture {
@@ -238,6 +238,44 @@ fn a_program_can_have_the_library_inside() {
     let directory = fixture.directory("node1");
     let output = fixture.run(&[program.to_str().unwrap(), directory.to_str().unwrap()]);
     assert!(output.status.success(), "{output:?}");
+}
+
+/// The flags from pkg-config are enough for a fully static program.
+#[test]
+fn a_static_program_links_with_pkg_config() {
+    let fixture = Fixture::new();
+    let flags = Command::new("pkg-config")
+        .args(["--static", "--libs", "dqlite"])
+        .env("PKG_CONFIG_LIBDIR", fixture.prefix.join("lib/pkgconfig"))
+        .output()
+        .expect("this test requires pkg-config");
+    assert!(flags.status.success(), "{flags:?}");
+    let flags = text(&flags.stdout);
+    let flags: Vec<&str> = flags.split_whitespace().chain(["-static"]).collect();
+    let program = fixture.compile(&[own("tests/linking/node.c")], &flags);
+    let directory = fixture.directory("node1");
+    let output = fixture.run(&[program.to_str().unwrap(), directory.to_str().unwrap()]);
+    assert!(output.status.success(), "{output:?}");
+}
+
+/// `install` explains what is wrong with a target before it builds anything.
+#[test]
+fn install_rejects_unusable_targets() {
+    let scratch = tempfile::tempdir().unwrap();
+    for (target, reason) in [
+        ("arm", "is not a Rust target"),
+        ("aarch64-apple-darwin", "only Linux"),
+        ("csky-unknown-linux-gnuabiv2", "gcc not found"),
+    ] {
+        let mut install = Command::new(own("install"));
+        install.args(["--target", target]).arg(scratch.path());
+        let output = install.env_remove("CC").output().unwrap();
+        let printed = text(&output.stderr);
+        assert!(
+            !output.status.success() && printed.contains(reason),
+            "{printed}"
+        );
+    }
 }
 
 /// The libraries have the expected sonames and export only their interface, so that they override none of the program's

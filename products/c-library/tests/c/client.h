@@ -1,8 +1,9 @@
-/* As much of a client of dqlite's wire protocol as the tests need. Little-endian machines only. */
+/* As much of a client of dqlite's wire protocol as the tests need. A message's words are little-endian. */
 #ifndef CLIENT_H
 #define CLIENT_H
 
 #include <arpa/inet.h>
+#include <endian.h>
 #include <errno.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -13,8 +14,9 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { LEADER = 0, OPEN = 3, EXEC_SQL = 8, QUERY_SQL = 9, CONNECT = 11, ADD = 12, ASSIGN = 13, REMOVE = 14, CLUSTER = 16, DESCRIBE = 18 };
-enum { FAILURE = 0, ANSWER_LEADER = 1, NODES = 3, DATABASE = 4, RESULT = 6, ROWS = 7, EMPTY = 8, METADATA = 10, CLOSED = -1 };
+enum { LEADER = 0, OPEN = 3, PREPARE = 4, EXEC = 5, QUERY = 6, EXEC_SQL = 8, QUERY_SQL = 9 };
+enum { CONNECT = 11, ADD = 12, ASSIGN = 13, REMOVE = 14, CLUSTER = 16, DESCRIBE = 18 };
+enum { FAILURE = 0, ANSWER_LEADER = 1, NODES = 3, DATABASE = 4, STATEMENT = 5, RESULT = 6, ROWS = 7, EMPTY = 8, METADATA = 10, CLOSED = -1 };
 
 struct message {
 	uint64_t words[512];
@@ -23,7 +25,7 @@ struct message {
 
 static inline void put_word(struct message *message, uint64_t word)
 {
-	message->words[message->count++] = word;
+	message->words[message->count++] = htole64(word);
 }
 
 static inline void put_text(struct message *message, const char *text)
@@ -76,7 +78,7 @@ static inline int read_all(int fd, void *bytes, size_t length)
 /* A client's connection to a node, or -1. */
 static inline int client(const char *address)
 {
-	uint64_t version = 1;
+	uint64_t version = htole64(1);
 	int fd = reach(address);
 	if (fd >= 0 && send_all(fd, &version, sizeof version) != 0) {
 		close(fd);
@@ -88,11 +90,12 @@ static inline int client(const char *address)
 /* Sends a request, and puts the answer into its place. Returns the answer's type, or CLOSED. */
 static inline int ask(int fd, int type, struct message *message)
 {
-	uint64_t header = message->count | (uint64_t)type << 32;
+	uint64_t header = htole64(message->count | (uint64_t)type << 32);
 	if (send_all(fd, &header, sizeof header) != 0 || send_all(fd, message->words, message->count * 8) != 0 ||
 	    read_all(fd, &header, sizeof header) != 0) {
 		return CLOSED;
 	}
+	header = le64toh(header);
 	message->count = (uint32_t)header;
 	if (message->count > 512 || read_all(fd, message->words, message->count * 8) != 0) {
 		return CLOSED;
@@ -111,7 +114,7 @@ static inline uint64_t leader_of(const char *address)
 	put_word(&message, 0);
 	int type = ask(fd, LEADER, &message);
 	close(fd);
-	return type == ANSWER_LEADER ? message.words[0] : 0;
+	return type == ANSWER_LEADER ? le64toh(message.words[0]) : 0;
 }
 
 /* Waits until a node knows a leader. How long that may take is the business of who runs the tests. */
@@ -146,7 +149,7 @@ static inline uint64_t execute(int fd, const char *sql)
 	put_word(&message, 0);
 	put_text(&message, sql);
 	int type = ask(fd, EXEC_SQL, &message);
-	return type == RESULT ? 0 : type == FAILURE ? message.words[0] : (uint64_t)-1;
+	return type == RESULT ? 0 : type == FAILURE ? le64toh(message.words[0]) : (uint64_t)-1;
 }
 
 /* The integer that a query gives, whose column has a short name; or -1. */
@@ -156,7 +159,7 @@ static inline int64_t query(int fd, const char *sql)
 	put_word(&message, 0);
 	put_text(&message, sql);
 	/* How many columns, a name, types, a value. */
-	return ask(fd, QUERY_SQL, &message) == ROWS && message.count >= 4 ? (int64_t)message.words[3] : -1;
+	return ask(fd, QUERY_SQL, &message) == ROWS && message.count >= 4 ? (int64_t)le64toh(message.words[3]) : -1;
 }
 
 #endif
