@@ -118,13 +118,17 @@ int dqlite_node_set_target_voters(dqlite_node *n, int voters);
 int dqlite_node_set_target_standbys(dqlite_node *n, int standbys);
 
 /* Starts the node and returns when it is listening. If it is the only voter, it is the leader by then. Other nodes
- * may have no leader yet. */
+ * may have no leader yet. A running node holds a lock on the file `dqlite-lock` in its data directory. */
 int dqlite_node_start(dqlite_node *n);
 
 /* Transfers leadership to another voter, if this node is the leader. Call it before stopping the node. */
 int dqlite_node_handover(dqlite_node *n);
 
-/* Stops the node. Its threads, sockets and memory are released on return; its files remain. */
+/* Stops the node. Its threads, sockets and memory are released on return; its files remain.
+ *
+ * There is one exception, for programs that forward connections to the node, as go-dqlite does. If the node has a
+ * connect callback, and the program has passed a bind address in the form that Linux generates (`@` and five
+ * hexadecimal digits), that socket stays open and closes each connection. Another node can still bind to it. */
 int dqlite_node_stop(dqlite_node *n);
 
 /* Returns the last error message, or the reason why a running node has halted, or an empty string. The string is
@@ -148,7 +152,7 @@ struct dqlite_node_info {
 typedef struct dqlite_node_info dqlite_node_info;
 
 struct dqlite_node_info_ext {
-	uint64_t size;    /* sizeof(dqlite_node_info_ext) */
+	uint64_t size;    /* sizeof(dqlite_node_info_ext); further fields of a longer structure must be zero */
 	uint64_t id;
 	uint64_t address; /* (uint64_t)(uintptr_t)text */
 	uint64_t dqlite_role;
@@ -159,7 +163,7 @@ typedef struct dqlite_node_info_ext dqlite_node_info_ext;
  * members. Call it between create and start, only on the node for which dqlite_node_describe_last_entry reports the
  * highest term and, within that term, the highest index. Then copy its directory to the other members, or start them
  * with empty directories. All entries in its log then count as committed. In an empty directory it bootstraps a
- * cluster. The first form makes all members voters. */
+ * cluster. The members are listed in the given order. The first form makes all members voters. */
 int dqlite_node_recover(dqlite_node *n, dqlite_node_info infos[], int n_info);
 int dqlite_node_recover_ext(dqlite_node *n, dqlite_node_info_ext infos[], int n_info);
 
@@ -189,7 +193,7 @@ int dqlite_server_set_bind_address(dqlite_server *server, const char *addr);
 int dqlite_server_set_connect_func(dqlite_server *server, dqlite_connect_func f, void *arg);
 
 /* Starts the server. A new server is a member when this returns; the call fails if it cannot join a cluster within
- * 30 seconds. */
+ * 30 seconds. A stopped server can be configured and started again. */
 int dqlite_server_start(dqlite_server *server);
 
 /* Returns the server's id, or 0 if it has not been started. */

@@ -74,13 +74,16 @@ pub(crate) struct NodeInfo {
 #[derive(Debug)]
 #[repr(C)]
 pub(crate) struct NodeInfoExt {
-    pub(crate) size: u64,
+    size: u64,
     pub(crate) id: u64,
     address: u64,
     pub(crate) role: u64,
 }
 
 impl NodeInfoExt {
+    /// A larger `size` is taken to be uninitialized, and the memory that it covers is not read.
+    const MAX_BYTES: usize = 4096;
+
     pub(crate) fn address(&self) -> CStrPtr {
         // A value that does not fit into a pointer is treated as NULL.
         let address = usize::try_from(self.address).unwrap_or(0);
@@ -104,6 +107,41 @@ impl<T> Array<T> {
             }
             _ => &[],
         }
+    }
+}
+
+impl Array<NodeInfoExt> {
+    /// Returns the `count` elements of an array whose caller may have been compiled with a longer structure. Each
+    /// element begins with its size, and its unknown fields must be zero.
+    pub(crate) fn extensible_items(&self, count: c_int) -> Result<Vec<&NodeInfoExt>, Error> {
+        const KNOWN: usize = size_of::<NodeInfoExt>();
+        let mut items = Vec::new();
+        let mut next = self.0;
+        let count = if next.is_null() { 0 } else { count };
+        for _ in 0..count {
+            // SAFETY: callers pass `count` consecutive elements, each of which begins with its size.
+            let declared = unsafe { next.cast::<u64>().read() };
+            let size = usize::try_from(declared).unwrap_or(usize::MAX);
+            if !(KNOWN..=NodeInfoExt::MAX_BYTES).contains(&size) || !size.is_multiple_of(8) {
+                return Err(Error::misuse(format!(
+                    "a member's `size` is {declared}; it must be sizeof(dqlite_node_info_ext), which is {KNOWN} or a \
+                     larger multiple of 8"
+                )));
+            }
+            let unknown = next.wrapping_add(1).cast::<u8>();
+            // SAFETY: the element has `size` bytes, and is valid for the whole call.
+            let unknown = unsafe { std::slice::from_raw_parts(unknown, size - KNOWN) };
+            if unknown.iter().any(|byte| *byte != 0) {
+                return Err(Error::misuse(format!(
+                    "a member sets fields that this library does not support; all bytes after the first {KNOWN} must \
+                     be zero"
+                )));
+            }
+            // SAFETY: the element begins with the known fields, and this value does not outlive the call.
+            items.push(unsafe { &*next });
+            next = next.wrapping_byte_add(size);
+        }
+        Ok(items)
     }
 }
 

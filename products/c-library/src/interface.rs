@@ -170,11 +170,15 @@ pub(crate) fn node_set_snapshot_compression(node: *mut Opaque, _enabled: Flag) -
 }
 
 pub(crate) fn node_set_block_size(node: *mut Opaque, size: usize) -> c_int {
-    check(
-        node,
-        size.is_power_of_two() && (512..=256 << 10).contains(&size),
-        "the block size must be a power of two from 512 to 262144",
-    )
+    set(node, |_| {
+        if size.is_power_of_two() && (512..=256 << 10).contains(&size) {
+            return Ok(());
+        }
+        // Unlike for other settings, dqlite returns DQLITE_ERROR.
+        Err(Error::failed(
+            "the block size must be a power of two from 512 to 262144",
+        ))
+    })
 }
 
 pub(crate) fn node_set_pool_thread_count(node: *mut Opaque, _count: c_uint) -> c_int {

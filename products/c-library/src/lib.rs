@@ -21,12 +21,14 @@
 mod bind_address;
 mod client;
 mod connect;
+mod directory_lock;
 mod error;
 mod ffi;
 mod handles;
 mod interface;
 mod logging;
 mod node;
+mod proxied_socket;
 mod server;
 mod settings;
 mod threads;

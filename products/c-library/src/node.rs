@@ -14,7 +14,9 @@ use parking_lot::{Condvar, Mutex};
 
 use crate::client;
 use crate::connect::Connect;
+use crate::directory_lock::DirectoryLock;
 use crate::error::{self, Error};
+use crate::proxied_socket::ProxiedSocket;
 use crate::settings::{Identity, Settings};
 use crate::threads;
 
@@ -48,7 +50,10 @@ enum Phase {
 #[derive(Debug)]
 struct Running {
     node: Node,
+    lock: DirectoryLock,
     connect: Option<Connect>,
+    /// The node's socket, if the host program handles its connections.
+    proxied: Option<ProxiedSocket>,
     /// The process that started the node. Its threads do not exist in a forked child.
     process: u32,
 }
@@ -74,10 +79,21 @@ impl Running {
                 "the node runs in the process from which this one was forked",
             ));
         }
-        let Self { node, connect, .. } = *self;
+        let Self {
+            node,
+            lock,
+            connect,
+            proxied,
+            ..
+        } = *self;
+        let since = Instant::now();
         let stopped = threads::run(|| node.close(hand_over));
         if let Some(connect) = connect {
             connect.close();
+        }
+        drop(lock);
+        if let Some(socket) = proxied {
+            threads::run(|| socket.retire(since))?;
         }
         Ok(stopped??)
     }
@@ -151,11 +167,17 @@ impl Embedded {
             Phase::Created(settings) => Ok(settings),
             other => Err(other),
         })?;
-        match threads::run(|| identity.launch(&mut settings)).flatten() {
-            Ok(node) => {
+        let launch = || {
+            let lock = DirectoryLock::acquire(identity.directory())?;
+            Ok((identity.launch(&mut settings)?, lock))
+        };
+        match threads::run(launch).flatten() {
+            Ok((node, lock)) => {
                 *self.bound.lock() = settings.bound();
                 self.leave(Phase::Running(Box::new(Running {
                     node,
+                    lock,
+                    proxied: settings.proxied.filter(|_| settings.connect.is_some()),
                     connect: settings.connect,
                     process: std::process::id(),
                 })));
@@ -195,6 +217,10 @@ impl Embedded {
 
     pub(crate) fn is_running(&self) -> bool {
         matches!(&*self.phase.lock(), Phase::Running(_))
+    }
+
+    pub(crate) fn is_stopped(&self) -> bool {
+        matches!(&*self.phase.lock(), Phase::Stopped)
     }
 
     /// Transfers leadership to another voter, if this node is the leader.

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use crate::connect::Connect;
 use crate::error::Error;
+use crate::ffi::Connector;
 use crate::node::Embedded;
 use crate::settings::{BOOTSTRAP_ID, Identity, random_id};
 
@@ -35,18 +36,29 @@ pub(crate) struct Server {
 #[derive(Debug, Default)]
 struct State {
     plan: ServerConfig,
-    /// The node id and the node, once the server has been started.
+    /// The node id and the node of the latest start. Each start creates a new node.
     node: Option<(u64, Arc<Embedded>)>,
 }
 
-/// The settings of a server, which can be changed until it starts.
+impl State {
+    fn require_stopped(&self) -> Result<(), Error> {
+        match &self.node {
+            Some((_, node)) if !node.is_stopped() => {
+                Err(Error::misuse("the server is already running"))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The settings of a server, which can be changed while it is not running.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ServerConfig {
     pub(crate) address: Option<String>,
     pub(crate) bind_address: Option<String>,
     pub(crate) bootstrap: bool,
     pub(crate) join: Vec<String>,
-    pub(crate) connect: Option<Connect>,
+    pub(crate) connector: Option<Connector>,
 }
 
 impl Server {
@@ -60,14 +72,12 @@ impl Server {
     /// Changes the settings.
     pub(crate) fn plan(&self, change: impl FnOnce(&mut ServerConfig)) -> Result<(), Error> {
         let mut state = self.state.lock();
-        if state.node.is_some() {
-            return Err(Error::misuse("the server has already been started"));
-        }
+        state.require_stopped()?;
         change(&mut state.plan);
         Ok(())
     }
 
-    /// Starts the server. A new server is a cluster member when this returns.
+    /// Starts or restarts the server. A new server is a cluster member when this returns.
     pub(crate) fn start(&self) -> Result<(), Error> {
         let (node, is_new) = self.prepare()?;
         let started = node.start().and_then(|()| {
@@ -79,16 +89,16 @@ impl Server {
         });
         if started.is_err() {
             node.end();
-            self.state.lock().node = None;
+            // Another thread may have started the server since.
+            let mut state = self.state.lock();
+            state.node.take_if(|(_, latest)| Arc::ptr_eq(latest, &node));
         }
         started
     }
 
     fn prepare(&self) -> Result<(Arc<Embedded>, bool), Error> {
         let mut state = self.state.lock();
-        if state.node.is_some() {
-            return Err(Error::misuse("the server has already been started"));
-        }
+        state.require_stopped()?;
         let plan = &state.plan;
         let known = self.known()?;
         let is_new = known.is_none();
@@ -106,7 +116,7 @@ impl Server {
         node.set(|settings| {
             settings.options.manage_roles = true;
             settings.join.clone_from(&plan.join);
-            settings.connect.clone_from(&plan.connect);
+            settings.connect = plan.connector.map(Connect::new);
             Ok(())
         })?;
         if let Some(address) = &plan.bind_address {

@@ -8,6 +8,7 @@ use ferrolite_node::{Listener, Node, Options};
 use crate::bind_address;
 use crate::connect::Connect;
 use crate::error::Error;
+use crate::proxied_socket::ProxiedSocket;
 
 /// The subdirectory of the data directory that holds the node's files. The data directory may contain other files.
 const FOLDER: &str = "ferrolite";
@@ -31,10 +32,12 @@ pub(crate) struct Identity {
 }
 
 /// The settings that can be changed before a node starts.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Settings {
     pub(crate) options: Options,
     listener: Option<Listener>,
+    /// The socket of `listener`, if it is an abstract one that the program has named.
+    pub(crate) proxied: Option<ProxiedSocket>,
     pub(crate) connect: Option<Connect>,
     /// The servers through which the node joins a cluster. A bootstrap node ignores them.
     pub(crate) join: Vec<String>,
@@ -45,9 +48,11 @@ impl Default for Settings {
         let mut options = Options::default();
         // Programs that use go-dqlite's `app` package manage roles themselves.
         options.manage_roles = false;
+        options.dqlite_parameters = true;
         Self {
             options,
             listener: None,
+            proxied: None,
             connect: None,
             join: Vec::new(),
         }
@@ -122,12 +127,22 @@ impl Settings {
     /// Binds to an address, replacing any earlier one. Returns the actual address.
     pub(crate) fn bind(&mut self, address: &str) -> Result<String, Error> {
         let on = bind_address::parse(address)?;
-        let listener = match self.listener.take() {
-            Some(bound) if bound.address() == on => bound,
-            _ => Listener::bind(&on)?.own_process_only(),
+        if self.bound().as_ref() == Some(&on) {
+            return Ok(on);
+        }
+        (self.listener, self.proxied) = (None, None);
+        let listener = match on.strip_prefix('@') {
+            None | Some("") => Listener::bind(&on)?,
+            Some(name) => {
+                let failed = |error| Error::failed(format!("cannot listen on {on}: {error}"));
+                let socket = ProxiedSocket::bind(name).map_err(failed)?;
+                let listener = Listener::adopt(socket.duplicate().map_err(failed)?.into())?;
+                self.proxied = Some(socket);
+                listener
+            }
         };
         let actual = listener.address().to_owned();
-        self.listener = Some(listener);
+        self.listener = Some(listener.own_process_only());
         Ok(actual)
     }
 

@@ -7,6 +7,7 @@ use ferrolite_dqlite_files::Directory;
 use ferrolite_node::recovery::{self, Member, Role};
 
 use super::with;
+use crate::directory_lock::DirectoryLock;
 use crate::error::Error;
 use crate::ffi::{Array, CStrPtr, NodeInfo, NodeInfoExt, Opaque, OutPtr};
 use crate::settings::Identity;
@@ -26,19 +27,9 @@ pub(crate) fn node_recover_ext(
     count: c_int,
 ) -> c_int {
     recover(node, || {
-        let members = infos.items(count).iter();
+        let members = infos.extensible_items(count)?.into_iter();
         members
-            .map(|info| {
-                // The structure has never been extended, so only one size is valid.
-                if info.size != size_of::<NodeInfoExt>() as u64 {
-                    return Err(Error::misuse(format!(
-                        "a member's `size` is {}; it must be sizeof(dqlite_node_info_ext), {}",
-                        info.size,
-                        size_of::<NodeInfoExt>()
-                    )));
-                }
-                member(info.id, info.address(), info.role)
-            })
+            .map(|info| member(info.id, info.address(), info.role))
             .collect()
     })
 }
@@ -58,6 +49,7 @@ fn recover(node: *mut Opaque, members: impl FnOnce() -> Result<Vec<Member>, Erro
     with(node, |node| {
         let members = members()?;
         node.with_directory(|identity| {
+            let _lock = DirectoryLock::acquire(identity.directory())?;
             recovery::reconfigure(&identity.files(), &members)?;
             Ok(())
         })

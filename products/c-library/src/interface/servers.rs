@@ -2,7 +2,6 @@
 
 use std::ffi::{c_int, c_uint, c_ulonglong, c_void};
 
-use crate::connect::Connect;
 use crate::error::{self, Error};
 use crate::ffi::{Array, CStrPtr, ConnectFunction, Connector, Flag, Opaque, OutPtr};
 use crate::handles::Handles;
@@ -83,7 +82,7 @@ pub(crate) fn server_set_connect_func(
     argument: *mut c_void,
 ) -> c_int {
     plan(server, |plan| {
-        plan.connect = Connector::new(function, argument).map(Connect::new);
+        plan.connector = Connector::new(function, argument);
     })
 }
 

@@ -43,14 +43,14 @@ dqlite_node *member(int number)
 	return node;
 }
 
-static void administrate(const char *leader, int type, uint64_t id, const char *address, uint64_t role)
+void administrate(const char *leader, int type, uint64_t id, const char *address, uint64_t role)
 {
 	struct message message = {.count = 0};
 	int fd = client(leader);
 	put_word(&message, id);
 	if (type == ADD) {
 		put_text(&message, address);
-	} else {
+	} else if (type == ASSIGN) {
 		put_word(&message, role);
 	}
 	CHECK(ask(fd, type, &message) == EMPTY);
@@ -114,6 +114,73 @@ static void a_leader_gives_up_its_own_vote(void)
 	}
 }
 
+static void members_are_listed_in_join_order(void)
+{
+	dqlite_node *nodes[3] = {member(0), member(1), member(2)};
+	const char *leader = members[0].bound;
+	CHECK(await_leader(leader) == 1);
+	administrate(leader, ADD, 9, "nine", 0);
+	administrate(leader, ADD, 3, members[2].name, 0);
+	administrate(leader, ADD, 5, "five", 0);
+	administrate(leader, ADD, 2, members[1].name, 0);
+	CHECK(strcmp(member_ids(leader), "1 9 3 5 2") == 0);
+	administrate(leader, REMOVE, 9, NULL, 0);
+	administrate(leader, ADD, 9, "nine", 0);
+	administrate(leader, ASSIGN, 2, NULL, DQLITE_VOTER);
+	administrate(leader, ASSIGN, 3, NULL, DQLITE_VOTER);
+	CHECK(strcmp(member_ids(leader), "1 3 5 2 9") == 0);
+	for (int number = 0; number < 3; number++) {
+		ended(nodes[number]);
+	}
+	/* Each voter has the order on its own disk. */
+	for (int number = 0; number < 3; number++) {
+		dqlite_node *node = member(number);
+		CHECK(strcmp(member_ids(members[number].bound), "1 3 5 2 9") == 0);
+		ended(node);
+	}
+}
+
+/* Starts a node as go-dqlite does when the program handles the connections. */
+static dqlite_node *proxied(const char *bind_address)
+{
+	dqlite_node *node = created(1, "1", directory);
+	CHECK(dqlite_node_set_connect_func(node, connect_by_name, members) == 0);
+	CHECK(dqlite_node_set_bind_address(node, bind_address) == 0);
+	CHECK(dqlite_node_start(node) == 0);
+	CHECK(await_leader(bind_address) == 1);
+	return node;
+}
+
+static void a_generated_socket_outlives_a_proxied_node(void)
+{
+	struct sockaddr_un generated = {.sun_family = AF_UNIX};
+	socklen_t length = sizeof generated;
+	int fd = socket(AF_UNIX, SOCK_STREAM, 0);
+	CHECK(bind(fd, (struct sockaddr *)&generated, sizeof(sa_family_t)) == 0);
+	CHECK(getsockname(fd, (struct sockaddr *)&generated, &length) == 0);
+	close(fd);
+	char *name = generated.sun_path, byte;
+	name[0] = '@';
+	/* The second node takes the socket over. */
+	for (int round = 0; round < 2; round++) {
+		ended(proxied(name));
+		/* More connections than a backlog holds. */
+		for (int number = 0; number < 4200; number++) {
+			CHECK((fd = reach(name)) >= 0 && recv(fd, &byte, 1, 0) == 0);
+			close(fd);
+		}
+	}
+}
+
+/* go-dqlite binds such a name itself before it starts the next node. */
+static void a_chosen_socket_is_closed_with_a_proxied_node(void)
+{
+	char name[64];
+	snprintf(name, sizeof name, "@ferrolite-proxied-%d", (int)getpid());
+	ended(proxied(name));
+	CHECK(reach(name) == -1);
+}
+
 static void *stop_node(void *node)
 {
 	CHECK(dqlite_node_stop(node) == 0);
@@ -151,6 +218,9 @@ static void stop_waits_for_the_connect_function(void)
 const struct test cluster_tests[] = {
 	TEST(names_are_connected_by_the_program),
 	TEST(a_leader_gives_up_its_own_vote),
+	TEST(members_are_listed_in_join_order),
+	TEST(a_generated_socket_outlives_a_proxied_node),
+	TEST(a_chosen_socket_is_closed_with_a_proxied_node),
 	TEST(stop_waits_for_the_connect_function),
 	{NULL, NULL},
 };

@@ -39,6 +39,10 @@ dqlite_node *started(dqlite_node_id id, const char *address, const char *path);
 void ended(dqlite_node *node);
 /* Whether the node's last message has this in it. */
 int says(dqlite_node *node, const char *part);
+/* The IDs of the members, in the order in which a node lists them and separated by spaces. */
+const char *member_ids(const char *address);
+/* Sends ADD with an address, ASSIGN with a role, or REMOVE, which must succeed. */
+void administrate(const char *leader, int type, uint64_t id, const char *address, uint64_t role);
 
 /* Addresses are names, which only the connect function knows the meaning of. */
 struct member {

@@ -54,3 +54,19 @@ int says(dqlite_node *node, const char *part)
 {
 	return strstr(dqlite_node_errmsg(node), part) != NULL;
 }
+
+const char *member_ids(const char *address)
+{
+	static char ids[256];
+	struct message message = {.count = 0};
+	int fd = client(address), length = 0;
+	put_word(&message, 1);
+	CHECK(ask(fd, CLUSTER, &message) == NODES);
+	close(fd);
+	ids[0] = '\0';
+	/* After the count, each member has an ID, an address and a role. */
+	for (size_t at = 1; at < message.count; at += strlen((char *)&message.words[at + 1]) / 8 + 3) {
+		length += sprintf(ids + length, at == 1 ? "%llu" : " %llu", (unsigned long long)message.words[at]);
+	}
+	return ids;
+}

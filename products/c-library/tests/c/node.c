@@ -1,6 +1,9 @@
 /* What a program relies on when it calls the functions of one node. */
 #include "contract.h"
 
+#include <fcntl.h>
+#include <sys/file.h>
+
 static void the_version_is_recent(void)
 {
 	CHECK(dqlite_version_number() >= 11800);
@@ -211,7 +214,7 @@ static void settings_are_checked(void)
 	CHECK(dqlite_node_set_snapshot_params_v2(node, 1024, 8192, 2) == DQLITE_MISUSE);
 	CHECK(dqlite_node_set_snapshot_compression(node, true) == 0);
 	CHECK(dqlite_node_set_block_size(node, 4096) == 0);
-	CHECK(dqlite_node_set_block_size(node, 1000) == DQLITE_MISUSE);
+	CHECK(dqlite_node_set_block_size(node, 1000) == DQLITE_ERROR && says(node, "block size"));
 	CHECK(dqlite_node_set_pool_thread_count(node, 4) == 0);
 	CHECK(dqlite_node_set_auto_recovery(node, false) == 0);
 	CHECK(dqlite_node_enable_disk_mode(node) == 0);
@@ -242,6 +245,7 @@ static void settings_come_before_start(void)
 	CHECK(dqlite_node_set_snapshot_params(node, 1024, 8192) == DQLITE_MISUSE);
 	CHECK(dqlite_node_set_busy_timeout(node, 20) == DQLITE_MISUSE);
 	CHECK(dqlite_node_enable_disk_mode(node) == DQLITE_MISUSE);
+	CHECK(dqlite_node_set_block_size(node, 1000) == DQLITE_MISUSE);
 	CHECK(dqlite_node_set_failure_domain(node, 1) == 0);
 	CHECK(dqlite_node_start(node) == DQLITE_MISUSE);
 	ended(node);
@@ -307,6 +311,83 @@ static void a_directory_in_use_is_refused(void)
 	ended(second);
 }
 
+static void the_lock_file_is_that_of_dqlite(void)
+{
+	char path[PATH_MAX + 16];
+	snprintf(path, sizeof path, "%s/dqlite-lock", directory);
+	dqlite_node *node = started(1, "1", directory);
+	int fd = open(path, O_RDWR);
+	CHECK(fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == -1 && errno == EWOULDBLOCK);
+	close(fd);
+	ended(node);
+
+	/* A running dqlite node holds the lock like this. */
+	fd = open(path, O_RDWR | O_CREAT, 0600);
+	CHECK(fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) == 0);
+	node = created(1, "1", directory);
+	CHECK(dqlite_node_set_bind_address(node, "@") == 0);
+	CHECK(dqlite_node_start(node) == DQLITE_ERROR);
+	CHECK(strcmp(dqlite_node_errmsg(node), "couldn't lock the raft directory") == 0);
+	CHECK(dqlite_node_recover(node, &(dqlite_node_info){1, "1"}, 1) == DQLITE_ERROR && says(node, "lock"));
+	close(fd);
+	CHECK(dqlite_node_start(node) == 0);
+	ended(node);
+	/* dqlite's own files are left as they were. */
+	CHECK(access(path, F_OK) == 0);
+}
+
+/* Appends a tuple of `count` integers, at most 7, that counts up from `first`. */
+static void put_values(struct message *message, int count, uint64_t first)
+{
+	uint64_t header = (uint64_t)count;
+	for (int number = 1; number <= count; number++) {
+		header |= 1ULL << 8 * number;
+	}
+	put_word(message, header);
+	for (int number = 0; number < count; number++) {
+		put_word(message, first + (uint64_t)number);
+	}
+}
+
+/* Sends SQL with `count` values. Returns the type of the response, which replaces `message`. */
+static int with_values(int fd, int type, const char *sql, int count, uint64_t first, struct message *message)
+{
+	message->count = 0;
+	put_word(message, 0);
+	put_text(message, sql);
+	if (count > 0) {
+		put_values(message, count, first);
+	}
+	return ask(fd, type, message);
+}
+
+static void surplus_values_are_treated_as_in_dqlite(void)
+{
+	struct message message;
+	dqlite_node *node = started(1, "1", directory);
+	CHECK(await_leader(dqlite_node_get_bind_address(node)) == 1);
+	int fd = session(dqlite_node_get_bind_address(node));
+	CHECK(with_values(fd, EXEC_SQL, "CREATE TABLE t(n)", 1, 9, &message) == RESULT);
+	CHECK(with_values(fd, EXEC_SQL, "INSERT INTO t VALUES (?) -- ?", 2, 1, &message) == RESULT);
+	CHECK(with_values(fd, EXEC_SQL, "INSERT INTO t VALUES (?2); INSERT INTO t VALUES (:a + :a);", 5, 10, &message) == RESULT);
+	CHECK(query(fd, "SELECT sum(n) AS n FROM t") == 1 + 11 + 24);
+	CHECK(with_values(fd, QUERY_SQL, "SELECT ?", 2, 1, &message) == FAILURE);
+	CHECK(message.words[0] == 1 && strcmp((char *)&message.words[1], "bind parameters") == 0);
+
+	CHECK(with_values(fd, PREPARE, "INSERT INTO t VALUES (?)", 0, 0, &message) == STATEMENT);
+	uint64_t statement = message.words[0];
+	message.count = 1;
+	put_values(&message, 3, 100);
+	CHECK(ask(fd, EXEC, &message) == RESULT);
+	message.count = 0;
+	put_word(&message, statement);
+	put_values(&message, 2, 200);
+	CHECK(ask(fd, QUERY, &message) == FAILURE && strcmp((char *)&message.words[1], "bind parameters") == 0);
+	CHECK(query(fd, "SELECT sum(n) AS n FROM t") == 136);
+	close(fd);
+	ended(node);
+}
+
 static void a_directory_belongs_to_its_node(void)
 {
 	ended(started(1, "1", directory));
@@ -367,6 +448,8 @@ const struct test node_tests[] = {
 	TEST(a_founder_founds_once),
 	TEST(others_wait_to_be_added),
 	TEST(a_directory_in_use_is_refused),
+	TEST(the_lock_file_is_that_of_dqlite),
+	TEST(surplus_values_are_treated_as_in_dqlite),
 	TEST(a_directory_belongs_to_its_node),
 	TEST(stop_needs_a_start),
 	TEST(destroy_stops),

@@ -51,6 +51,32 @@ static void recovery_checks_its_arguments(void)
 	ended(node);
 }
 
+/* A program that was compiled with a later header, whose structure has another field. */
+static void recovery_accepts_a_longer_structure(void)
+{
+	struct {
+		dqlite_node_info_ext known;
+		uint64_t unknown;
+	} infos[3] = {{info(9, "nine", DQLITE_SPARE), 0}, {info(7, "seven", DQLITE_VOTER), 0}, {info(8, "eight", DQLITE_SPARE), 1}};
+	for (int number = 0; number < 3; number++) {
+		infos[number].known.size = sizeof infos[0];
+	}
+	dqlite_node *node = created(7, "seven", directory);
+	CHECK(dqlite_node_recover_ext(node, &infos[0].known, 3) == DQLITE_MISUSE && says(node, "zero"));
+	infos[2].unknown = 0;
+	infos[2].known.size = sizeof infos[0] - 1;
+	CHECK(dqlite_node_recover_ext(node, &infos[0].known, 3) == DQLITE_MISUSE && says(node, "size"));
+	infos[2].known.size = UINT64_MAX - 7;
+	CHECK(dqlite_node_recover_ext(node, &infos[0].known, 3) == DQLITE_MISUSE && says(node, "size"));
+	infos[2].known.size = sizeof infos[0];
+	CHECK(dqlite_node_recover_ext(node, &infos[0].known, 3) == 0);
+	CHECK(dqlite_node_set_bind_address(node, "@") == 0);
+	CHECK(dqlite_node_start(node) == 0);
+	CHECK(await_leader(dqlite_node_get_bind_address(node)) == 7);
+	CHECK(strcmp(member_ids(dqlite_node_get_bind_address(node)), "9 7 8") == 0);
+	ended(node);
+}
+
 static void an_empty_directory_founds_what_it_is_told(void)
 {
 	dqlite_node_info infos[] = {{7, "seven"}};
@@ -123,6 +149,7 @@ static void others_start_on_copies_of_a_recovered_directory(void)
 const struct test recovery_tests[] = {
 	TEST(the_last_entry_is_described),
 	TEST(recovery_checks_its_arguments),
+	TEST(recovery_accepts_a_longer_structure),
 	TEST(an_empty_directory_founds_what_it_is_told),
 	TEST(a_node_gets_another_address),
 	TEST(others_start_on_copies_of_a_recovered_directory),

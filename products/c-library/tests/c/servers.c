@@ -109,7 +109,38 @@ static void servers_listen_and_connect_as_they_are_told(void)
 	close(fd);
 	CHECK(await_leader(name) == FOUNDER);
 	CHECK(dqlite_server_stop(server) == 0);
+	/* The callback is used again after a restart. */
+	connections = 0;
+	CHECK(dqlite_server_start(server) == 0);
+	while (connections == 0) {
+		usleep(1000);
+	}
+	CHECK(dqlite_server_stop(server) == 0);
 	dqlite_server_destroy(server);
+}
+
+static void a_server_restarts(void)
+{
+	char address[64];
+	dqlite_server *own = server(directory, NULL);
+	noted_address(directory, address);
+	int fd = session(address);
+	CHECK(execute(fd, "CREATE TABLE t(n)") == 0);
+	close(fd);
+	for (int round = 1; round <= 2; round++) {
+		CHECK(dqlite_server_stop(own) == 0);
+		CHECK(dqlite_server_stop(own) != 0 && dqlite_server_handover(own) != 0);
+		CHECK(dqlite_server_get_id(own) == FOUNDER);
+		CHECK(dqlite_server_set_auto_bootstrap(own, false) == 0);
+		CHECK(dqlite_server_start(own) == 0);
+		CHECK(dqlite_server_start(own) != 0);
+		CHECK(await_leader(address) == FOUNDER);
+		fd = session(address);
+		CHECK(execute(fd, "INSERT INTO t VALUES (1)") == 0);
+		CHECK(query(fd, "SELECT sum(n) AS n FROM t") == round);
+		close(fd);
+	}
+	dqlite_server_destroy(own);
 }
 
 static void servers_check_what_they_are_told(void)
@@ -141,6 +172,7 @@ static void servers_check_what_they_are_told(void)
 const struct test servers_tests[] = {
 	TEST(servers_make_a_cluster),
 	TEST(servers_listen_and_connect_as_they_are_told),
+	TEST(a_server_restarts),
 	TEST(servers_check_what_they_are_told),
 	{NULL, NULL},
 };
