@@ -8,18 +8,22 @@
 //! changes.
 
 use std::collections::{HashSet, VecDeque};
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use ferrolite_wire::changes::json::{FullLine, Line};
 use ferrolite_wire::changes::{Change, Changes, FullPosition, History, Position};
 use ferrolite_wire::{ChangesFrom, ErrorCode, Request, Response};
+use futures_core::Stream;
 use tokio::time::{Instant, timeout};
 
 use crate::client::Client;
 use crate::connection::{Connection, check, unexpected};
 use crate::discovery::Backoff;
 use crate::error::CallError;
+use crate::loan::Loan;
 use crate::pool::Pool;
 use crate::{Error, Result};
 
@@ -123,6 +127,8 @@ impl ChangeEvent {
 }
 
 /// A stream of a database's changes. See [`Client::changes`].
+///
+/// As a [`Stream`], it continues after a [retryable](Error::is_retryable) error and ends after any other.
 #[derive(Debug)]
 pub struct ChangeStream {
     pool: Arc<Pool>,
@@ -135,6 +141,10 @@ pub struct ChangeStream {
     /// Changes that were received but not yet returned.
     ready: VecDeque<ChangeEvent>,
     has_ended: bool,
+    /// Whether the `Stream` has ended with an error.
+    has_failed: bool,
+    /// The wait for the next message, which holds the connection while the stream is polled as a `Stream`.
+    pending: Option<Loan<ChangeStream, Result<()>>>,
 }
 
 impl Client {
@@ -167,6 +177,8 @@ impl Client {
             has_history: false,
             ready: VecDeque::new(),
             has_ended: false,
+            has_failed: false,
+            pending: None,
         };
         stream.connect().await?;
         Ok(stream)
@@ -203,27 +215,41 @@ impl ChangeStream {
     /// the position, or the position belongs to another cluster or history. If no server is usable within the retry
     /// deadline, returns the cause; the next call then resumes the stream.
     pub async fn next(&mut self) -> Result<Option<ChangeEvent>> {
-        loop {
-            if let Some(event) = self.ready.pop_front() {
-                self.position = Some(event.full_position());
-                return Ok(Some(event));
-            }
-            if self.has_ended {
-                return Ok(None);
-            }
-            let connection = match &mut self.connection {
-                Some(connection) => connection,
-                None => {
-                    self.connect().await?;
-                    continue;
-                }
-            };
-            match timeout(IDLE_TIMEOUT, connection.next_answer()).await {
-                Ok(Ok(answer @ Response::Changes { .. })) => self.take(answer)?,
-                // Reconnect regardless of the cause. If the failure persists, the next server reports it.
-                Ok(Ok(Response::Failure { .. }) | Err(_)) | Err(_) => self.connection = None,
-                Ok(Ok(other)) => return Err(unexpected(&self.request(), &other)),
-            }
+        self.end_loan();
+        while self.needs_message() {
+            self.receive().await?;
+        }
+        Ok(self.buffered_change())
+    }
+
+    fn needs_message(&self) -> bool {
+        self.ready.is_empty() && !self.has_ended
+    }
+
+    fn buffered_change(&mut self) -> Option<ChangeEvent> {
+        let event = self.ready.pop_front()?;
+        self.position = Some(event.full_position());
+        Some(event)
+    }
+
+    /// Receives one message, or notices that the connection is lost.
+    async fn receive(&mut self) -> Result<()> {
+        let Some(connection) = &mut self.connection else {
+            return self.connect().await;
+        };
+        match timeout(IDLE_TIMEOUT, connection.next_answer()).await {
+            Ok(Ok(answer @ Response::Changes { .. })) => self.take(answer)?,
+            // Reconnect regardless of the cause. If the failure persists, the next server reports it.
+            Ok(Ok(Response::Failure { .. }) | Err(_)) | Err(_) => self.connection = None,
+            Ok(Ok(other)) => return Err(unexpected(&self.request(), &other)),
+        }
+        Ok(())
+    }
+
+    /// Takes back the state from a pending poll.
+    fn end_loan(&mut self) {
+        if let Some(state) = self.pending.take().and_then(Loan::end) {
+            *self = state;
         }
     }
 
@@ -277,6 +303,34 @@ impl ChangeStream {
             }));
         self.has_ended = !more;
         Ok(())
+    }
+}
+
+impl Stream for ChangeStream {
+    type Item = Result<ChangeEvent>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let this = self.get_mut();
+        while this.needs_message() && !this.has_failed {
+            let pending = this.pending.get_or_insert_with(|| {
+                let lent = Self {
+                    pool: Arc::clone(&this.pool),
+                    options: this.options.clone(),
+                    connection: this.connection.take(),
+                    ready: VecDeque::new(),
+                    pending: None,
+                    position: this.position,
+                    has_history: this.has_history,
+                    has_ended: false,
+                    has_failed: false,
+                };
+                Loan::new(lent, |mut lent| async move { lent.receive().await })
+            });
+            let received = ready!(pending.poll(context));
+            this.end_loan();
+            received.inspect_err(|error| this.has_failed = !error.is_retryable())?;
+        }
+        Poll::Ready(this.buffered_change().map(Ok))
     }
 }
 

@@ -125,7 +125,7 @@ impl Client {
     /// - [`Error::Misuse`] for a single transaction control statement such as BEGIN or COMMIT. The next call may use
     ///   another connection, so use [`transaction`](Self::transaction) or [`session`](Self::session) instead.
     pub async fn execute(&self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
-        self.run_exec(Call::execute(sql, params.into_params()))
+        self.run_exec(Call::execute(sql, params.try_into_params(sql)?))
             .await
     }
 
@@ -144,7 +144,8 @@ impl Client {
     /// # Errors
     /// Same as [`execute`](Self::execute), and the errors of [`FromRow`].
     pub async fn query<T: FromRow>(&self, sql: &str, params: impl IntoParams) -> Result<Vec<T>> {
-        self.collect(Call::query(sql, params.into_params())).await
+        self.collect(Call::query(sql, params.try_into_params(sql)?))
+            .await
     }
 
     /// Runs a statement and returns its first row.
@@ -179,7 +180,7 @@ impl Client {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<RowStream<'static>> {
-        self.run_stream(Call::query(sql, params.into_params()))
+        self.run_stream(Call::query(sql, params.try_into_params(sql)?))
             .await
     }
 

@@ -115,6 +115,29 @@ pub enum Error {
         /// The value's type.
         found: String,
     },
+    /// A row cannot be converted with serde.
+    #[error("{}: {message}", column.as_ref().map_or("cannot convert the row".to_owned(), |name| format!("column {name:?}")))]
+    Deserialize {
+        /// The name of the column, unless the error concerns the whole row.
+        column: Option<String>,
+        /// The reason.
+        message: String,
+    },
+    /// A parameter has no value, or its value has no SQL representation. Nothing was sent.
+    #[error("cannot bind the parameter {name}: {message}")]
+    Parameter {
+        /// The name of the parameter, or its one-based position as `?N`.
+        name: String,
+        /// The reason.
+        message: String,
+    },
+    /// A change to the users was rejected.
+    #[cfg(feature = "users")]
+    #[error(transparent)]
+    Users(#[from] crate::users::UserError),
+    /// A server's status does not have the expected format.
+    #[error("cannot parse the server's status: {0}")]
+    InvalidStatus(String),
     /// The number of columns does not match the Rust type.
     #[error("expected a row of {expected} columns, found {found}")]
     ColumnCount {

@@ -25,6 +25,8 @@
 //! # }
 //! ```
 //!
+//! Parameters can also be [`named!`](crate::named), and `query_as` converts rows to structs with serde.
+//!
 //! # Behaviour
 //! A cluster has one leader at a time, which runs all SQL except [stale reads](Client::stale) and linearizable
 //! [follower reads](Client::follower_reads). The client discovers the
@@ -34,6 +36,14 @@
 //!
 //! Any future can be dropped at any time: a running statement is interrupted, a transaction is rolled back, and a
 //! reused connection never returns the response to an earlier request.
+//!
+//! # Features
+//! | Feature | Default | Provides |
+//! |---|---|---|
+//! | `tls` | yes | encrypted connections and client certificates |
+//! | `users` | yes | user management; logging in does not need it |
+//! | `serde` | yes | `query_as`, `Fields` and the typed status |
+//! | `chrono`, `jiff`, `time`, `uuid`, `json` | no | the types of these crates as parameters and columns |
 //!
 //! # Structure
 //! ```text
@@ -56,15 +66,15 @@ mod changes_stream;
 mod client;
 mod config;
 mod connection;
+mod convert;
 mod dial;
 mod discovery;
 mod error;
 #[doc(hidden)]
 pub mod host;
 mod liveness;
-mod params;
+mod loan;
 mod pool;
-mod row;
 mod session;
 mod session_ref;
 mod sql;
@@ -76,10 +86,21 @@ mod timeout;
 mod transaction;
 mod transfer;
 
+#[cfg(feature = "serde")]
+pub use admin::status::{DiskStatus, LogStatus, Status};
+#[cfg(feature = "users")]
+pub use admin::users;
 pub use admin::{Leader, Node, NodeMetadata};
 pub use changes_stream::{ChangeEvent, ChangeStream, ChangesOptions};
 pub use client::Client;
 pub use config::{Builder, DEFAULT_DATABASE};
+#[cfg(feature = "json")]
+pub use convert::Json;
+#[doc(hidden)]
+pub use convert::macro_support as __private;
+#[cfg(feature = "serde")]
+pub use convert::{Fields, RowStreamAs, Serde};
+pub use convert::{FromRow, FromValue, IntoParams, IntoValue, Named, Positional, Row, ValueError};
 pub use error::{Error, Result};
 #[cfg(feature = "tls")]
 pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};
@@ -87,8 +108,6 @@ pub use ferrolite_wire::changes;
 pub use ferrolite_wire::{
     ChangesFrom, DatabaseFile, DatabaseInfo, ErrorCode, NodeInfo, Role, Value, WireError,
 };
-pub use params::IntoParams;
-pub use row::{FromRow, FromValue, Row};
 pub use session::{ExecResult, Session};
 pub use stale::{ReadClient, StaleClient, Staleness};
 pub use statement::Statement;

@@ -179,7 +179,7 @@ impl Session {
     /// Returns [`Error::Server`] if a statement fails; earlier statements are not undone. Returns
     /// [`Error::OutcomeUnknown`] if the connection is lost after the SQL was sent.
     pub async fn execute(&mut self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
-        self.run_exec(Call::execute(sql, params.into_params()))
+        self.run_exec(Call::execute(sql, params.try_into_params(sql)?))
             .await
     }
 
@@ -224,7 +224,7 @@ impl Session {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<RowStream<'_>> {
-        self.run_stream(Call::query(sql, params.into_params()))
+        self.run_stream(Call::query(sql, params.try_into_params(sql)?))
             .await
     }
 
@@ -237,9 +237,9 @@ impl Session {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<ExecResult> {
+        let params = params.try_into_params(sql)?;
         let sql = self.known(sql);
-        self.run_exec(Call::execute_prepared(sql, params.into_params()))
-            .await
+        self.run_exec(Call::execute_prepared(sql, params)).await
     }
 
     /// Like [`query_stream`](Self::query_stream), but prepares the statement once and caches it.
@@ -251,9 +251,9 @@ impl Session {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<RowStream<'_>> {
+        let params = params.try_into_params(sql)?;
         let sql = self.known(sql);
-        self.run_stream(Call::query_prepared(sql, params.into_params()))
-            .await
+        self.run_stream(Call::query_prepared(sql, params)).await
     }
 
     /// Begins a transaction that acquires the write lock immediately.

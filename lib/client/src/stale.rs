@@ -282,7 +282,7 @@ impl StaleClient {
     /// - [`Error::Misuse`] if the statement is not a query.
     /// - The errors of [`FromRow`].
     pub async fn query<T: FromRow>(&self, sql: &str, params: impl IntoParams) -> Result<Vec<T>> {
-        let mut call = only_read(Call::query(sql, params.into_params()))?;
+        let mut call = only_read(Call::query(sql, params.try_into_params(sql)?))?;
         if let Some(spread) = &self.spread {
             return spread.collect(call).await;
         }
@@ -329,7 +329,7 @@ impl StaleClient {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<RowStream<'static>> {
-        let mut call = only_read(Call::query(sql, params.into_params()))?;
+        let mut call = only_read(Call::query(sql, params.try_into_params(sql)?))?;
         if let Some(spread) = &self.spread {
             return spread.stream(call).await;
         }

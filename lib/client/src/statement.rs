@@ -73,7 +73,7 @@ impl Statement {
         self.client
             .run_exec(Call::execute_prepared(
                 self.sql.clone(),
-                params.into_params(),
+                params.try_into_params(&self.sql)?,
             ))
             .await
     }
@@ -84,7 +84,10 @@ impl Statement {
     /// Same as [`Client::query`].
     pub async fn query<T: FromRow>(&self, params: impl IntoParams) -> Result<Vec<T>> {
         self.client
-            .collect(Call::query_prepared(self.sql.clone(), params.into_params()))
+            .collect(Call::query_prepared(
+                self.sql.clone(),
+                params.try_into_params(&self.sql)?,
+            ))
             .await
     }
 
@@ -110,7 +113,10 @@ impl Statement {
     /// Same as [`Client::query_stream`].
     pub async fn query_stream(&self, params: impl IntoParams) -> Result<RowStream<'static>> {
         self.client
-            .run_stream(Call::query_prepared(self.sql.clone(), params.into_params()))
+            .run_stream(Call::query_prepared(
+                self.sql.clone(),
+                params.try_into_params(&self.sql)?,
+            ))
             .await
     }
 }

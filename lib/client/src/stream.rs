@@ -1,10 +1,14 @@
 //! Streaming of query results.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use ferrolite_wire::{Response, RowsBatch, Value};
+use futures_core::Stream;
 
-use crate::connection::check;
+use crate::connection::{Connection, check};
+use crate::loan::Loan;
 use crate::session::Call;
 use crate::session_ref::SessionRef;
 use crate::{Error, FromRow, Result, Row};
@@ -12,7 +16,7 @@ use crate::{Error, FromRow, Result, Row};
 /// The rows of a query, with one batch in memory at a time.
 ///
 /// Dropping the stream early interrupts the query. The session remains usable, and an open transaction stays open.
-/// [`next`](Self::next) is cancel safe.
+/// [`next`](Self::next) is cancel safe, and so is the implementation of [`Stream`].
 ///
 /// The first rows of a long result arrive while the query is still running, so an error can follow rows.
 #[derive(Debug)]
@@ -21,6 +25,8 @@ pub struct RowStream<'a> {
     columns: Arc<[String]>,
     batch: std::vec::IntoIter<Vec<Value>>,
     more: bool,
+    /// The wait for the next batch, which holds the session's connection while the stream is polled as a `Stream`.
+    pending: Option<Loan<Connection, Result<Response>>>,
 }
 
 impl<'a> RowStream<'a> {
@@ -35,6 +41,7 @@ impl<'a> RowStream<'a> {
                 columns: columns.into(),
                 batch: rows.into_iter(),
                 more,
+                pending: None,
             }),
             other => Err(call.unexpected(&other)),
         }
@@ -51,32 +58,45 @@ impl<'a> RowStream<'a> {
     /// Returns [`Error::Server`] if the query fails or is interrupted, and [`Error::ConnectionLost`] or
     /// [`Error::Protocol`] if the connection fails. An error ends the stream.
     pub async fn next(&mut self) -> Result<Option<Row>> {
-        loop {
-            if let Some(values) = self.batch.next() {
-                return Ok(Some(Row::new(self.columns.clone(), values)));
+        self.end_loan();
+        while self.needs_batch() {
+            let answer = self.session.connection.next_answer().await;
+            self.accept(answer)?;
+        }
+        Ok(self.buffered_row())
+    }
+
+    fn needs_batch(&self) -> bool {
+        self.more && self.batch.len() == 0
+    }
+
+    fn buffered_row(&mut self) -> Option<Row> {
+        Some(Row::new(self.columns.clone(), self.batch.next()?))
+    }
+
+    /// Stores the next batch, or ends the stream with an error.
+    fn accept(&mut self, answer: Result<Response>) -> Result<()> {
+        self.more = false;
+        match check(answer?)? {
+            Response::Rows(batch) => {
+                self.batch = batch.rows.into_iter();
+                self.more = batch.more;
+                Ok(())
             }
-            if !self.more {
-                return Ok(None);
+            other => {
+                self.session.connection.close();
+                Err(Error::UnexpectedAnswer {
+                    request: "QUERY",
+                    answer: other.name(),
+                })
             }
-            let answer = self.session.connection.next_answer().await.and_then(check);
-            match answer {
-                Ok(Response::Rows(batch)) => {
-                    self.batch = batch.rows.into_iter();
-                    self.more = batch.more;
-                }
-                Ok(other) => {
-                    self.more = false;
-                    self.session.connection.close();
-                    return Err(Error::UnexpectedAnswer {
-                        request: "QUERY",
-                        answer: other.name(),
-                    });
-                }
-                Err(error) => {
-                    self.more = false;
-                    return Err(error);
-                }
-            }
+        }
+    }
+
+    /// Returns the connection to the session.
+    fn end_loan(&mut self) {
+        if let Some(connection) = self.pending.take().and_then(Loan::end) {
+            self.session.connection = connection;
         }
     }
 
@@ -111,13 +131,33 @@ impl<'a> RowStream<'a> {
     /// Returns [`Error::ConnectionLost`] on a timeout, which closes the session.
     pub async fn interrupt(mut self) -> Result<()> {
         self.more = false;
+        self.end_loan();
         self.session.connection.abandon();
         self.session.connection.drain().await
     }
 }
 
+impl Stream for RowStream<'_> {
+    type Item = Result<Row>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Row>>> {
+        let this = self.get_mut();
+        while this.needs_batch() {
+            let pending = this.pending.get_or_insert_with(|| {
+                let lent = std::mem::replace(&mut this.session.connection, Connection::closed());
+                Loan::new(lent, |mut lent| async move { lent.next_answer().await })
+            });
+            let answer = ready!(pending.poll(context));
+            this.end_loan();
+            this.accept(answer)?;
+        }
+        Poll::Ready(this.buffered_row().map(Ok))
+    }
+}
+
 impl Drop for RowStream<'_> {
     fn drop(&mut self) {
+        self.end_loan();
         if self.more {
             self.session.connection.abandon();
         }

@@ -82,7 +82,7 @@ impl<'a> Transaction<'a> {
     /// Returns [`Error::Server`] if a statement fails; the transaction stays open unless SQLite rolled it back. Returns
     /// [`Error::ConnectionLost`] if the connection is lost, in which case no part of the transaction was applied.
     pub async fn execute(&mut self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
-        self.run_exec(sql, Call::execute(sql, params.into_params()))
+        self.run_exec(sql, Call::execute(sql, params.try_into_params(sql)?))
             .await
     }
 
@@ -96,8 +96,11 @@ impl<'a> Transaction<'a> {
         params: impl IntoParams,
     ) -> Result<ExecResult> {
         let known = self.session.known(sql);
-        self.run_exec(sql, Call::execute_prepared(known, params.into_params()))
-            .await
+        self.run_exec(
+            sql,
+            Call::execute_prepared(known, params.try_into_params(sql)?),
+        )
+        .await
     }
 
     async fn run_exec(&mut self, sql: &str, mut call: Call) -> Result<ExecResult> {
@@ -146,7 +149,7 @@ impl<'a> Transaction<'a> {
         sql: &str,
         params: impl IntoParams,
     ) -> Result<RowStream<'_>> {
-        let mut call = Call::query(sql, params.into_params());
+        let mut call = Call::query(sql, params.try_into_params(sql)?);
         let first = self.run(sql, &mut call).await?;
         RowStream::new(self.session.reborrow(), &call, first)
     }

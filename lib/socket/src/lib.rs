@@ -260,8 +260,18 @@ impl Socket {
     /// because some of them may have been sent.
     #[must_use]
     pub fn write_now(&self, bytes: &[u8]) -> bool {
-        let written = self.try_write(&[IoSlice::new(bytes)]);
-        written.is_ok_and(|len| len == bytes.len()) && self.try_flush().is_ok()
+        let mut secure = self.secure.as_ref().map(|secure| secure.lock());
+        let mut registration = self.registration.lock();
+        // The runtime does not know yet that a socket is writable if it has just been attached.
+        let Some(mut raw) = registration.direct() else {
+            return false;
+        };
+        let written = match &mut secure {
+            None => raw.write(bytes),
+            Some(secure) => (secure.write(&[IoSlice::new(bytes)], &mut raw))
+                .and_then(|len| secure.flush(&mut raw).map(|()| len)),
+        };
+        written.is_ok_and(|len| len == bytes.len())
     }
 
     /// Writes as much of `pieces` as possible without blocking. With TLS, some data may stay buffered until
@@ -352,10 +362,8 @@ impl Socket {
     pub fn is_quiet(&self) -> bool {
         let mut secure = self.secure.as_ref().map(|secure| secure.lock());
         let mut registration = self.registration.lock();
-        let mut raw = match &mut *registration {
-            Registration::Runtime(stream) => RawSocket::Direct(stream),
-            Registration::Detached(stream) => RawSocket::Detached(stream),
-            Registration::Lost => return false,
+        let Some(mut raw) = registration.direct() else {
+            return false;
         };
         let read = match &mut secure {
             None => raw.read(&mut [0; 1]),
@@ -386,6 +394,15 @@ impl Registration {
             Self::Runtime(stream) => Ok(RawSocket::Runtime(stream)),
             Self::Detached(stream) => Ok(RawSocket::Detached(stream)),
             Self::Lost => Err(ErrorKind::NotConnected.into()),
+        }
+    }
+
+    /// Like [`raw`](Self::raw), but ignores the runtime's readiness.
+    fn direct(&mut self) -> Option<RawSocket<'_>> {
+        match self {
+            Self::Runtime(stream) => Some(RawSocket::Direct(stream)),
+            Self::Detached(stream) => Some(RawSocket::Detached(stream)),
+            Self::Lost => None,
         }
     }
 

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 pub(crate) enum RawSocket<'a> {
     /// Registered with the runtime, which tracks readiness.
     Runtime(&'a TcpStream),
-    /// Registered with the runtime, but read directly because the runtime may not have seen new data yet.
+    /// Registered with the runtime, but accessed directly because the runtime may not have seen its readiness yet.
     Direct(&'a TcpStream),
     Detached(&'a mut std::net::TcpStream),
 }
@@ -30,7 +30,8 @@ impl Read for RawSocket<'_> {
 impl Write for RawSocket<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         match self {
-            Self::Runtime(stream) | Self::Direct(stream) => stream.try_write(bytes),
+            Self::Runtime(stream) => stream.try_write(bytes),
+            Self::Direct(_) => self.write_vectored(&[IoSlice::new(bytes)]),
             Self::Detached(stream) => stream.write(bytes),
         }
     }
@@ -40,7 +41,8 @@ impl Write for RawSocket<'_> {
     fn write_vectored(&mut self, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
         let send = |socket: SockRef<'_>| crate::sys::send_vectored(socket, pieces);
         match self {
-            Self::Runtime(stream) | Self::Direct(stream) => {
+            Self::Direct(stream) => send(SockRef::from(*stream)),
+            Self::Runtime(stream) => {
                 stream.try_io(Interest::WRITABLE, || send(SockRef::from(*stream)))
             }
             Self::Detached(stream) => send(SockRef::from(&**stream)),

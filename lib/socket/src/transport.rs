@@ -63,7 +63,10 @@ impl Transport {
     /// See [`Socket::write_now`].
     #[must_use]
     pub fn write_now(&self, bytes: &[u8]) -> bool {
-        self.try_write(bytes).is_ok_and(|len| len == bytes.len()) && self.try_flush().is_ok()
+        match self {
+            Self::Socket(socket) => socket.write_now(bytes),
+            Self::Memory(_) => self.try_write(bytes).is_ok_and(|len| len == bytes.len()),
+        }
     }
 
     /// See [`Socket::try_write`].

@@ -39,6 +39,7 @@
 
 pub mod changes;
 mod code;
+pub mod convert;
 mod error;
 mod field;
 mod frame;

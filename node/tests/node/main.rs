@@ -3,6 +3,7 @@
 
 mod backup;
 mod changes;
+mod client_api;
 mod coordination;
 mod copies;
 mod dqlite_migration;

@@ -1,21 +1,16 @@
 //! `ferrolite user`: management of users and permissions.
-//!
-//! Users are rows in a [database](ferrolite_users::schema). Each command changes it with plain SQL in one transaction.
-//! Passwords are hashed before they are sent.
 
 mod edit;
 mod password_prompt;
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use anstream::println;
 use clap::{Args, Subcommand, ValueEnum};
-use ferrolite_client::{Client, params};
-use ferrolite_users::schema::{DATABASE, EVERY};
-use ferrolite_users::{Key, Level, rqlite};
+use ferrolite_client::users::{EVERY, Level, TokenInfo, Users};
 use serde_json::json;
 
-use self::edit::{UserEditor, change_password};
 pub(crate) use self::password_prompt::read_hidden;
 use crate::cluster::{self, Common};
 use crate::error::{Error, Result};
@@ -196,25 +191,14 @@ pub async fn run(args: UserArgs) -> Result<()> {
 async fn execute(command: UserCommand) -> Result<()> {
     let Common { servers, format } = command.common().clone();
     // Connect first, so that the user is not prompted for a password if the cluster is unreachable.
-    let client = cluster::connect(&servers).await?.with_database(DATABASE);
-    // List the databases first: this rejects a dqlite cluster, which would store users without enforcing them, and
-    // avoids creating the users database just by opening it.
-    let databases = cluster::databases(&client).await?;
+    let client = cluster::connect(&servers).await?;
+    // A dqlite cluster may never respond to this request, which the client would wait for much longer.
+    cluster::databases(&client).await?;
     if matches!(command, UserCommand::List { .. }) {
-        let exists = databases.iter().any(|database| database.name == DATABASE);
-        return list(&client, exists).await?.print(format);
+        let report = list(&client.users()).await;
+        return (report.map_err(Error::client("cannot list the users"))?).print(format);
     }
-    let prepared = prepare(&command).await?;
-    let summary = match &command {
-        // Users may change their own password without any other permission on the users database.
-        UserCommand::Passwd { name, .. } => change_password(&client, name, prepared.hash).await?,
-        _ => {
-            let mut users = UserEditor::begin(&client).await?;
-            let summary = users.apply(command, prepared).await?;
-            users.commit().await?;
-            summary
-        }
-    };
+    let summary = edit::apply(&client.users(), command).await?;
     for note in &summary.notes {
         eprintln!("{note}");
     }
@@ -228,88 +212,47 @@ async fn execute(command: UserCommand) -> Result<()> {
     Ok(())
 }
 
-/// The local inputs of a command other than its arguments.
-#[derive(Default)]
-struct Prepared {
-    /// The hash of a new password.
-    hash: Option<String>,
-    key: Option<Key>,
-    taken: Vec<rqlite::Taken>,
-}
-
-async fn prepare(command: &UserCommand) -> Result<Prepared> {
-    let mut prepared = Prepared::default();
-    match command {
-        UserCommand::Add {
-            name,
-            no_password: false,
-            ..
-        }
-        | UserCommand::Passwd { name, .. } => {
-            prepared.hash = Some(password_prompt::ask(name.clone()).await?)
-        }
-        UserCommand::Key {
-            file: Some(file), ..
-        } => {
-            let key = Key::read(&read(file)?);
-            prepared.key = Some(key.map_err(|error| unusable(file, &error))?);
-        }
-        UserCommand::Import { file, .. } => {
-            let taken = rqlite::read(&read(file)?);
-            prepared.taken = taken.map_err(|error| unusable(file, &error))?;
-        }
-        _ => {}
-    }
-    Ok(prepared)
-}
-
-fn read(file: &Path) -> Result<String> {
-    std::fs::read_to_string(file).map_err(Error::file("cannot read", file))
-}
-
-fn unusable(file: &Path, error: &dyn std::fmt::Display) -> Error {
-    Error::input(format!("cannot use {}: {error}", file.display()))
-}
-
 /// Lists the users and their permissions.
-async fn list(client: &Client, exists: bool) -> Result<Report> {
-    const NO_USERS: &str = "there are no users: every client has full access, unless the nodes require client certificates";
-    let mut report = Report::new(&["user", "password", "tokens", "may"]);
-    if !exists {
-        eprintln!("{NO_USERS}");
-        return Ok(report);
+async fn list(users: &Users) -> ferrolite_client::Result<Report> {
+    let mut rows = BTreeMap::new();
+    for user in users.list().await? {
+        let details = (user.has_password, user.tokens, user.permissions);
+        rows.insert(user.name, details);
     }
-    let failed = || Error::client("cannot list the users");
-    let users = "SELECT name, password IS NOT NULL FROM user \
-        UNION ALL SELECT '*', 0 WHERE EXISTS (SELECT 1 FROM allowed WHERE user = '*') ORDER BY 1";
-    let users: Vec<(String, bool)> = client.query(users, params![]).await.map_err(failed())?;
-    let allowed = "SELECT user, level || ' ' || database FROM allowed ORDER BY user, database";
-    let allowed: Vec<(String, String)> = client.query(allowed, params![]).await.map_err(failed())?;
-    let tokens = "SELECT user, name || coalesce(' until ' || date(until, 'unixepoch'), '') FROM token ORDER BY user, name";
-    let tokens: Vec<(String, String)> = client.query(tokens, params![]).await.map_err(failed())?;
-    let keys = "SELECT name FROM public_key ORDER BY name";
-    let keys: Vec<(String,)> = client.query(keys, params![]).await.map_err(failed())?;
-    if users.is_empty() && keys.is_empty() {
-        eprintln!("{NO_USERS}");
+    let public = users.public_permissions().await?;
+    if !public.is_empty() {
+        rows.insert(EVERY.to_owned(), (false, Vec::new(), public));
     }
-    for (key,) in &keys {
+    let keys = users.keys().await?;
+    if rows.is_empty() && keys.is_empty() {
+        eprintln!(
+            "there are no users: every client has full access, unless the nodes require client certificates"
+        );
+    }
+    for key in &keys {
         eprintln!("tokens signed with {key:?} are accepted");
     }
-    for (name, has_password) in users {
-        let of = |rows: &[(String, String)]| {
-            let own = rows.iter().filter(|(user, _)| *user == name);
-            let own: Vec<&str> = own.map(|(_, what)| what.trim()).collect();
-            own.join(", ")
-        };
-        let (tokens, may) = (of(&tokens), of(&allowed));
+    let mut report = Report::new(&["user", "password", "tokens", "may"]);
+    for (name, (has_password, tokens, permissions)) in rows {
+        let tokens: Vec<String> = tokens.iter().map(describe_token).collect();
+        let permissions: Vec<String> = (permissions.iter())
+            .map(|(database, level)| format!("{level} {database}"))
+            .collect();
         report.push(vec![
             json!(name),
             json!(has_password),
-            json!(tokens),
-            json!(may),
+            json!(tokens.join(", ")),
+            json!(permissions.join(", ")),
         ]);
     }
     Ok(report)
+}
+
+fn describe_token(token: &TokenInfo) -> String {
+    let expires = (token.expires).and_then(|time| jiff::Timestamp::try_from(time).ok());
+    let until = expires.map(|time| format!(" until {}", time.strftime("%F")));
+    let text = token.label.clone() + &until.unwrap_or_default();
+    text.trim().to_owned()
 }
 
 #[cfg(test)]

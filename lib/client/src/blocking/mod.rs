@@ -20,10 +20,14 @@ mod client;
 pub(crate) mod executor;
 mod session;
 mod streams;
+#[cfg(feature = "serde")]
+mod structs;
 
 pub use self::client::{Client, ReadClient, StaleClient, Statement};
 pub use self::session::{Session, Transaction};
 pub use self::streams::{ChangeStream, RowStream};
+#[cfg(feature = "serde")]
+pub use self::structs::RowStreamAs;
 
 /// Defines blocking methods that call the async methods of `self.inner` with the same names and arguments. `=> Type`
 /// wraps the result in the blocking type.

@@ -149,3 +149,38 @@ async fn another_history_is_final() {
     assert!(error.are_changes_gone(), "{error}");
     assert_eq!(asked(&released), []);
 }
+
+/// As a `Stream`, the feed survives cancelled polls and reconnects, and ends after a permanent error.
+#[tokio::test]
+async fn is_a_stream() {
+    use futures_util::{FutureExt, StreamExt};
+
+    let server = Server::start(&Leadership::default(), |_, request| match request {
+        Request::Changes { from, .. } => Some(match *from {
+            ChangesFrom::Now => vec![changes(7, 0, true), changes(9, 2, true), Act::Close],
+            ChangesFrom::After(at) if at == Position::after(9) => {
+                vec![changes(12, 1, true), Act::Close]
+            }
+            _ => refused(ErrorCode::AUTH),
+        }),
+        _ => None,
+    })
+    .await;
+    let client = client(&[&server]).await;
+    let mut stream = client.changes(ChangesOptions::default()).await.unwrap();
+    let mut seen = Vec::new();
+    let error = loop {
+        let before = stream.position();
+        match StreamExt::next(&mut stream).now_or_never() {
+            Some(Some(Ok(event))) => seen.push(event.position.to_string()),
+            Some(Some(Err(error))) => break error,
+            Some(None) => panic!("the stream ended without an error"),
+            None => assert_eq!(stream.position(), before),
+        }
+        tokio::task::yield_now().await;
+    };
+    assert_eq!(seen, ["9-1", "9", "12"]);
+    assert_eq!(error.server_code(), Some(ErrorCode::AUTH));
+    assert!(StreamExt::next(&mut stream).await.is_none());
+    assert_eq!(stream.position(), Some(Position::after(12)));
+}

@@ -2,6 +2,7 @@
 
 mod access;
 mod changes;
+mod conversions;
 mod follower_reads;
 mod retries;
 mod scripted;

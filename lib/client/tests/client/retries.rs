@@ -301,7 +301,7 @@ async fn a_broken_server_is_an_error() {
         let client = builder(&a).connect().await.unwrap();
         let error = client.query::<i64>("SELECT", ()).await.unwrap_err();
         assert!(matches!(error, Error::Protocol { .. }), "{error}");
-        assert_eq!(client.query::<i64>("SELECT", ()).await.unwrap(), []);
+        assert_eq!(client.query::<i64>("SELECT", ()).await.unwrap(), [0; 0]);
     }
 }
 

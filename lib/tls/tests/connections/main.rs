@@ -4,4 +4,5 @@
 mod certificates;
 mod files;
 mod memory;
+mod pem;
 mod revocation;

@@ -2,22 +2,13 @@
 
 use std::io::{self, BufRead, IsTerminal, Read, Write};
 
-use ferrolite_users::password;
-
 use crate::error::{Error, Result};
 use crate::sys::HiddenInput;
 
-/// Prompts for a new password and returns its hash.
+/// Prompts for a new password.
 pub(super) async fn ask(name: String) -> Result<String> {
     let asking = tokio::task::spawn_blocking(move || type_twice(&name));
-    hash(asking.await.map_err(|_| Error::Interrupted)??).await
-}
-
-/// Hashes a password on the blocking thread pool, because hashing is slow.
-pub(super) async fn hash(given: String) -> Result<String> {
-    let hashing = tokio::task::spawn_blocking(move || password::hash(&given));
-    let hashed = hashing.await.map_err(|_| Error::Interrupted)?;
-    hashed.map_err(|error| Error::input(error.to_string()))
+    asking.await.map_err(|_| Error::Interrupted)?
 }
 
 /// Reads a line from standard input, without echo on a terminal.

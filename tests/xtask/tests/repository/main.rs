@@ -1,5 +1,6 @@
 //! Checks of the source tree that need none of its crates.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod client_size;
 mod docs;
 mod layers;

@@ -1,8 +1,8 @@
 //! Result rows and their conversion to Rust types.
 //!
 //! Conversions are lossless: an integer that is out of range is an error, and so is a string where a number is
-//! required. Only the protocol's presentation types convert implicitly: a time to its stored integer or string, and a
-//! boolean to and from the integer 0 or 1.
+//! required. An integer converts to a float that represents it exactly, and only `f32` rounds a float. The protocol's
+//! presentation types convert implicitly: a time to its stored integer or string, and a boolean to and from 0 or 1.
 
 use std::sync::Arc;
 
@@ -71,7 +71,7 @@ fn convert<T: FromValue>(column: usize, value: Value) -> Result<T> {
     })
 }
 
-fn describe(value: &Value) -> String {
+pub(super) fn describe(value: &Value) -> String {
     match value {
         Value::Integer(v) => format!("the integer {v}"),
         other => other.type_name().to_owned(),
@@ -132,12 +132,29 @@ macro_rules! from_value {
 
 from_value! {
     i64: Value::Integer(v) | Value::UnixTime(v) => v, Value::Boolean(v) => v.into();
-    f64: Value::Float(v) => v;
+    f64: Value::Float(v) => v,
+        Value::Integer(v) | Value::UnixTime(v) if is_exact(v, f64::MANTISSA_DIGITS) => v as f64;
+    f32: Value::Float(v) if narrow(v).is_finite() || !v.is_finite() => narrow(v),
+        Value::Integer(v) | Value::UnixTime(v) if is_exact(v, f32::MANTISSA_DIGITS) => v as f32;
     bool: Value::Boolean(v) => v, Value::Integer(v @ (0 | 1)) => v == 1;
     String: Value::Text(v) | Value::Iso8601(v) => v;
     Bytes: Value::Blob(v) => v;
     Vec<u8>: Value::Blob(v) => v.into();
     Value: v => v;
+}
+
+/// Whether a float with a significand of `digits` bits represents the integer exactly.
+fn is_exact(integer: i64, digits: u32) -> bool {
+    let magnitude = integer.unsigned_abs();
+    magnitude.leading_zeros() + magnitude.trailing_zeros() + digits >= u64::BITS
+}
+
+#[allow(
+    clippy::cast_possible_truncation,
+    reason = "the caller checks for overflow"
+)]
+fn narrow(float: f64) -> f32 {
+    float as f32
 }
 
 macro_rules! integers_from_value {
@@ -157,7 +174,7 @@ macro_rules! integers_from_value {
     };
 }
 
-integers_from_value! { i8 i16 i32 u8 u16 u32 u64 usize }
+integers_from_value! { i8 i16 i32 u8 u16 u32 u64 usize isize i128 u128 }
 
 impl<T: FromValue> FromValue for Option<T> {
     fn from_value(value: Value) -> Result<Self, Value> {

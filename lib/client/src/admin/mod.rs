@@ -3,6 +3,11 @@
 //! Methods on [`Client`] are sent to the leader. A [`Node`] is a connection to one specific server, for querying its
 //! local state.
 
+#[cfg(feature = "serde")]
+pub(crate) mod status;
+#[cfg(feature = "users")]
+pub mod users;
+
 use ferrolite_wire::{DatabaseFile, DatabaseInfo, NodeInfo, NodesFormat, Request, Response, Role};
 
 use crate::client::Client;
