@@ -3,12 +3,14 @@
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ferrolite_client::{Client, Error, Role};
 use ferrolite_node::{Listener, Node, NodeBuilder, Options};
 use tempfile::{TempDir, tempdir};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, sink};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
@@ -75,6 +77,56 @@ async fn refusal(db: &Client, steps: &[(&str, &str)]) -> String {
     }
 }
 
+/// Starts a node behind a proxy that disconnects the client that first sends `text`. The node receives that request
+/// only if `delivers` is set. Also returns a client, and whether the disconnect has happened.
+async fn cutting(
+    root: &Path,
+    text: &'static str,
+    delivers: bool,
+) -> (Node, Client, Arc<AtomicBool>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let hidden = Listener::bind("127.0.0.1:0").unwrap();
+    let (target, has_cut) = (
+        hidden.address().to_owned(),
+        Arc::new(AtomicBool::new(false)),
+    );
+    let flag = Arc::clone(&has_cut);
+    tokio::spawn(async move {
+        while let Ok((mut near, _)) = listener.accept().await {
+            let (mut far, flag) = (TcpStream::connect(&target).await.unwrap(), flag.clone());
+            tokio::spawn(async move {
+                let (mut request, mut response) = ([0; 4096], [0; 4096]);
+                loop {
+                    tokio::select! {
+                        read = near.read(&mut request) => {
+                            let bytes = &request[..read.ok().filter(|read| *read > 0)?];
+                            let matches = String::from_utf8_lossy(bytes).contains(text);
+                            if matches && !flag.swap(true, Ordering::SeqCst) {
+                                drop(near);
+                                far.write_all(delivers.then_some(bytes)?).await.ok()?;
+                                return copy(&mut far, &mut sink()).await.ok();
+                            }
+                            far.write_all(bytes).await.ok()?;
+                        }
+                        read = far.read(&mut response) => {
+                            let bytes = &response[..read.ok().filter(|read| *read > 0)?];
+                            near.write_all(bytes).await.ok()?;
+                        }
+                    }
+                }
+            });
+        }
+    });
+    let node = start(
+        &Node::builder(1, address.clone(), root)
+            .listen([hidden])
+            .bootstrap(),
+    )
+    .await;
+    (node, client(&address).await, has_cut)
+}
+
 #[tokio::test]
 async fn concurrent_migrators_apply_each_step_once_while_the_leader_stops() {
     let (_root, mut nodes, db) = three().await;
@@ -92,6 +144,18 @@ async fn concurrent_migrators_apply_each_step_once_while_the_leader_stops() {
     applied.sort_by_key(|name| name.parse::<u32>().unwrap());
     assert!(applied.iter().eq(steps.iter().map(|(name, _)| name)));
     assert_eq!(values(&db).await, Vec::from_iter(1..40));
+}
+
+#[tokio::test]
+async fn a_migration_resolves_an_unknown_outcome() {
+    for (text, delivers) in [("COMMIT", true), ("COMMIT", false), ("VALUES (2)", true)] {
+        let root = tempdir().unwrap();
+        let (_node, db, has_cut) = cutting(root.path(), text, delivers).await;
+        let applied = db.migrate(&STEPS).await.unwrap();
+        assert!(has_cut.load(Ordering::SeqCst));
+        assert_eq!(applied, STEPS.map(|(name, _)| name));
+        assert_eq!(values(&db).await, [1, 2, 3]);
+    }
 }
 
 #[tokio::test]
@@ -294,6 +358,17 @@ async fn a_lease_is_renewed_on_a_new_leader() {
 }
 
 #[tokio::test]
+async fn a_claim_with_an_unknown_outcome_is_resolved() {
+    for delivers in [true, false] {
+        let root = tempdir().unwrap();
+        let (_node, db, has_cut) = cutting(root.path(), "INSERT OR IGNORE", delivers).await;
+        let lease = db.try_lease("job", LONG).await.unwrap().unwrap();
+        assert!(has_cut.load(Ordering::SeqCst));
+        assert_eq!(lease.token(), 1);
+    }
+}
+
+#[tokio::test]
 async fn a_lease_that_cannot_be_renewed_is_lost_and_taken_over() {
     let (_root, _node, db) = single().await;
     let old = db.lease("job", SHORT).await.unwrap();
@@ -332,4 +407,29 @@ async fn the_fence_does_not_rely_on_the_holders_clock() {
     let (result, ()) = tokio::join!(write, lease.lost());
     assert!(matches!(result, Err(Error::LeaseLost { .. })));
     assert_eq!(values(&db).await, [1]);
+}
+
+/// One of these clients has no socket, and the others follow the leader.
+#[tokio::test]
+async fn embedded_clients_migrate_and_take_turns() {
+    let (_root, nodes, db) = three().await;
+    let mut programs = JoinSet::new();
+    for node in &nodes {
+        let db = node.client("app");
+        programs.spawn(async move {
+            let applied = db.migrate(&STEPS).await?;
+            let lease = db.lease("job", LONG).await?;
+            db.transact(async |tx| {
+                lease.fence(tx).await?;
+                let token = lease.token().cast_signed();
+                tx.execute("INSERT INTO t VALUES (10 * ?)", (token,)).await
+            })
+            .await?;
+            lease.release().await?;
+            Ok::<_, Error>(applied.len())
+        });
+    }
+    let applied = programs.join_all().await.into_iter().map(Result::unwrap);
+    assert_eq!(applied.sum::<usize>(), STEPS.len());
+    assert_eq!(values(&db).await, [1, 2, 3, 10, 20, 30]);
 }

@@ -5,6 +5,7 @@ mod cluster;
 mod disks;
 mod divergence;
 mod follower_reads;
+mod leases;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
