@@ -160,7 +160,7 @@ pub enum Error {
     Misuse(&'static str),
     /// A migration is invalid, contradicts the database, or has failed.
     #[error(transparent)]
-    Migration(Box<crate::transaction::coordination::migrate::MigrationError>),
+    Migration(Box<crate::MigrationError>),
     /// A transaction was fenced with a lease that is no longer held.
     #[error("the lease {name:?} with token {token} has expired or has another holder")]
     LeaseLost {

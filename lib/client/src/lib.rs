@@ -37,6 +37,10 @@
 //! Any future can be dropped at any time: a running statement is interrupted, a transaction is rolled back, and a
 //! reused connection never returns the response to an earlier request.
 //!
+//! # Coordination
+//! [`Client::migrate`] applies schema migrations exactly once, [`Client::transact`] retries a transaction while that is
+//! safe, and [`Client::lease`] lets one process at a time do a job.
+//!
 //! # Features
 //! | Feature | Default | Provides |
 //! |---|---|---|
@@ -67,6 +71,7 @@ mod client;
 mod config;
 mod connection;
 mod convert;
+mod coordination;
 mod dial;
 mod discovery;
 mod error;
@@ -101,6 +106,8 @@ pub use convert::macro_support as __private;
 #[cfg(feature = "serde")]
 pub use convert::{Fields, RowStreamAs, Serde};
 pub use convert::{FromRow, FromValue, IntoParams, IntoValue, Named, Positional, Row, ValueError};
+pub use coordination::lease::Lease;
+pub use coordination::migrate::MigrationError;
 pub use error::{Error, Result};
 #[cfg(feature = "tls")]
 pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};

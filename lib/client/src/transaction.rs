@@ -1,12 +1,9 @@
 //! Transactions.
 
-#[path = "coordination/mod.rs"]
-pub(crate) mod coordination;
-
 use ferrolite_wire::Response;
 
-use self::coordination::guard::Guard;
-use self::coordination::retry::is_transient;
+use crate::coordination::guard::Guard;
+use crate::coordination::retry::is_transient;
 use crate::session::{Call, exec_result};
 use crate::session_ref::SessionRef;
 use crate::sql::Effect;

@@ -5,8 +5,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::super::retry::is_transient;
 use super::protocol::{Action, Machine, Now, Outcome, Patience, Statement};
+use crate::coordination::retry::is_transient;
 use crate::{Client, Error, Result};
 
 /// A state machine that the task and the [`Lease`](super::Lease) share. The clock is always read under the machine's
