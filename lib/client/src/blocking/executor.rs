@@ -78,6 +78,15 @@ impl Executor {
         })))
     }
 
+    /// Runs `future` on the background thread, which stays until it has completed.
+    pub(super) fn spawn(&self, future: impl Future<Output = ()> + Send + 'static) {
+        let running = self.clone();
+        self.0.runtime.spawn(async move {
+            future.await;
+            drop(running);
+        });
+    }
+
     pub(super) fn run<F: Future>(&self, future: F) -> F::Output {
         let _inside = self.0.runtime.enter();
         block_on(future)

@@ -17,6 +17,7 @@
 //! ```
 
 mod client;
+mod coordination;
 pub(crate) mod executor;
 mod session;
 mod streams;
@@ -24,6 +25,7 @@ mod streams;
 mod structs;
 
 pub use self::client::{Client, ReadClient, StaleClient, Statement};
+pub use self::coordination::Lease;
 pub use self::session::{Session, Transaction};
 pub use self::streams::{ChangeStream, RowStream};
 #[cfg(feature = "serde")]

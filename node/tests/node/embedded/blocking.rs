@@ -1,7 +1,9 @@
 //! The blocking client.
 
+use std::time::Duration;
+
 use ferrolite_node::Node;
-use ferrolite_node::client::blocking;
+use ferrolite_node::client::{Fields, blocking};
 
 use super::{NAMES, Site, is_complete};
 
@@ -82,4 +84,45 @@ async fn blocking_calls_work_inside_a_runtime() {
             assert_eq!(db.query_one::<i64>("SELECT ?", (value,)).unwrap(), value);
         }
     }
+}
+
+#[test]
+fn synchronous_code_migrates_transacts_and_holds_leases() {
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    struct Sensor {
+        name: String,
+        value: f64,
+    }
+    let site = Site::new();
+    let node = site.builder(0).bootstrap().launch().unwrap();
+    let db = node.blocking_client("app").unwrap();
+    let steps = [("1", "CREATE TABLE sensor(name TEXT, value REAL)")];
+    assert_eq!(db.migrate(&steps).unwrap(), ["1"]);
+
+    let hour = Duration::from_secs(3600);
+    let lease = node
+        .blocking_client("app")
+        .unwrap()
+        .lease("job", hour)
+        .unwrap();
+    let sensor = Sensor {
+        name: "boiler".to_owned(),
+        value: 71.5,
+    };
+    let stored = db.transact(|tx| {
+        lease.fence(tx)?;
+        tx.execute("INSERT INTO sensor VALUES (:name, :value)", Fields(&sensor))
+    });
+    assert_eq!(stored.unwrap().rows_affected, 1);
+    let read = db
+        .follower_reads()
+        .query_as::<Sensor>("SELECT * FROM sensor", ());
+    assert_eq!(read.unwrap(), [sensor]);
+
+    // The lease has outlived its client, and is still released long before its TTL.
+    let token = lease.token();
+    drop(lease);
+    let next = db.lease("job", hour).unwrap();
+    assert!(next.is_held() && next.token() > token);
+    next.release().unwrap();
 }

@@ -4,6 +4,7 @@ mod blocking;
 mod clients;
 mod follower_reads;
 mod peers;
+mod security;
 
 use std::collections::HashMap;
 use std::io;

@@ -1,0 +1,125 @@
+//! Blocking migrations, retried transactions and leases.
+
+use std::time::Duration;
+
+use super::executor::Executor;
+use super::{Client, Transaction, forward};
+use crate::coordination::transact::Attempts;
+use crate::{Error, Result};
+
+/// A blocking [`Lease`](crate::Lease), which the client's background thread renews.
+#[derive(Debug)]
+#[must_use = "a lease is released when it is dropped"]
+pub struct Lease {
+    /// `None` only while the lease is released or dropped.
+    inner: Option<crate::Lease>,
+    name: String,
+    token: u64,
+    executor: Executor,
+}
+
+impl Client {
+    forward! { Client:
+        fn migrate(self: &Self, steps: &[(impl AsRef<str>, impl AsRef<str>)]) -> Vec<String>;
+    }
+
+    /// See [`Client::transact`](crate::Client::transact).
+    ///
+    /// # Errors
+    /// The same as those of the async method.
+    pub fn transact<T, E: From<Error>>(
+        &self,
+        mut body: impl FnMut(&mut Transaction<'_>) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let mut attempts = self.executor.run(async { Attempts::new(&self.inner) });
+        loop {
+            let mut transaction = Transaction {
+                inner: self.executor.run(attempts.begin())?,
+                executor: self.executor.clone(),
+            };
+            let result = body(&mut transaction);
+            let finishing = attempts.finish(transaction.inner, result);
+            if let Some(result) = self.executor.run(finishing) {
+                return result;
+            }
+        }
+    }
+
+    /// See [`Client::lease`](crate::Client::lease).
+    ///
+    /// # Errors
+    /// The same as those of the async method.
+    pub fn lease(&self, name: &str, ttl: Duration) -> Result<Lease> {
+        let lease = self.executor.run(self.inner.lease(name, ttl))?;
+        Ok(self.wrap(lease))
+    }
+
+    /// See [`Client::try_lease`](crate::Client::try_lease).
+    ///
+    /// # Errors
+    /// The same as those of the async method.
+    pub fn try_lease(&self, name: &str, ttl: Duration) -> Result<Option<Lease>> {
+        let lease = self.executor.run(self.inner.try_lease(name, ttl))?;
+        Ok(lease.map(|lease| self.wrap(lease)))
+    }
+
+    fn wrap(&self, lease: crate::Lease) -> Lease {
+        Lease {
+            name: lease.name().to_owned(),
+            token: lease.token(),
+            inner: Some(lease),
+            executor: self.executor.clone(),
+        }
+    }
+}
+
+impl Lease {
+    /// The name of the lease.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// See [`Lease::token`](crate::Lease::token).
+    pub fn token(&self) -> u64 {
+        self.token
+    }
+
+    /// See [`Lease::is_held`](crate::Lease::is_held).
+    pub fn is_held(&self) -> bool {
+        self.inner.as_ref().is_some_and(crate::Lease::is_held)
+    }
+
+    /// Blocks until the lease is no longer held.
+    pub fn lost(&self) {
+        if let Some(lease) = &self.inner {
+            self.executor.run(lease.lost());
+        }
+    }
+
+    /// See [`Lease::fence`](crate::Lease::fence).
+    ///
+    /// # Errors
+    /// The same as those of the async method.
+    pub fn fence(&self, transaction: &mut Transaction<'_>) -> Result<()> {
+        let lease = self.inner.as_ref().ok_or(Error::Closed)?;
+        self.executor.run(lease.fence(&mut transaction.inner))
+    }
+
+    /// See [`Lease::release`](crate::Lease::release).
+    ///
+    /// # Errors
+    /// The same as those of the async method.
+    pub fn release(mut self) -> Result<()> {
+        let lease = self.inner.take().ok_or(Error::Closed)?;
+        self.executor.run(lease.release())
+    }
+}
+
+impl Drop for Lease {
+    /// Keeps the background thread running until it has released the lease, even if no client is left.
+    fn drop(&mut self) {
+        if let Some(lease) = self.inner.take() {
+            self.executor.spawn(async { drop(lease.release().await) });
+        }
+    }
+}
