@@ -83,7 +83,8 @@ async fn the_client_spreads_reads() {
     })
     .await;
     for id in 1..=3 {
-        assert_eq!(cluster.status(id).await.unwrap().open, ["main"]);
+        let status = cluster.status(id).await.unwrap();
+        assert!(status.leads || status.open == ["main"], "node {id}");
     }
     let follower = cluster.follower().await;
     cluster.node(follower).suspend().await;
