@@ -3,6 +3,7 @@
 //! [`ferrolite_tls`] describes how they are used. An established connection keeps the certificates of its handshake,
 //! and is closed when the peer's certificate expires or is no longer trusted.
 
+mod handshake;
 mod node_names;
 
 use std::collections::HashMap;
@@ -15,12 +16,15 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_client::Builder;
 use ferrolite_consensus::NodeId;
+use ferrolite_socket::Socket;
 use ferrolite_tls::rustls::pki_types::CertificateDer;
-use ferrolite_tls::{Credentials, Details, Files, alternative_names};
+pub(crate) use ferrolite_tls::{CertificateSource, Details, DetectedProtocol, NO_TLS};
+use ferrolite_tls::{Credentials, alternative_names};
 use ferrolite_wire::Secret;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
+pub(crate) use self::handshake::{explain_tls_error, has_certificate};
 use self::node_names::NodeNames;
 use crate::error::Error;
 use crate::options::Options;
@@ -37,9 +41,9 @@ const TLS_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// See the [module](self).
 #[derive(Debug)]
 pub(crate) struct Certificates {
-    pub(crate) credentials: Credentials,
-    pub(crate) node_names: NodeNames,
-    files: Files,
+    credentials: Credentials,
+    node_names: NodeNames,
+    source: CertificateSource,
     revoked: Option<PathBuf>,
     /// Counts how often the files were reloaded.
     generation: AtomicU64,
@@ -48,7 +52,7 @@ pub(crate) struct Certificates {
     /// Whether clear text is also accepted, and used with members that do not support TLS yet.
     is_optional: bool,
     /// Limits concurrent inbound handshakes, so that half of the processors remain for peers and established clients.
-    pub(crate) turns: Semaphore,
+    turns: Semaphore,
     standing: Mutex<HashMap<u64, Connection>>,
     connections: AtomicU64,
 }
@@ -81,13 +85,13 @@ pub(crate) struct WatchGuard {
 impl Certificates {
     /// Loads the certificates, if any, of the node whose advertised address is `address`.
     pub(crate) fn read(
-        files: Option<Files>,
+        source: Option<CertificateSource>,
         is_optional: bool,
         address: &str,
         options: &Options,
     ) -> Result<Option<Arc<Self>>, Error> {
         let revoked = options.revoked_certificates.clone();
-        let Some(files) = files else {
+        let Some(source) = source else {
             if revoked.is_some() || !options.node_names.is_empty() {
                 let message =
                     "node names and revoked certificates require the node to have a certificate";
@@ -95,13 +99,13 @@ impl Certificates {
             }
             return Ok(None);
         };
-        let credentials = Credentials::read_with_revocations(files.clone(), revoked.clone())?;
+        let credentials = Credentials::load(source.clone(), revoked.clone())?;
         let processors = available_parallelism().map_or(1, usize::from);
         let certificates = Self {
             turns: Semaphore::new((processors / 2).max(1)),
             credentials,
             node_names: NodeNames::new(&options.node_names),
-            files,
+            source,
             revoked,
             generation: AtomicU64::new(0),
             reload_error: Mutex::default(),
@@ -118,7 +122,7 @@ impl Certificates {
     }
 
     /// Whether the key usages and names of a trusted certificate are those of a node.
-    pub(crate) fn may_be_node(&self, certificate: &CertificateDer<'_>) -> bool {
+    fn may_be_node(&self, certificate: &CertificateDer<'_>) -> bool {
         let Ok(details) = Details::of(certificate) else {
             return false;
         };
@@ -128,12 +132,25 @@ impl Certificates {
             && (self.node_names.permits(&names) || self.credentials.is_own(certificate))
     }
 
-    /// Records which certificate the node `id` has `shown` on a connection that this node made to it.
-    pub(crate) fn observe(&self, id: NodeId, shown: &[CertificateDer<'_>]) {
+    /// Records which certificate the node `id` has presented on a connection that this node made to it.
+    pub(crate) fn observe(&self, id: NodeId, socket: &Socket) {
+        let shown = socket.certificates();
         let details = shown.first().and_then(|own| Details::of(own).ok());
         if let Some(name) = details.and_then(|details| details.name) {
             self.node_names.observe(id, name);
         }
+    }
+
+    /// Whether the operator has listed this name as a node's, or it is on the certificate of this node or of a member.
+    pub(crate) fn is_node_name(&self, name: &str, is_member: impl Fn(NodeId) -> bool) -> bool {
+        self.node_names.lists(name)
+            || self.credentials.details().name.as_deref() == Some(name)
+            || self.node_names.holders(name).into_iter().any(is_member)
+    }
+
+    /// When the node's certificate expires.
+    pub(crate) fn expiry(&self) -> SystemTime {
+        self.credentials.details().until
     }
 
     /// Changes whenever the files are reloaded. A handshake that overlaps a reload may have used the old files.
@@ -153,7 +170,7 @@ impl Certificates {
 
     /// Calls `end` once the certificates `shown` on a connection are no longer trusted. `address` is the remote address
     /// of an outbound connection, and `None` for an inbound one.
-    pub(crate) fn watch_connection(
+    fn watch_connection(
         self: &Arc<Self>,
         shown: Vec<CertificateDer<'static>>,
         address: Option<String>,
@@ -176,10 +193,11 @@ impl Certificates {
     /// Completes when the node at `address` is no longer trusted. Its certificates were verified in `generation`.
     pub(crate) fn distrust(
         self: &Arc<Self>,
-        shown: Vec<CertificateDer<'static>>,
+        socket: &Socket,
         address: &str,
         generation: u64,
     ) -> impl Future<Output = ()> + Send + use<> {
+        let shown = socket.certificates();
         let told = Arc::new(Notify::new());
         let tell = Arc::clone(&told);
         let end = move || tell.notify_one();
@@ -273,10 +291,10 @@ pub(crate) fn client_builders(
     let Some(certificates) = certificates else {
         return vec![clear];
     };
-    let files = certificates.files.clone();
+    let source = certificates.source.clone();
     let secure = match &certificates.revoked {
-        Some(revoked) => clear.clone().certificates_with_revocations(files, revoked),
-        None => clear.clone().certificates(files),
+        Some(revoked) => clear.clone().certificates_with_revocations(source, revoked),
+        None => clear.clone().certificates(source),
     };
     if certificates.are_required() {
         vec![secure]

@@ -30,6 +30,7 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The node's certificates cannot be used.
+    #[cfg(feature = "tls")]
     #[error("cannot load the node's certificates: {0}")]
     Certificates(#[from] ferrolite_tls::Error),
     /// The options are invalid or inconsistent.
@@ -56,6 +57,7 @@ pub enum Error {
         members: Vec<u64>,
     },
     /// The files of a dqlite server cannot be read, or the server is running.
+    #[cfg(feature = "dqlite-import")]
     #[error("cannot migrate the dqlite server's files (nothing was changed): {0}")]
     Dqlite(#[from] ferrolite_dqlite_files::Error),
     /// The data of a dqlite server cannot be migrated in its current state.
@@ -89,12 +91,15 @@ pub enum Error {
         source: std::io::Error,
     },
     /// The backup is unreachable, or lacks the requested data.
+    #[cfg(feature = "backup")]
     #[error(transparent)]
     Backup(#[from] ferrolite_backup::Error),
     /// The backup does not cover the requested point in time.
+    #[cfg(feature = "backup")]
     #[error(transparent)]
     NotInBackup(#[from] ferrolite_backup::PlanError),
     /// The backup mixes objects of two histories, so the requested state never existed.
+    #[cfg(feature = "backup")]
     #[error(transparent)]
     BackupConflict(#[from] Box<ferrolite_backup::Conflict>),
     /// The backup does not yield a valid database.
@@ -159,6 +164,7 @@ impl Error {
     }
 
     /// Whether the error is a backup whose encryption key is not available.
+    #[cfg(feature = "backup")]
     #[must_use]
     pub fn is_locked(&self) -> bool {
         matches!(self, Self::Backup(ferrolite_backup::Error::Locked { .. }))

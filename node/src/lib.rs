@@ -58,12 +58,32 @@
 //! # }
 //! ```
 //!
+//! # Cargo features
+//!
+//! All of these are on by default. A node that is built without one still joins any cluster whose connections it can
+//! accept, and opens the same data directories.
+//!
+//! | Feature | Provides | Without it |
+//! |---|---|---|
+//! | `tls` | certificates | TLS handshakes are refused |
+//! | `http` | the HTTP APIs, health checks, metrics and the status page | HTTP requests get status 501 |
+//! | `users` | passwords and tokens | permissions are still enforced, but logins are refused if the cluster has users |
+//! | `backup` | continuous backup and restore | nothing is uploaded while this node is the leader |
+//! | `webhook` | delivery of changes to a URL | nothing is delivered while this node is the leader |
+//! | `dqlite-import` | migration of a dqlite server's data | the node refuses to bootstrap on such a directory |
+//!
 //! # Logging
 //!
 //! A node logs through the [`log`] crate, with key-value pairs, under targets that begin with `ferrolite_`. This crate
 //! installs no logger; the application decides where the output goes. The SQL engine emits many events of its own
 //! through `tracing`. They are not needed to operate a node, and `ferrolite` is compiled without them.
 
+// Code that only an omitted feature uses, such as the readers of metrics, is left to the linker. The default build
+// reports what is really unused.
+#![cfg_attr(not(feature = "default"), allow(dead_code, unused_imports))]
+
+// A module that needs a feature has a twin, `disabled.rs`, with the same interface towards the rest of the crate.
+//
 // From the bottom layer to the top: a module uses only those listed before it, which `cargo xtask tidy` checks. The
 // empty lines keep rustfmt from sorting the list.
 
@@ -89,6 +109,7 @@ mod environment;
 
 mod metrics;
 
+#[cfg_attr(not(feature = "tls"), path = "certificates/disabled.rs")]
 mod certificates;
 
 mod storage;
@@ -99,6 +120,8 @@ mod databases;
 
 mod replica;
 
+#[cfg_attr(not(feature = "backup"), path = "backup/disabled.rs")]
+#[cfg_attr(not(feature = "backup"), doc(hidden))]
 pub mod backup;
 
 mod peers;
@@ -113,6 +136,7 @@ mod context;
 
 mod gateway;
 
+#[cfg_attr(not(feature = "http"), path = "web/disabled.rs")]
 mod web;
 
 mod embedded;
@@ -124,12 +148,14 @@ pub mod functions;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 
+#[cfg(feature = "webhook")]
 pub use changes::webhook::WebhookConfig;
 pub use embedded::{ClusterState, ClusterWatch};
 pub use environment::machine::memory_limit;
 pub use error::Error;
 pub use ferrolite_client::{self as client, Client};
-pub use ferrolite_tls::Files as Certificates;
+#[cfg(feature = "tls")]
+pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};
 pub use metrics::warnings::WarningRecorder;
 pub use node::{Listener, Node, NodeBuilder};
 pub use options::Options;
@@ -138,19 +164,22 @@ pub use sys::descriptors::raise_descriptor_limit;
 
 // Former names, kept for compatibility.
 #[doc(hidden)]
-pub use {WarningRecorder as RemembersWarnings, WebhookConfig as Posts};
+pub use WarningRecorder as RemembersWarnings;
+#[cfg(feature = "webhook")]
+#[doc(hidden)]
+pub use WebhookConfig as Posts;
 
 /// Compiles the README's example as a doctest.
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "default"))]
 #[doc = include_str!("../../README.md")]
 mod readme {}
 
 /// Compiles the examples of `docs/clients.md` as doctests.
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "default"))]
 #[doc = include_str!("../../docs/clients.md")]
 mod clients_page {}
 
 /// Compiles the examples of `docs/embedding.md` as doctests.
-#[cfg(doctest)]
+#[cfg(all(doctest, feature = "default"))]
 #[doc = include_str!("../../docs/embedding.md")]
 mod embedding_page {}

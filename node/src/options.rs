@@ -3,8 +3,6 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ferrolite_backup::Config as Backup;
-
 /// The default number of voters.
 pub(crate) const VOTERS: usize = 3;
 /// The default number of standbys.
@@ -103,7 +101,8 @@ pub struct Options {
     /// than a fifth of the descriptor limit. Default: as many as fit into 128 MiB or a quarter of the node's memory.
     pub max_open_databases: Option<usize>,
     /// Continuous backup, which the leader uploads. Use the same value on all nodes. Default: none.
-    pub backup: Option<Backup>,
+    #[cfg(feature = "backup")]
+    pub backup: Option<ferrolite_backup::Config>,
     /// The number of threads that serve sockets and run short statements. Default: the number of processors.
     pub network_threads: usize,
     /// Origins whose web pages may use the HTTP APIs, such as `https://app.example`. Default: none.
@@ -157,6 +156,7 @@ impl Default for Options {
             page_size: 4096,
             cache_bytes: 64 << 20,
             max_open_databases: None,
+            #[cfg(feature = "backup")]
             backup: None,
             network_threads: std::thread::available_parallelism().map_or(2, usize::from),
             allowed_origins: Vec::new(),
@@ -171,6 +171,14 @@ impl Default for Options {
 }
 
 impl Options {
+    /// Whether a backup is configured.
+    pub(crate) fn has_backup(&self) -> bool {
+        cfg_select! {
+            feature = "backup" => self.backup.is_some(),
+            _ => false,
+        }
+    }
+
     /// The interval between a leader's heartbeats.
     #[must_use]
     pub fn heartbeat(&self) -> Duration {

@@ -2,10 +2,11 @@
 
 use std::collections::{HashMap, HashSet};
 
-use crate::jwt::{self, Bearer, InvalidToken, Key, TokenError};
+use crate::bearer::{Bearer, Key};
 use crate::rights::{Grants, Level, Rights};
 use crate::schema::EVERY;
-use crate::token::TokenHash;
+#[cfg(feature = "authentication")]
+use crate::{InvalidToken, TokenError, TokenHash, jwt};
 
 /// The identity of a client after authentication.
 ///
@@ -132,6 +133,7 @@ impl Directory {
     ///
     /// # Errors
     /// Returns the reason why the token is rejected.
+    #[cfg(feature = "authentication")]
     pub fn bearer(&self, token: &str, now: u64) -> Result<Principal, InvalidToken> {
         self.check_token(token, now).map_err(|error| match error {
             TokenError::Invalid(why) => why,
@@ -143,6 +145,7 @@ impl Directory {
     ///
     /// # Errors
     /// Returns the reason why the token is rejected.
+    #[cfg(feature = "authentication")]
     pub fn check_token(&self, token: &str, now: u64) -> Result<Principal, TokenError> {
         let hash = *TokenHash::of(token).as_bytes();
         match self.tokens.get(&hash) {
@@ -250,7 +253,7 @@ impl IssuedToken {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "authentication"))]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;

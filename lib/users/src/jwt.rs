@@ -25,17 +25,12 @@ use jsonwebtoken::errors::ErrorKind;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use serde::Deserialize;
 
+use crate::bearer::{Bearer, Key, LEEWAY};
 use crate::rights::{Grants, Level};
 use crate::schema::EVERY;
 
-/// The tolerated clock skew, in seconds.
-const LEEWAY: u64 = 60;
 /// The maximum token length. Longer tokens are rejected without being parsed.
 const MAX_BYTES: usize = 16 << 10;
-
-/// The public key of a token issuer.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Key(VerifyingKey);
 
 /// An error in parsing a public key.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -64,54 +59,23 @@ impl Key {
                 let content = content.ok_or(KeyError::Other)?;
                 let content: String = content.split_ascii_whitespace().collect();
                 let der = STANDARD.decode(content).map_err(|_| KeyError::Other)?;
-                VerifyingKey::from_public_key_der(&der).ok()
+                let key = VerifyingKey::from_public_key_der(&der);
+                key.ok().and_then(|key| Self::of(key.as_bytes()))
             }
             None => {
                 let bytes = URL_SAFE_NO_PAD.decode(text.trim_end_matches('='));
-                bytes
-                    .ok()
-                    .and_then(|bytes| Self::of(&bytes))
-                    .map(|key| key.0)
+                bytes.ok().and_then(|bytes| Self::of(&bytes))
             }
         };
-        // Signatures under a weak key can be forged.
-        let key = key.filter(|key| !key.is_weak());
-        key.map(Self).ok_or(KeyError::Other)
+        key.ok_or(KeyError::Other)
     }
 
     /// Creates a key from its stored bytes, or returns `None` if they are not a usable key.
     #[must_use]
     pub fn of(bytes: &[u8]) -> Option<Self> {
         let key = VerifyingKey::from_bytes(bytes.try_into().ok()?).ok()?;
-        (!key.is_weak()).then_some(Self(key))
-    }
-
-    /// Returns the bytes to store.
-    #[must_use]
-    pub fn as_bytes(&self) -> &[u8; 32] {
-        self.0.as_bytes()
-    }
-}
-
-/// The claims of a verified token.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Bearer {
-    /// The key that signed the token.
-    pub(crate) key: Key,
-    pub(crate) grants: Grants,
-    until: Option<u64>,
-}
-
-impl Bearer {
-    /// Returns the first second at which the token is no longer [valid](Self::is_valid_at).
-    pub(crate) fn expiry(&self) -> Option<u64> {
-        Some(self.until?.saturating_add(LEEWAY + 1))
-    }
-
-    /// Returns whether the token has not expired yet.
-    pub(crate) fn is_valid_at(&self, now: u64) -> bool {
-        let until = self.until;
-        until.is_none_or(|until| now <= until.saturating_add(LEEWAY))
+        // Signatures under a weak key can be forged.
+        (!key.is_weak()).then_some(Self(key.to_bytes()))
     }
 }
 
@@ -354,7 +318,7 @@ mod tests {
 
     /// The signing key is not the first one, so that every check also runs after a failed signature.
     fn outcome(header: &str, claims: &str, audiences: &[&str]) -> Result<(), TokenError> {
-        let other = Key(SigningKey::from_bytes(&[7; 32]).verifying_key());
+        let other = Key(SigningKey::from_bytes(&[7; 32]).verifying_key().to_bytes());
         let audiences: Vec<_> = audiences.iter().map(|it| (*it).to_owned()).collect();
         let keys = [other, Key::read(RAW).unwrap()];
         check(&signed(header, claims), &keys, &audiences, NOW).map(drop)

@@ -14,26 +14,40 @@
 //!   failures.
 //! - [`rqlite`] parses rqlite's user file.
 //!
-//! The crate does no I/O, reads no clock and does not depend on the node.
+//! The crate does no I/O, reads no clock and does not depend on the node. Without its default feature `authentication`,
+//! it contains no cryptography and cannot verify credentials.
 
+mod bearer;
+#[cfg(feature = "authentication")]
 mod credential_cache;
 mod credentials;
+#[cfg(feature = "authentication")]
 mod deprecated;
 mod directory;
+#[cfg(feature = "authentication")]
 mod jwt;
+#[cfg(feature = "authentication")]
 mod login_throttle;
+#[cfg(feature = "authentication")]
 pub mod password;
 mod rights;
+#[cfg(feature = "authentication")]
 pub mod rqlite;
 pub mod schema;
+#[cfg(feature = "authentication")]
 mod token;
 
-pub use credential_cache::CredentialCache;
+pub use bearer::{Bearer, Key};
 pub use credentials::Credentials;
+#[cfg(feature = "authentication")]
 #[doc(hidden)]
 pub use deprecated::{Claim, Guesses, Person, Remembered, TooMany, Unproven};
 pub use directory::{Directory, Principal};
-pub use jwt::{Bearer, InvalidToken, Key, KeyError, TokenError};
-pub use login_throttle::{LoginThrottle, Throttled};
 pub use rights::{Grants, Level, Rights};
-pub use token::{Token, TokenHash};
+#[cfg(feature = "authentication")]
+pub use {
+    credential_cache::CredentialCache,
+    jwt::{InvalidToken, KeyError, TokenError},
+    login_throttle::{LoginThrottle, Throttled},
+    token::{Token, TokenHash},
+};

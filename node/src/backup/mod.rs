@@ -37,6 +37,7 @@ mod rebuild;
 mod restore;
 mod resume;
 mod retention;
+mod runtime;
 pub(crate) mod shipper;
 mod summary;
 mod tail;
@@ -52,3 +53,10 @@ pub use ferrolite_backup::{Moment, Place, Refusal, Trouble};
 pub use self::check::Checked;
 pub use self::rebuild::{Database, Rebuilt};
 pub use self::restore::{Backup, Event};
+pub(crate) use self::runtime::start;
+
+// Commit times are compiled without `ferrolite-backup` too, so the bound is defined twice.
+const _: () = assert!(
+    crate::storage::commit_times::CLOCK_TOLERANCE.as_nanos()
+        == ferrolite_backup::CLOCK_TOLERANCE.as_nanos()
+);

@@ -12,6 +12,7 @@ mod filter;
 mod lag_check;
 pub(crate) mod remote;
 pub(crate) mod resume;
+#[cfg_attr(not(feature = "webhook"), path = "webhook/disabled.rs")]
 pub(crate) mod webhook;
 
 use std::sync::Arc;

@@ -8,8 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ferrolite_consensus::{Change, Member, Role};
-use ferrolite_users::password::HashError;
-use ferrolite_users::{Credentials, Level, password, schema};
+use ferrolite_users::{Credentials, Level, schema};
 use ferrolite_wire::{ErrorCode, NodeInfo, NodesFormat, Request, Response, Secret, Value, Version};
 
 use super::{Connection, find};
@@ -18,7 +17,7 @@ use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
-use crate::users::Need;
+use crate::users::{self, Need};
 
 /// How often a waiting request checks whether its client has cancelled it.
 const DISCONNECT_POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -342,11 +341,8 @@ fn check_new_password(request: &Request) -> Result<(), Failure> {
     if let Request::ExecSql { sql, params, .. } = request
         && sql == schema::CHANGE_PASSWORD
         && let Some(Value::Text(hash)) = params.first()
-        && let Err(error) = password::check_new_hash(hash)
-        // A user is not authorized to store a malformed hash. An administrator may, which disables the password.
-        && error != HashError::Malformed
     {
-        return Err(Failure::new(ErrorCode::CONSTRAINT, error.to_string()));
+        return users::check_new_hash(hash);
     }
     Ok(())
 }

@@ -6,6 +6,9 @@
 //! An entry is never evicted while a compiled statement holds it, and is much smaller than that statement. Of the
 //! other entries, the [`RETAINED`] with the most total time are kept.
 
+#[cfg(feature = "http")]
+mod report;
+
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +16,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
-use ferrolite_http::StatementStats;
 use ferrolite_sql_text::normalize::Normalized;
 use parking_lot::RwLock;
 
@@ -118,20 +120,6 @@ impl StatementTable {
     pub(crate) fn clear(&self) {
         self.state.write().databases.clear();
     }
-
-    /// For each database, the statements with the most total time.
-    pub(crate) fn top(&self) -> Vec<StatementStats> {
-        let mut top = Vec::new();
-        for entries in self.state.read().databases.values() {
-            let mut called: Vec<_> = entries
-                .values()
-                .filter(|entry| entry.calls.load(Relaxed) > 0)
-                .collect();
-            called.sort_by_cached_key(|entry| Reverse(entry.total_nanos.load(Relaxed)));
-            top.extend(called.into_iter().take(StatementStats::LISTED).cloned());
-        }
-        top.iter().map(|entry| entry.read()).collect()
-    }
 }
 
 impl State {
@@ -194,24 +182,12 @@ impl Entry {
     fn id(&self) -> String {
         format!("{:016x}", self.statement.id)
     }
-
-    fn read(&self) -> StatementStats {
-        StatementStats {
-            database: self.database.clone(),
-            id: self.id(),
-            sql: self.statement.text.clone(),
-            calls: self.calls.load(Relaxed),
-            errors: self.errors.load(Relaxed),
-            total_micros: self.total_nanos.load(Relaxed) / 1000,
-            max_micros: self.max_nanos.load(Relaxed) / 1000,
-            rows_read: self.rows_read.load(Relaxed),
-            scans: self.scans.load(Relaxed),
-        }
-    }
 }
 
 #[cfg(test)]
+#[cfg(feature = "http")]
 mod tests {
+    use ferrolite_http::StatementStats;
     use ferrolite_sql_text::normalize::normalize;
 
     use super::*;

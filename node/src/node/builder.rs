@@ -4,11 +4,11 @@ use std::io;
 use std::net::ToSocketAddrs;
 use std::path::{Path, PathBuf};
 
-use ferrolite_tls::Files;
 use ferrolite_wire::Secret;
 
 use super::join::Joining;
 use super::{Node, single_voter};
+use crate::certificates::CertificateSource;
 use crate::changes::webhook::{self, WebhookConfig};
 use crate::environment::Environment;
 use crate::error::Error;
@@ -36,9 +36,10 @@ pub struct NodeBuilder {
     pub(super) listeners: Vec<Listener>,
     pub(super) dial: Option<Dial>,
     pub(crate) functions: Vec<ferrolite_sql::Function>,
-    pub(super) certificates: Option<Files>,
+    pub(super) certificates: Option<CertificateSource>,
     pub(super) tls_optional: bool,
     pub(super) web: Vec<Listener>,
+    pub(super) serves_http: bool,
     pub(super) posts: Option<WebhookConfig>,
 }
 
@@ -60,6 +61,7 @@ impl NodeBuilder {
             certificates: None,
             tls_optional: false,
             web: Vec::new(),
+            serves_http: true,
             posts: None,
         }
     }
@@ -122,6 +124,7 @@ impl NodeBuilder {
     /// If the dqlite cluster had several servers, the node refuses to start until the operator chooses whose data to
     /// keep: with [`take_over_alone`](Self::take_over_alone), or by naming the [members](crate::recovery::reconfigure)
     /// of the new cluster.
+    #[cfg(feature = "dqlite-import")]
     pub fn take_over(mut self, dqlite_directory: impl Into<PathBuf>) -> Self {
         self.take_over.from = Some(dqlite_directory.into());
         self
@@ -130,6 +133,7 @@ impl NodeBuilder {
     /// Migrates a dqlite server's data even though it was one of several servers. The cluster continues with this data,
     /// and the other nodes [join](Self::join) it. Use this only on the server whose last entry has the highest term
     /// and, among those, the highest index (`ferrolite import-dqlite DIR --list`).
+    #[cfg(feature = "dqlite-import")]
     pub fn take_over_alone(mut self) -> Self {
         self.take_over.alone = true;
         self
@@ -180,27 +184,39 @@ impl NodeBuilder {
 
     /// Requires TLS on all connections: from clients, over HTTP, and between nodes, which must present node
     /// certificates. Clear text remains allowed on Unix sockets in the file system and on those restricted to the
-    /// [own process](Listener::own_process_only). The files are reloaded when they change.
-    pub fn certificates(mut self, files: Files) -> Self {
-        self.certificates = Some(files);
+    /// [own process](Listener::own_process_only). The certificates come from [files](crate::Certificates) or
+    /// [memory](crate::Certificates::from_pem), and are reloaded when they change.
+    #[cfg(feature = "tls")]
+    pub fn certificates(mut self, source: impl Into<CertificateSource>) -> Self {
+        self.certificates = Some(source.into());
         self
     }
 
     /// Also accepts clear text, and uses it with members that do not support TLS, so that a cluster can switch to TLS
     /// node by node. Nothing is protected in this mode: once all nodes have certificates, restart each without it.
+    #[cfg(feature = "tls")]
     pub fn tls_optional(mut self) -> Self {
         self.tls_optional = true;
         self
     }
 
     /// Adds listeners for HTTP. The main listeners also continue to serve HTTP.
+    #[cfg(feature = "http")]
     pub fn http(mut self, on: impl IntoIterator<Item = Listener>) -> Self {
         self.web.extend(on);
         self
     }
 
+    /// Disables HTTP, including health checks, metrics and the status page. Every HTTP request gets status 501. Use it on
+    /// all nodes or on none, because the others forward HTTP requests to the leader. Webhooks are still delivered.
+    pub fn without_http(mut self) -> Self {
+        self.serves_http = false;
+        self
+    }
+
     /// Posts a database's changes to a URL in the format of rqlite's CDC, whenever this node is the leader. All nodes
     /// should have the same configuration.
+    #[cfg(feature = "webhook")]
     pub fn post_changes(mut self, posts: WebhookConfig) -> Self {
         self.posts = Some(posts);
         self
@@ -271,6 +287,11 @@ impl NodeBuilder {
         if self.tls_optional && self.certificates.is_none() {
             return Err(Error::Options(
                 "optional TLS requires a certificate".to_owned(),
+            ));
+        }
+        if !self.serves_http && !self.web.is_empty() {
+            return Err(Error::Options(
+                "cannot add an HTTP listener: HTTP is disabled".to_owned(),
             ));
         }
         let address = &self.address;

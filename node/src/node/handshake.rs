@@ -6,16 +6,14 @@
 
 use std::io;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use ferrolite_socket::Socket;
-use ferrolite_tls::rustls::ServerConnection;
-use ferrolite_tls::{Details, DetectedProtocol, NO_TLS, explain};
 use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
 
-use crate::certificates::{Certificates, WatchGuard};
+use crate::certificates::{Certificates, DetectedProtocol, NO_TLS, WatchGuard};
 use crate::users::Caller;
 
 /// An accepted connection whose handshake is complete.
@@ -78,54 +76,24 @@ pub(super) async fn admit(
             standing: None,
         }));
     }
-    let generation = certificates.generation();
-    let connection = ServerConnection::new(certificates.credentials.server());
-    let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
-    let agreed = socket.handshake(Some(&certificates.turns));
-    match timeout(time_limit, agreed).await {
-        Ok(Ok(())) => {}
-        Ok(Err(error)) => {
-            // Deliver the TLS alert, which gives the reason.
-            socket.lingering_close().await?;
-            return Err(match explain(&error) {
-                Some(words) => io::Error::new(error.kind(), words),
-                None => error,
-            });
-        }
-        Err(_) => return Ok(None),
-    }
-    let shown = socket.certificates();
-    let certificate = shown.first().map(Details::of).transpose();
-    let certificate = certificate.map_err(io::Error::other)?;
-    // A resumed session was only verified when it was created.
-    let has_expired = certificate
-        .as_ref()
-        .is_some_and(|certificate| certificate.until < SystemTime::now());
     let end = move || {
         if let Some(task) = task.get() {
             log::info!("closing a connection: its certificate is no longer trusted");
             task.abort();
         }
     };
-    let standing = certificates.watch_connection(shown.clone(), None, end);
-    // A reload from here on reviews this connection. An earlier one may have come after the handshake's check.
-    if standing.is_some()
-        && certificates.generation() != generation
-        && !certificates.credentials.trusts_client(&shown)
-    {
-        return Err(io::Error::other("its certificate is no longer trusted"));
-    }
+    let Some(secured) = certificates.accept(stream, time_limit, end).await? else {
+        return Ok(None);
+    };
     Ok(Some(Accepted {
-        socket,
+        socket: secured.socket,
         caller: Caller {
-            certificate,
-            may_be_node: shown
-                .first()
-                .is_some_and(|own| certificates.may_be_node(own)),
+            certificate: secured.certificate,
+            may_be_node: secured.may_be_node,
             ..caller
         },
-        refusal: has_expired.then_some("the certificate has expired"),
-        standing,
+        refusal: secured.has_expired.then_some("the certificate has expired"),
+        standing: secured.standing,
     }))
 }
 

@@ -23,7 +23,6 @@ use std::time::Duration;
 use bytes::{Buf, BytesMut};
 use ferrolite_consensus::NodeId;
 use ferrolite_socket::Socket;
-use ferrolite_tls::DetectedProtocol;
 use ferrolite_wal::backend::is_out_of_descriptors;
 use ferrolite_wire::{
     ErrorCode, Header, Progress, Request, Response, Version, WORD_BYTES, decode_request,
@@ -34,6 +33,7 @@ use tokio::time::{Instant, timeout};
 
 use super::handshake::{Accepted, Task, admit};
 use super::single_voter;
+use crate::certificates::DetectedProtocol;
 use crate::context::Context;
 use crate::gateway;
 use crate::log_throttle::LogThrottle;
@@ -41,7 +41,7 @@ use crate::peers::{Addresses, Connector, Identity, Inbound};
 use crate::sys::descriptors::{self, limit_reached_by};
 use crate::sys::listener::Acceptor;
 use crate::users::Subject;
-use crate::web::{Gate, PROBE_BYTES, Web};
+use crate::web::{self, Web};
 
 /// Maximum number of connections served concurrently.
 const MAX_CONNECTIONS: usize = 8192;
@@ -53,6 +53,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const SHORT_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Initial buffer size for a new connection.
 const FIRST_BYTES: usize = 256;
+/// Maximum length of the request line of a health probe.
+const PROBE_BYTES: usize = 256;
 /// CONNECT holds an id and an address.
 const MAX_CONNECT_BYTES: u64 = 4096;
 /// Delay after `accept` fails.
@@ -68,7 +70,8 @@ pub(super) struct Services {
     pub(super) addresses: Arc<Addresses>,
     pub(super) calls: Arc<Connector>,
     pub(super) limits: ConnectionLimits,
-    pub(super) web: Arc<Web>,
+    /// `None` if the node serves no HTTP.
+    pub(super) web: Option<Arc<Web>>,
 }
 
 /// The protocols that a listener serves.
@@ -215,6 +218,9 @@ impl Services {
         }
         let begins = received.first().copied().map(DetectedProtocol::of);
         if protocols == Protocols::Http || begins == Some(DetectedProtocol::Http) {
+            let Some(web) = &self.web else {
+                return reject_http(&socket, "501 Not Implemented", web::DISABLED).await;
+            };
             match refusal {
                 Some(reason) => {
                     while !received.contains(&b'\n') && received.len() < PROBE_BYTES {
@@ -223,16 +229,15 @@ impl Services {
                             break;
                         }
                     }
-                    let Some(answer) = self.web.probe(&received) else {
-                        return reject_http(&socket, reason).await;
+                    let Some(answer) = web.probe(&received) else {
+                        return reject_http(&socket, "400 Bad Request", reason).await;
                     };
                     socket.write_all(answer).await?;
                     return socket.lingering_close().await;
                 }
                 None => {
                     drop(late);
-                    let (gate, inbound) = Gate::new(&self.context.users, &received, socket, caller);
-                    self.web.serve(received.freeze(), gate, inbound).await;
+                    web.serve(received.freeze(), socket, caller).await;
                 }
             }
             return Ok(());
@@ -369,9 +374,9 @@ async fn reject(socket: &Socket, reason: &str) -> io::Result<()> {
 }
 
 /// Like [`reject`], for HTTP.
-async fn reject_http(socket: &Socket, reason: &str) -> io::Result<()> {
+async fn reject_http(socket: &Socket, status: &str, reason: &str) -> io::Result<()> {
     let answer = format!(
-        "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{reason}\n",
+        "HTTP/1.1 {status}\r\nContent-Type: text/plain\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{reason}\n",
         reason.len() + 1
     );
     socket.write_all(answer.as_bytes()).await?;

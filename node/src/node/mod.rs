@@ -105,19 +105,6 @@ impl Network {
         Ok(Self(Some(runtime)))
     }
 
-    /// A separate runtime with few threads for the backup. Its work comes in megabytes, which would delay clients and
-    /// leave memory cached in every thread that ran some of it.
-    fn for_backup() -> Result<Self, Error> {
-        let runtime = tokio::runtime::Builder::new_multi_thread()
-            .worker_threads(1)
-            .max_blocking_threads(1)
-            .thread_name("ferrolite-backup")
-            .enable_all()
-            .build()
-            .map_err(|error| Error::io("starting the backup threads", error))?;
-        Ok(Self(Some(runtime)))
-    }
-
     fn handle(&self) -> Result<tokio::runtime::Handle, Error> {
         let runtime = self.0.as_ref().ok_or(Error::Stopped)?;
         Ok(runtime.handle().clone())
@@ -326,6 +313,8 @@ impl Node {
                 Err(_) => log::warn!("no other node took over leadership in time"),
             }
         }
+        // Change feeds would never finish otherwise.
+        self.handle.journal.end();
         if let (Some(web), Ok(network)) = (&self.web, self.network.handle())
             && !network.block_on(web.end(HTTP_DRAIN_TIMEOUT))
         {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use ferrolite_consensus::Role;
-use ferrolite_http::Browsers;
 use tokio::sync::watch;
 
 use super::builder::NodeBuilder;
@@ -13,8 +12,7 @@ use super::core::{self, NodeCore};
 use super::listener::{self, ConnectionLimits, Protocols, Services};
 use super::rediscovery::{self, Rediscovery};
 use super::{Network, Node, pending_promotions, spawn};
-use crate::backup::progress::Progress;
-use crate::backup::shipper::Shipper;
+use crate::backup;
 use crate::certificates::Certificates;
 use crate::changes::{remote, webhook};
 use crate::context::Context;
@@ -42,17 +40,17 @@ impl NodeBuilder {
         self.check()?;
         let functions = ferrolite_sql::Functions::new(self.functions.clone())
             .map_err(|error| Error::Options(error.to_string()))?;
-        let browsers = Browsers::new(&self.options.allowed_origins, &self.options.allowed_hosts);
-        let browsers = browsers.map_err(Error::Options)?;
-        let (files, optional) = (self.certificates.clone(), self.tls_optional);
-        let certificates = Certificates::read(files, optional, &self.address, &self.options)?;
+        let http = web::Settings::new(&self.options, self.serves_http)?;
+        let (source, optional) = (self.certificates.clone(), self.tls_optional);
+        let certificates = Certificates::read(source, optional, &self.address, &self.options)?;
         let network = Network::new(self.options.network_threads)?;
         // Bind first: with port 0 the system chooses the port, which is part of the advertised address.
         let (address, listeners) = self.bind()?;
         let joins = !self.join.is_empty();
         let own = (self.id, &*address);
+        let (start, migration) = ((self.bootstrap, joins), &self.take_over);
         let awaited = functions.provide(|| {
-            dqlite_migration::prepare(&self.directory, own, &self.take_over, joins, &self.options)
+            dqlite_migration::prepare(&self.directory, own, migration, start, &self.options)
         })?;
         let promised = recovered_members::promised(&self.directory)?;
         let (writes, to_write) = WorkQueue::new();
@@ -143,7 +141,12 @@ impl NodeBuilder {
         let (io_watchdog, network) = (handle.io_watchdog.clone(), runtime.clone());
         let run = move || driver.run(|| io_watchdog.call(&network));
         node.threads.push(spawn("ferrolite-raft", run)?);
-        let backup = self.back_up(&mut node, &identity)?;
+        let backup = backup::start(
+            &self.options,
+            &handle,
+            &identity.cluster,
+            &mut node.shipping.0,
+        )?;
         node.backup.clone_from(&backup);
         let users = Arc::new(Users::new(
             handle.clone(),
@@ -183,9 +186,11 @@ impl NodeBuilder {
             addresses: Arc::clone(&addresses),
             calls: Arc::clone(&node.calls),
         };
-        let web = Arc::new(Web::new(parts, browsers));
-        node.web = Some(Arc::clone(&web));
-        runtime.spawn(web.remember());
+        let web = http.map(|settings| Arc::new(Web::new(parts, settings)));
+        node.web.clone_from(&web);
+        if let Some(web) = &web {
+            runtime.spawn(web.remember());
+        }
         if let Some(posts) = self.posts.clone() {
             let (begun, posting) = watch::channel(false);
             node.posting = Some(posting);
@@ -231,25 +236,6 @@ impl NodeBuilder {
         };
         runtime.spawn(rediscovery.run());
         Ok(node)
-    }
-
-    /// Starts the backup uploader, if a backup is configured. It is active while the node is the leader.
-    fn back_up(
-        &self,
-        node: &mut Node,
-        identity: &Identity,
-    ) -> Result<Option<Arc<Progress>>, Error> {
-        let Some(config) = &self.options.backup else {
-            return Ok(None);
-        };
-        node.shipping = Network::for_backup()?;
-        let runtime = node.shipping.handle()?;
-        let _inside = runtime.enter();
-        let bucket = config.open()?;
-        let shipper = Shipper::new(node.handle.clone(), config.clone(), bucket);
-        let progress = shipper.progress();
-        runtime.spawn(shipper.run(identity.cluster.clone()));
-        Ok(Some(progress))
     }
 
     /// Returns the advertised address and the listeners. If the node listens on that address, port 0 is replaced by the

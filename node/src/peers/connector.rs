@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use ferrolite_consensus::NodeId;
 use ferrolite_socket::Socket;
-use ferrolite_tls::{explain, speaks_tls};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::{oneshot, watch};
@@ -26,7 +25,7 @@ use tokio::time::timeout;
 
 use super::HANDSHAKE_TIMEOUT;
 use super::trust_watch::Watched;
-use crate::certificates::Certificates;
+use crate::certificates::{Certificates, has_certificate};
 use crate::sys::stream::{OwnedFd, adopt, set_nodelay};
 
 type Function = dyn Fn(&str) -> io::Result<OwnedFd> + Send + Sync;
@@ -119,20 +118,10 @@ impl Connector {
         let Some(certificates) = &self.certificates else {
             return Ok(Socket::new(stream));
         };
-        let connection = certificates.credentials.connection_to(address);
-        let socket = Socket::secure(stream, connection.map_err(io::Error::other)?);
-        match timeout(HANDSHAKE_TIMEOUT, socket.handshake(None)).await {
-            Ok(Ok(())) => match socket.certificates().first() {
-                Some(shown) if certificates.may_be_node(shown) => Ok(socket),
-                _ => Err(io::Error::other(
-                    "its certificate is not a node certificate, or none of its names is in --tls-node-names",
-                )),
-            },
-            Ok(Err(error)) if !certificates.are_required() && !speaks_tls(&error) => {
-                Ok(Socket::new(self.connect(address).await?))
-            }
-            Ok(Err(error)) => Err(explain_tls_error(error)),
-            Err(_) => Err(late()),
+        let secured = timeout(HANDSHAKE_TIMEOUT, certificates.connect(stream, address)).await;
+        match secured.map_err(|_| late())?? {
+            Some(socket) => Ok(socket),
+            None => Ok(Socket::new(self.connect(address).await?)),
         }
     }
 
@@ -144,9 +133,8 @@ impl Connector {
         let certificates = self.certificates.as_ref();
         let generation = certificates.map_or(0, |certificates| certificates.generation());
         let socket = self.open(address).await?;
-        let shown = socket.certificates();
-        let certificates = certificates.filter(|_| !shown.is_empty());
-        let distrust = certificates.map(|it| it.distrust(shown, address, generation));
+        let certificates = certificates.filter(|_| has_certificate(&socket));
+        let distrust = certificates.map(|it| it.distrust(&socket, address, generation));
         Ok((socket, async {
             match distrust {
                 Some(distrust) => distrust.await,
@@ -232,27 +220,14 @@ fn late() -> io::Error {
     io::Error::new(io::ErrorKind::TimedOut, "timed out")
 }
 
-/// Replaces the message of a TLS error with a readable explanation.
-pub(super) fn explain_tls_error(error: io::Error) -> io::Error {
-    match explain(&error) {
-        Some(words) => io::Error::new(error.kind(), words),
-        None => error,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use std::os::unix::net::UnixStream;
 
-    use bytes::BytesMut;
-    use ferrolite_tls::Files;
-    use ferrolite_wire::{ErrorCode, Response};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    use tokio::net::TcpListener;
 
     use super::*;
-    use crate::options::Options;
 
     /// The returned socket is a bidirectional stream. A failure, a non-stream descriptor and a panic become errors.
     #[tokio::test]
@@ -287,6 +262,42 @@ mod tests {
         let stopped = calls.connect("2").await.unwrap_err();
         assert_eq!(stopped.to_string(), "this node is shutting down");
     }
+
+    /// Shutdown does not wait indefinitely for a blocked dial function, and a socket that it returns later is closed.
+    #[tokio::test]
+    async fn a_blocked_dial_does_not_block_shutdown() {
+        let (go_on, wait) = channel::<()>();
+        let (near, far) = UnixStream::pair().unwrap();
+        let given = Mutex::new((wait, Some(near)));
+        let calls = Connector::new(
+            Some(Dial::new(move |_| {
+                let mut given = given.lock();
+                given.0.recv().unwrap();
+                Ok(given.1.take().unwrap().into())
+            })),
+            None,
+        );
+        let answer = calls.call(calls.dial.clone().unwrap(), String::new());
+        calls.end(Duration::from_millis(1));
+        drop((answer, calls));
+        go_on.send(()).unwrap();
+        let end = tokio::task::spawn_blocking(move || io::Read::read(&mut &far, &mut [0]));
+        assert_eq!(end.await.unwrap().unwrap(), 0);
+    }
+}
+
+#[cfg(test)]
+#[cfg(feature = "tls")]
+mod tls_tests {
+    #![allow(clippy::unwrap_used)]
+    use bytes::BytesMut;
+    use ferrolite_tls::Files;
+    use ferrolite_wire::{ErrorCode, Response};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::options::Options;
 
     /// A cluster can switch to TLS from a version that responds to a handshake with a clear-text FAILURE. Once TLS is
     /// required, nothing is sent in clear text, whatever the other side responds.
@@ -327,7 +338,7 @@ mod tests {
                 said
             });
             let certificates = Certificates::read(
-                Some(files.clone()),
+                Some(files.clone().into()),
                 is_optional,
                 &address,
                 &Options::default(),
@@ -346,27 +357,5 @@ mod tests {
                 }
             }
         }
-    }
-
-    /// Shutdown does not wait indefinitely for a blocked dial function, and a socket that it returns later is closed.
-    #[tokio::test]
-    async fn a_blocked_dial_does_not_block_shutdown() {
-        let (go_on, wait) = channel::<()>();
-        let (near, far) = UnixStream::pair().unwrap();
-        let given = Mutex::new((wait, Some(near)));
-        let calls = Connector::new(
-            Some(Dial::new(move |_| {
-                let mut given = given.lock();
-                given.0.recv().unwrap();
-                Ok(given.1.take().unwrap().into())
-            })),
-            None,
-        );
-        let answer = calls.call(calls.dial.clone().unwrap(), String::new());
-        calls.end(Duration::from_millis(1));
-        drop((answer, calls));
-        go_on.send(()).unwrap();
-        let end = tokio::task::spawn_blocking(move || io::Read::read(&mut &far, &mut [0]));
-        assert_eq!(end.await.unwrap().unwrap(), 0);
     }
 }

@@ -15,6 +15,7 @@ use ferrolite_wire::{
 use tokio::time::timeout;
 
 use super::{Connector, HANDSHAKE_TIMEOUT};
+use crate::certificates::has_certificate;
 use crate::replica::event::{Claim, Event};
 use crate::replica::handle::Handle;
 
@@ -33,7 +34,7 @@ pub(super) async fn investigate(
     }
     let asked = async {
         let socket = calls.open(address).await?;
-        if socket.certificates().is_empty() && *handle.store.users_changed.borrow() > 0 {
+        if !has_certificate(&socket) && *handle.store.users_changed.borrow() > 0 {
             return Err(io::Error::other(
                 "this cluster has users, and the caller has no certificate",
             ));

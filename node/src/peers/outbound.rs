@@ -26,11 +26,12 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::HANDSHAKE_TIMEOUT;
-use super::connector::{Connector, explain_tls_error};
+use super::connector::Connector;
 use super::framing::{put_frame, read_frame};
 use super::handshake::{Hello, Identity};
 use super::send_queue::SendQueue;
 use crate::buffers::Buffers;
+use crate::certificates::{explain_tls_error, has_certificate};
 use crate::liveness::Redial;
 use crate::messages::{
     AUTOMATIC_ROLE, IS_RESPONSE, SUPPORTS_FEED_HISTORY, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK,
@@ -94,7 +95,7 @@ impl Outbound {
         while let Some((socket, distrusted)) = outbound.dial(&mut pause, cause, was_connected).await
         {
             was_connected = true;
-            let tls = !socket.certificates().is_empty();
+            let tls = has_certificate(&socket);
             log::info!(peer = outbound.to, address:% = outbound.address, tls; "connected to a peer");
             let connected_at = Instant::now();
             let ended = outbound.attend(socket, distrusted).await;
@@ -209,7 +210,7 @@ impl Outbound {
             .await
             .unwrap_or_else(|_| Err("timed out".to_owned().into()))?;
         if let Some(certificates) = self.calls.certificates() {
-            certificates.observe(self.to, &socket.certificates());
+            certificates.observe(self.to, &socket);
         }
         Ok((socket, distrusted))
     }

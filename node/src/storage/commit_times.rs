@@ -11,7 +11,6 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut};
-use ferrolite_backup::CLOCK_TOLERANCE;
 use ferrolite_consensus::Index;
 use ferrolite_wal::backend::Backend;
 use parking_lot::Mutex;
@@ -26,6 +25,8 @@ const HEAD_BYTES: usize = 16;
 const NOTE_BYTES: usize = 16;
 /// Maximum number of records in the file.
 const MAX_PERSISTED: usize = 1024;
+/// A clock that goes back by more than this has been set. A restore uses the same bound.
+pub(crate) const CLOCK_TOLERANCE: Duration = Duration::from_secs(2);
 
 /// Maximum number of records in memory. Beyond it, every second record of the older half is dropped, so that its
 /// entries count as committed slightly later.

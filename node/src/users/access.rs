@@ -7,13 +7,13 @@ mod subject;
 use std::sync::Arc;
 
 use ferrolite_users::schema::{CHANGE_PASSWORD, DATABASE};
-use ferrolite_users::{Credentials, Level, Principal, Rights, password};
+use ferrolite_users::{Credentials, Level, Principal, Rights};
 use ferrolite_wire::{ErrorCode, Request, Value};
 use tokio::sync::watch;
 
 pub(crate) use self::subject::{LOGIN_BYTES, LOGIN_TIMEOUT, Subject};
 use super::authenticate::Refused;
-use super::{Caller, LoadedUsers, Users};
+use super::{Caller, LoadedUsers, Users, verification};
 use crate::sessions::failure::Failure;
 
 /// The permission that a request requires.
@@ -103,7 +103,7 @@ impl Access {
         let identified = self.subject.users.identify(&self.caller, credentials).await;
         self.subject.person = identified.map_err(|refused| {
             let code = match refused {
-                Refused::Wrong => ErrorCode::AUTH,
+                Refused::Wrong | Refused::Unsupported => ErrorCode::AUTH,
                 Refused::Throttled | Refused::Unavailable => ErrorCode::BUSY,
             };
             Failure::new(code, refused.to_string())
@@ -153,7 +153,7 @@ impl Access {
         match request {
             Request::Open { name, .. } => name == DATABASE,
             Request::ExecSql { sql, params, .. } if sql == CHANGE_PASSWORD => {
-                matches!(&params[..], [Value::Text(hash), Value::Text(name)] if name == own && password::is_hash(hash))
+                matches!(&params[..], [Value::Text(hash), Value::Text(name)] if name == own && verification::is_hash(hash))
             }
             _ => false,
         }
@@ -199,6 +199,10 @@ impl Access {
                     .as_ref()
                     .is_none_or(|known| !known.is_empty())
             };
+            if has_users && !verification::IS_SUPPORTED {
+                let message = format!("not authorized to {what}: {}", Refused::Unsupported);
+                return Failure::new(ErrorCode::AUTH, message);
+            }
             let way = match has_users {
                 true => "log in as a user with permission to",
                 false => "present a certificate to",

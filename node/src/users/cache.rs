@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use ferrolite_consensus::Index;
 use ferrolite_users::schema::{DATABASE, READ};
-use ferrolite_users::{Directory, Key, Level};
+use ferrolite_users::{Directory, Level};
 use ferrolite_wire::{ErrorCode, Value};
 
-use super::{LoadedUsers, Users};
+use super::authenticate::Refused;
+use super::{LoadedUsers, Users, verification};
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure::Failure;
 use crate::sessions::internal_queries::query;
@@ -57,12 +58,22 @@ impl Users {
         let changed = *self.handle.store.users_changed.borrow();
         let mut directory = self.read(changed).await?;
         directory.accept_audiences(self.audiences.clone());
+        if !verification::IS_SUPPORTED && !directory.is_empty() && !self.has_loaded_users() {
+            log::warn!(
+                "{}; clients that must log in are refused",
+                Refused::Unsupported
+            );
+        }
         let directory = Some(directory);
         self.known
             .send_replace(Arc::new(LoadedUsers { directory, changed }));
-        let mut credential_cache = self.credential_cache.lock();
-        credential_cache.clear();
+        self.verifier.clear();
         Ok(())
+    }
+
+    fn has_loaded_users(&self) -> bool {
+        let known = self.known.borrow();
+        known.directory.as_ref().is_some_and(|it| !it.is_empty())
     }
 
     /// Reads the users on any node, even without a leader. The result includes the log up to the entry `from`.
@@ -179,16 +190,9 @@ fn take(directory: &mut Directory, row: Vec<Value>) -> Option<()> {
             directory.add_token(<[u8; 32]>::try_from(&*hash).ok()?, text(name)?, until);
         }
         _ => {
-            let key = match &second {
-                Value::Blob(bytes) => Key::of(bytes),
-                _ => None,
-            };
-            match key {
-                Some(key) => directory.add_key(key),
-                None => {
-                    directory.note_damage();
-                    return None;
-                }
+            if !verification::add_key(directory, &second) {
+                directory.note_damage();
+                return None;
             }
         }
     }

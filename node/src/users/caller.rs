@@ -3,8 +3,9 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use ferrolite_tls::Details;
 use ferrolite_users::Principal;
+
+use crate::certificates::Details;
 
 /// The peer of a connection.
 #[derive(Debug, Clone, Default)]

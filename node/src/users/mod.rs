@@ -2,7 +2,7 @@
 //!
 //! The cluster's users are rows in a [database](ferrolite_users::schema) that is replicated like any other. Each node
 //! keeps them in memory and reloads them when that database changes ([`cache`]), so they are available even without a
-//! leader. Credentials are [verified](authenticate) once and then cached for a few minutes.
+//! leader. Credentials are [verified](verification) once and then cached for a few minutes.
 //!
 //! Without users and certificates, every client has all rights. Otherwise an anonymous client may only query the leader
 //! and the members. A client on a Unix socket has all rights, because the file mode controls access. This also lets an
@@ -14,24 +14,23 @@ mod access;
 mod authenticate;
 mod cache;
 mod caller;
-mod hashing;
 mod nodes;
 mod public_addresses;
+#[cfg_attr(not(feature = "users"), path = "verification/disabled.rs")]
+mod verification;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus::Index;
-use ferrolite_users::{
-    CredentialCache, Credentials, Directory, Level, LoginThrottle, Principal, Rights,
-};
-use parking_lot::Mutex;
+use ferrolite_users::{Credentials, Directory, Level, Principal, Rights};
 use tokio::sync::watch;
 
 pub(crate) use self::access::{Access, LOGIN_BYTES, LOGIN_TIMEOUT, Need, Subject};
 pub(crate) use self::caller::Caller;
-use self::hashing::Hashing;
+use self::verification::Verifier;
+pub(crate) use self::verification::check_new_hash;
 use crate::error::Error;
 use crate::peers::Connector;
 use crate::replica::handle::Handle;
@@ -54,9 +53,7 @@ pub(crate) struct Users {
     known: watch::Sender<Arc<LoadedUsers>>,
     /// Serializes reloads, so that the latest one wins.
     reading: tokio::sync::Mutex<()>,
-    credential_cache: Mutex<CredentialCache>,
-    throttle: Mutex<LoginThrottle>,
-    hashing: Hashing,
+    verifier: Verifier,
 }
 
 /// The users as last loaded.
@@ -76,8 +73,6 @@ impl Users {
         audiences: Vec<String>,
         addresses: impl IntoIterator<Item = &'a str>,
     ) -> Result<Self, Error> {
-        let credential_cache = CredentialCache::new()
-            .map_err(|error| Error::io("generating random numbers", std::io::Error::from(error)))?;
         let changed = *handle.store.users_changed.borrow();
         let known = LoadedUsers {
             // A node without a users database need not wait to read it.
@@ -89,9 +84,7 @@ impl Users {
             exposed: public_addresses::find(addresses),
             known: watch::Sender::new(Arc::new(known)),
             reading: tokio::sync::Mutex::default(),
-            credential_cache: Mutex::new(credential_cache),
-            throttle: Mutex::default(),
-            hashing: Hashing::new(),
+            verifier: Verifier::new()?,
             calls,
             audiences,
             handle,

@@ -36,10 +36,7 @@ impl Users {
         let Some(certificates) = self.calls.certificates() else {
             return false;
         };
-        let names = &certificates.node_names;
-        names.lists(name)
-            || certificates.credentials.details().name.as_deref() == Some(name)
-            || (names.holders(name).into_iter()).any(|id| self.address_of(id).is_some())
+        certificates.is_node_name(name, |id| self.address_of(id).is_some())
     }
 
     /// The address of a member, or `None` if there is no such member.
@@ -90,7 +87,7 @@ impl Users {
             return;
         };
         match tokio::time::timeout(LOOKUP_TIMEOUT, self.calls.open(&address)).await {
-            Ok(Ok(socket)) => certificates.observe(id, &socket.certificates()),
+            Ok(Ok(socket)) => certificates.observe(id, &socket),
             Ok(Err(error)) => {
                 log::debug!(peer = id, error:%; "cannot look up a member's certificate")
             }

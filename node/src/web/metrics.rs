@@ -150,7 +150,7 @@ pub(super) fn families(context: &Context, started: SystemTime) -> Vec<Family> {
         ),
     ];
     if let Some(certificates) = &context.certificates {
-        let until = certificates.credentials.details().until;
+        let until = certificates.expiry();
         families.push(gauge(
             "ferrolite_certificate_expiry_timestamp_seconds",
             "Unix time at which the node's certificate expires.",

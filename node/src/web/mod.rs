@@ -5,6 +5,7 @@
 //! [`changes`] serves the change feed. [`metrics`], [`counter_metrics`] and [`process`] provide Prometheus metrics, and
 //! [`overview`] the report for the status page.
 
+#[cfg(feature = "backup")]
 mod backup;
 mod changes;
 mod counter_metrics;
@@ -29,18 +30,36 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ferrolite_http::{Browsers, Options, Server};
-use tokio::io::{AsyncRead, AsyncWrite};
+use ferrolite_socket::Socket;
 use tokio::time::timeout;
 
-pub(crate) use self::gate::Gate;
-use self::gate::HttpCaller;
+use self::gate::Gate;
 use self::node_adapter::NodeAdapter;
 use self::overview::History;
-pub(crate) use self::probe::PROBE_BYTES;
 use self::progress::Written;
 use crate::context::Context;
+use crate::error::Error;
 use crate::peers::{Addresses, Connector, Identity};
 use crate::replica::handle::Handle;
+use crate::users::{Caller, Users};
+
+/// The response to HTTP requests if the node has no server.
+pub(crate) const DISABLED: &str =
+    "HTTP is disabled on this node; use a dqlite client, or start the node without --no-http";
+
+/// The validated settings of the HTTP server.
+pub(crate) struct Settings(Browsers);
+
+impl Settings {
+    /// Returns `None` if the node serves no HTTP.
+    pub(crate) fn new(
+        options: &crate::options::Options,
+        is_enabled: bool,
+    ) -> Result<Option<Self>, Error> {
+        let browsers = Browsers::new(&options.allowed_origins, &options.allowed_hosts);
+        Ok(is_enabled.then_some(Self(browsers.map_err(Error::Options)?)))
+    }
+}
 
 /// The dependencies of the HTTP front end.
 #[derive(Debug)]
@@ -57,6 +76,7 @@ pub(crate) struct Parts {
 pub(crate) struct Web {
     server: Server<NodeAdapter>,
     handle: Handle,
+    users: Arc<Users>,
     history: Arc<History>,
     written: Written,
 }
@@ -68,7 +88,8 @@ impl fmt::Debug for Web {
 }
 
 impl Web {
-    pub(crate) fn new(parts: Parts, browsers: Browsers) -> Self {
+    pub(crate) fn new(parts: Parts, Settings(browsers): Settings) -> Self {
+        let users = Arc::clone(&parts.context.users);
         let (handle, history) = (parts.context.handle.clone(), Arc::new(History::new()));
         let mut options = Options::default();
         // An idle stream may block writers for as long as any other client.
@@ -80,6 +101,7 @@ impl Web {
         Self {
             server: Server::with_browsers(Arc::new(view), options, browsers),
             handle,
+            users,
             history,
             written: Written::default(),
         }
@@ -92,12 +114,8 @@ impl Web {
     }
 
     /// Serves a connection until it closes. `received` holds the bytes that were already read.
-    pub(crate) async fn serve(
-        &self,
-        received: Bytes,
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-        caller: HttpCaller,
-    ) {
+    pub(crate) async fn serve(&self, received: Bytes, socket: Socket, caller: Caller) {
+        let (stream, caller) = Gate::new(&self.users, &received, socket, caller);
         let _present = self.handle.store.counters.http.enter();
         let stream = self.written.on(stream);
         self.server.serve(received, stream, caller).await;
@@ -112,8 +130,6 @@ impl Web {
     /// Shuts down gracefully. Stops waiting if no connection writes anything for `idle_timeout`. Returns whether all
     /// connections have finished.
     pub(crate) async fn end(&self, idle_timeout: Duration) -> bool {
-        // Change feeds would never finish otherwise.
-        self.handle.journal.end();
         let mut ended = pin!(self.server.end());
         loop {
             let before = self.written.bytes();

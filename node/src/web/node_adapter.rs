@@ -15,9 +15,7 @@ use super::gate::HttpCaller;
 use super::overview::History;
 use super::pool::Pool;
 use super::session::{WebSession, http_failure};
-use super::{
-    Parts, backup, changes, counter_metrics, files, metrics, permit, process, readiness, webhook,
-};
+use super::{Parts, changes, counter_metrics, files, metrics, permit, process, readiness, webhook};
 use crate::context::Context;
 use crate::peers::Watched;
 use crate::replica::event;
@@ -233,12 +231,10 @@ impl Node for NodeAdapter {
         families.extend(counter_metrics::families(self.handle(), &self.history));
         families.extend(process::families());
         families.extend(webhook::families(self.handle()));
-        let backup = self.context().backup.as_ref();
-        families.extend(
-            backup
-                .iter()
-                .flat_map(|it| backup::families(it, self.handle())),
-        );
+        #[cfg(feature = "backup")]
+        if let Some(backup) = &self.context().backup {
+            families.extend(super::backup::families(backup, self.handle()));
+        }
         families
     }
 

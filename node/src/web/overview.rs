@@ -145,7 +145,7 @@ impl History {
                 })
                 .collect(),
             transactions: transactions(handle),
-            certificate_seconds: certificates.map(|known| left(known.credentials.details().until)),
+            certificate_seconds: certificates.map(|known| left(known.expiry())),
             backup_seconds: counters
                 .copied_at()
                 .map(|at| at.elapsed().unwrap_or_default().as_secs()),

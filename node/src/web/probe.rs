@@ -2,9 +2,6 @@
 //!
 //! Kubernetes and load balancers probe with plain HTTP unless they are configured otherwise. They get a status code and nothing else.
 
-/// Maximum length of the request line of a probe.
-pub(crate) const PROBE_BYTES: usize = 256;
-
 /// The answer to the request that `head` begins with, if that is a probe.
 pub(super) fn answer(head: &[u8], is_ready: impl FnOnce() -> bool) -> Option<&'static [u8]> {
     let mut words = head.split(|byte| matches!(byte, b' ' | b'?'));

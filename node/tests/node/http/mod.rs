@@ -2,6 +2,7 @@
 
 mod client;
 mod cluster;
+mod disabled;
 mod dump_cases;
 mod dumps;
 mod files;

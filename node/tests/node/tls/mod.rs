@@ -2,6 +2,7 @@
 
 mod disclosure;
 mod identity;
+mod memory;
 
 use std::fs;
 use std::io::{Read, Write};

@@ -50,6 +50,9 @@ pub(crate) struct ServeArgs {
     /// Additional listen address for HTTP, which the main addresses also serve; may be repeated
     #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME", value_parser = listen_address)]
     http: Vec<String>,
+    /// Disable HTTP, including health checks, metrics and the status page; use the same setting on all nodes
+    #[arg(long, conflicts_with = "http")]
+    no_http: bool,
     /// Node certificate, in PEM format (see `ferrolite certificate`). Enables TLS and rejects plaintext connections
     /// except on unix:PATH. The TLS files are reloaded when they change
     #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
@@ -364,6 +367,9 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     builder = builder.listen(listeners).http(listeners_of(&args.http)?);
     if let Some(certificates) = args.certificates() {
         builder = builder.certificates(certificates);
+    }
+    if args.no_http {
+        builder = builder.without_http();
     }
     if args.tls_optional {
         builder = builder.tls_optional();

@@ -1,0 +1,42 @@
+//! Starts the uploader on a runtime of its own.
+//!
+//! The backup's work comes in megabytes. On the network threads it would delay clients, and leave memory cached in every
+//! thread that ran some of it.
+
+use std::sync::Arc;
+
+use ferrolite_consensus::ClusterId;
+use tokio::runtime::Runtime;
+use tokio::sync::watch;
+
+use super::progress::Progress;
+use super::shipper::Shipper;
+use crate::error::Error;
+use crate::options::Options;
+use crate::replica::handle::Handle;
+
+/// Starts the uploader, if a backup is configured. It is active while the node is the leader. Its runtime is stored in
+/// `runtime`, also on failure, and the caller shuts it down.
+pub(crate) fn start(
+    options: &Options,
+    handle: &Handle,
+    cluster: &watch::Receiver<ClusterId>,
+    runtime: &mut Option<Runtime>,
+) -> Result<Option<Arc<Progress>>, Error> {
+    let Some(config) = &options.backup else {
+        return Ok(None);
+    };
+    let built = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .max_blocking_threads(1)
+        .thread_name("ferrolite-backup")
+        .enable_all()
+        .build()
+        .map_err(|error| Error::io("starting the backup threads", error))?;
+    let runtime = runtime.insert(built);
+    let _inside = runtime.enter();
+    let shipper = Shipper::new(handle.clone(), config.clone(), config.open()?);
+    let progress = shipper.progress();
+    runtime.spawn(shipper.run(cluster.clone()));
+    Ok(Some(progress))
+}

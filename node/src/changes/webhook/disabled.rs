@@ -1,0 +1,18 @@
+//! Replaces webhook delivery in builds without the `webhook` feature.
+//!
+//! The node still captures changes, and serves them to the leader that delivers them.
+
+use tokio::sync::watch;
+
+use super::remote::Members;
+use crate::replica::handle::Handle;
+
+/// A webhook cannot be configured.
+#[derive(Debug, Clone)]
+pub(crate) enum WebhookConfig {}
+
+pub(crate) async fn until_begun(_: &Handle, _: Option<watch::Receiver<bool>>) {}
+
+pub(crate) async fn run(_: Handle, _: Members, config: WebhookConfig, _: watch::Sender<bool>) {
+    match config {}
+}

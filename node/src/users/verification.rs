@@ -1,0 +1,213 @@
+//! Verification of passwords and tokens, with caching and throttling.
+
+mod hashing;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use ferrolite_users::password::{self, HashError};
+use ferrolite_users::{
+    CredentialCache, Credentials, Directory, Key, LoginThrottle, Principal, Throttled,
+};
+use ferrolite_wire::{ErrorCode, Value};
+use parking_lot::Mutex;
+
+use self::hashing::Hashing;
+use super::authenticate::Refused;
+use super::{Caller, LoadedUsers, Users, now};
+use crate::environment::machine::available_memory_bytes;
+use crate::error::Error;
+use crate::sessions::failure::Failure;
+
+/// Whether clients can log in.
+pub(super) const IS_SUPPORTED: bool = true;
+/// The name in a failed login is truncated to this length in the log.
+const MAX_LOGGED_NAME_CHARS: usize = 64;
+
+/// The state that all verifications share.
+#[derive(Debug)]
+pub(super) struct Verifier {
+    credential_cache: Mutex<CredentialCache>,
+    throttle: Mutex<LoginThrottle>,
+    hashing: Hashing,
+}
+
+impl Verifier {
+    pub(super) fn new() -> Result<Self, Error> {
+        let credential_cache = CredentialCache::new()
+            .map_err(|error| Error::io("generating random numbers", std::io::Error::from(error)))?;
+        Ok(Self {
+            credential_cache: Mutex::new(credential_cache),
+            throttle: Mutex::default(),
+            hashing: Hashing::new(),
+        })
+    }
+
+    /// Forgets the verified credentials, because the users have changed.
+    pub(super) fn clear(&self) {
+        self.credential_cache.lock().clear();
+    }
+}
+
+/// Adds a stored public key to the directory. Returns false if it is invalid.
+pub(super) fn add_key(directory: &mut Directory, stored: &Value) -> bool {
+    let Value::Blob(bytes) = stored else {
+        return false;
+    };
+    Key::of(bytes).map(|key| directory.add_key(key)).is_some()
+}
+
+/// Whether `text` is a password hash that can be verified.
+pub(super) fn is_hash(text: &str) -> bool {
+    password::is_hash(text)
+}
+
+/// Refuses a new password hash that is too weak or too expensive.
+pub(crate) fn check_new_hash(hash: &str) -> Result<(), Failure> {
+    match password::check_new_hash(hash) {
+        // A user is not authorized to store a malformed hash. An administrator may, which disables the password.
+        Ok(()) | Err(HashError::Malformed) => Ok(()),
+        Err(error) => Err(Failure::new(ErrorCode::CONSTRAINT, error.to_string())),
+    }
+}
+
+impl Users {
+    /// Verifies credentials against `directory`, which belongs to `known`.
+    pub(super) async fn verify(
+        &self,
+        caller: &Caller,
+        credentials: &Credentials,
+        known: &Arc<LoadedUsers>,
+        directory: &Directory,
+    ) -> Result<Principal, Refused> {
+        if let Some(person) = self
+            .verifier
+            .credential_cache
+            .lock()
+            .get(credentials, Instant::now())
+        {
+            return Ok(person.clone());
+        }
+        match credentials {
+            Credentials::Nobody => Ok(caller.person()),
+            Credentials::Token(token) => match directory.check_token(token, now()) {
+                Ok(person) => {
+                    self.remember(known, credentials, &person);
+                    Ok(person)
+                }
+                Err(error) => {
+                    self.wait(caller, "").await?;
+                    self.verifier.throttle.lock().record_failure(
+                        caller.address,
+                        "",
+                        Instant::now(),
+                    );
+                    log::warn!(caller:%, reason:% = error; "rejected a token");
+                    Err(Refused::Wrong)
+                }
+            },
+            Credentials::Password { name, password } => {
+                self.check(caller, credentials, known, directory, name, password)
+                    .await
+            }
+        }
+    }
+
+    async fn check(
+        &self,
+        caller: &Caller,
+        credentials: &Credentials,
+        known: &Arc<LoadedUsers>,
+        directory: &Directory,
+        name: &str,
+        password: &str,
+    ) -> Result<Principal, Refused> {
+        let mut has_waited = false;
+        let permit = loop {
+            let permit = self.verifier.hashing.admit(directory.password(name)).await;
+            // An application may open all its connections at once. Only the first needs a hash computation.
+            if let Some(person) = self
+                .verifier
+                .credential_cache
+                .lock()
+                .get(credentials, Instant::now())
+            {
+                return Ok(person.clone());
+            }
+            if has_waited {
+                break permit;
+            }
+            let wait = self.begin(caller, name)?;
+            if wait.is_zero() {
+                break permit;
+            }
+            drop(permit);
+            tokio::time::sleep(wait).await;
+            has_waited = true;
+        };
+        let hash = directory.password(name).map(str::to_owned);
+        let bytes = password::memory_bytes(hash.as_deref());
+        let is_large = bytes > password::memory_bytes(None);
+        if is_large && available_memory_bytes().is_some_and(|available| bytes > available / 4 * 3) {
+            log::warn!(user:? = name, bytes; "not enough memory to check this user's password hash; set a new password");
+            return Err(Refused::Unavailable);
+        }
+        let given = password.to_owned();
+        let checking = self.handle.workers.run(move || {
+            let is_right = password::matches(hash.as_deref(), &given);
+            (hash.filter(|_| is_right), permit)
+        });
+        match checking.await {
+            // The permit is held until the outcome is recorded, so that the next check sees it.
+            Ok((Some(password), _permit)) => {
+                self.verifier
+                    .throttle
+                    .lock()
+                    .record_success(caller.address, name);
+                let name = name.to_owned();
+                let person = Principal::User { name, password };
+                self.remember(known, credentials, &person);
+                Ok(person)
+            }
+            Ok((None, _permit)) => {
+                self.verifier
+                    .throttle
+                    .lock()
+                    .record_failure(caller.address, name, Instant::now());
+                let user: String = name.chars().take(MAX_LOGGED_NAME_CHARS).collect();
+                log::warn!(user:?, caller:%; "rejected a wrong user name or password");
+                Err(Refused::Wrong)
+            }
+            Err(panicked) => {
+                log::error!(panicked:?; "cannot verify a password");
+                Err(Refused::Unavailable)
+            }
+        }
+    }
+
+    fn begin(&self, caller: &Caller, name: &str) -> Result<Duration, Refused> {
+        let begun = self
+            .verifier
+            .throttle
+            .lock()
+            .begin(caller.address, name, Instant::now());
+        begun.map_err(|Throttled| Refused::Throttled)
+    }
+
+    async fn wait(&self, caller: &Caller, name: &str) -> Result<(), Refused> {
+        let wait = self.begin(caller, name)?;
+        if !wait.is_zero() {
+            tokio::time::sleep(wait).await;
+        }
+        Ok(())
+    }
+
+    /// Caches a successful authentication, unless the users have changed meanwhile.
+    fn remember(&self, of: &Arc<LoadedUsers>, credentials: &Credentials, person: &Principal) {
+        // A reload replaces the users first and clears this cache afterwards.
+        let mut credential_cache = self.verifier.credential_cache.lock();
+        if Arc::ptr_eq(of, &self.known.borrow()) {
+            credential_cache.insert(credentials, person.clone(), Instant::now());
+        }
+    }
+}

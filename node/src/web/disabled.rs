@@ -1,0 +1,61 @@
+//! Replaces the HTTP front end in builds without the `http` feature.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ferrolite_socket::Socket;
+
+use crate::context::Context;
+use crate::error::Error;
+use crate::options::Options;
+use crate::peers::{Addresses, Connector, Identity};
+use crate::users::Caller;
+
+/// The response to HTTP requests.
+pub(crate) const DISABLED: &str =
+    "this node was built without the `http` feature of ferrolite-node; use a dqlite client";
+
+/// There is never a server to configure.
+pub(crate) enum Settings {}
+
+impl Settings {
+    pub(crate) fn new(_: &Options, _: bool) -> Result<Option<Self>, Error> {
+        Ok(None)
+    }
+}
+
+pub(crate) struct Parts {
+    pub(crate) context: Arc<Context>,
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) addresses: Arc<Addresses>,
+    pub(crate) calls: Arc<Connector>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Web(Never);
+
+#[derive(Debug)]
+enum Never {}
+
+impl Web {
+    pub(crate) fn new(_: Parts, settings: Settings) -> Self {
+        match settings {}
+    }
+
+    pub(crate) fn remember(&self) -> std::future::Pending<()> {
+        match self.0 {}
+    }
+
+    pub(crate) async fn serve(&self, _: Bytes, _: Socket, _: Caller) {
+        match self.0 {}
+    }
+
+    pub(crate) fn probe(&self, _: &[u8]) -> Option<&'static [u8]> {
+        match self.0 {}
+    }
+
+    pub(crate) async fn end(&self, _: Duration) -> bool {
+        match self.0 {}
+    }
+}
