@@ -29,10 +29,10 @@
 //!
 //! # Behaviour
 //! A cluster has one leader at a time, which runs all SQL except [stale reads](Client::stale) and linearizable
-//! [follower reads](Client::follower_reads). The client discovers the
-//! leader through any server, follows leader changes, and learns the cluster's members. A failed call is retried only
-//! if it cannot be applied twice. Otherwise the error indicates how to proceed ([`Error::is_retryable`],
-//! [`Error::is_outcome_unknown`]). Results are streamed in batches.
+//! [follower reads](Client::follower_reads). The client discovers the leader through any server, follows leader
+//! changes, and learns the cluster's members. A failed call is retried only if it cannot be applied twice. Otherwise
+//! the error indicates how to proceed ([`Error::is_retryable`], [`Error::is_outcome_unknown`]). Results are streamed in
+//! batches.
 //!
 //! Any future can be dropped at any time: a running statement is interrupted, a transaction is rolled back, and a
 //! reused connection never returns the response to an earlier request.

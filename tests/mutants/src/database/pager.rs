@@ -96,7 +96,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         defect: "the files of a snapshot are not put in the place of the old ones",
         edits: &[statements(
             "node/src/storage/snapshot.rs",
-            "self.pending.apply_in(&store.databases)?;",
+            "store.files.while_replacing(apply)?;",
             "",
         )],
     },
