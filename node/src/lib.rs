@@ -179,6 +179,11 @@ mod readme {}
 #[doc = include_str!("../../docs/clients.md")]
 mod clients_page {}
 
+/// Compiles the examples of `docs/security.md` as doctests.
+#[cfg(all(doctest, feature = "tls", feature = "users"))]
+#[doc = include_str!("../../docs/security.md")]
+mod security_page {}
+
 /// Compiles the examples of `docs/embedding.md` as doctests.
 #[cfg(all(doctest, feature = "default"))]
 #[doc = include_str!("../../docs/embedding.md")]
