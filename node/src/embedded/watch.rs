@@ -1,6 +1,7 @@
 //! Notifications about the leader and the members.
 
-use ferrolite_wire::NodeInfo;
+use ferrolite_consensus::Configuration;
+use ferrolite_wire::{NodeInfo, Role};
 use tokio::sync::watch;
 
 use crate::error::Error;
@@ -36,12 +37,12 @@ pub struct ClusterWatch {
 
 impl ClusterState {
     fn of(status: &Status) -> Self {
-        let members = status.configuration.as_ref().map(node_infos);
+        let members = status.configuration.as_ref().map(settled_members);
         let members = members.unwrap_or_default();
         let leader = status.leader.as_ref().map(|(id, address)| NodeInfo {
             id: *id,
             address: address.clone(),
-            role: ferrolite_wire::Role::Voter,
+            role: Role::Voter,
         });
         Self {
             is_leader: status.serves,
@@ -50,6 +51,18 @@ impl ClusterState {
             members,
         }
     }
+}
+
+/// The members. A new voter is still listed as a standby while the cluster also needs a quorum of the former voters.
+fn settled_members(configuration: &Configuration) -> Vec<NodeInfo> {
+    let is_new = |id| configuration.is_joint() && !configuration.outgoing_ids().contains(&id);
+    let mut members = node_infos(configuration);
+    for member in &mut members {
+        if member.role == Role::Voter && is_new(member.id) {
+            member.role = Role::Standby;
+        }
+    }
+    members
 }
 
 impl ClusterWatch {

@@ -41,6 +41,20 @@ pub(super) struct Joining {
     has_peers: bool,
 }
 
+/// Why an attempt to join has failed.
+enum Failed {
+    /// The cluster has no leader or is busy, and has not added the node.
+    Transient(Error),
+    Refused(Error),
+}
+
+impl From<Failed> for Error {
+    fn from(failed: Failed) -> Self {
+        let (Failed::Transient(error) | Failed::Refused(error)) = failed;
+        error
+    }
+}
+
 impl NodeBuilder {
     /// The client configurations with which a node reaches the servers that it joins, in order of preference.
     pub(super) fn cluster_clients(&self, node: &Node, logs_in: bool) -> Vec<Builder> {
@@ -87,7 +101,7 @@ impl Joining {
         answered.await.unwrap_or(true)
     }
 
-    /// After a bootstrap, waits a limited time until the peers are voters, so that the first writes are replicated.
+    /// Waits a limited time until the peers are voters, so that the first writes survive the loss of a node.
     pub(super) async fn wait_for_voters(&self) {
         if !self.has_peers {
             return;
@@ -96,17 +110,42 @@ impl Joining {
         let mut status = self.handle.status.clone();
         let is_formed = status.wait_for(|status| {
             let wanted = status.roles.map_or(0, |targets| targets.voters);
-            let members = status.configuration.iter().flat_map(|all| all.members());
-            let voters = members.filter(|member| member.role == ferrolite_consensus::Role::Voter);
-            voters.count() >= wanted.min(peers.len()) || status.halted.is_some()
+            // A joint configuration still needs a quorum of the former voters.
+            let settled = status.configuration.as_ref().filter(|it| !it.is_joint());
+            let is_complete =
+                settled.is_some_and(|it| it.voter_ids().len() >= wanted.min(peers.len()));
+            // A spare is never sent the configuration.
+            is_complete || status.configuration.is_none() || status.halted.is_some()
         });
         if tokio::time::timeout(ROLE_TIMEOUT, is_formed).await.is_err() {
             log::warn!("not all peers have joined the new cluster yet; see their logs");
         }
     }
 
+    /// Joins the peers' cluster once it has a leader, since any number of them may start after this node.
+    async fn join_peers(&self) -> Result<(), Error> {
+        let mut is_logged = false;
+        loop {
+            match self.join().await {
+                Ok(()) => break,
+                Err(Failed::Transient(error)) if self.handle.status.borrow().halted.is_none() => {
+                    if !std::mem::replace(&mut is_logged, true) {
+                        log::warn!("{error}; retrying until the peers have a leader");
+                    }
+                }
+                Err(failed) => return Err(failed.into()),
+            }
+            tokio::time::sleep(MIN_BACKOFF).await;
+        }
+        self.wait_for_voters().await;
+        Ok(())
+    }
+
     /// Joins now or, if one of the servers is waiting to bootstrap the cluster, as soon as it has.
     pub(super) async fn join_after_bootstrap(&self) -> Result<(), Error> {
+        if self.has_peers {
+            return self.join_peers().await;
+        }
         let mut was_expected = false;
         loop {
             let Err(error) = self.join().await else {
@@ -115,7 +154,7 @@ impl Joining {
             // The cluster may have been created just after the attempt.
             let is_expected = self.discovery.expects_cluster().await;
             if !std::mem::replace(&mut was_expected, is_expected) && !is_expected {
-                return Err(error);
+                return Err(error.into());
             }
             tokio::time::sleep(MIN_BACKOFF).await;
         }
@@ -133,7 +172,7 @@ impl Joining {
                 Ok(()) => return,
                 Err(error) => {
                     // Log once per reason, not once per attempt.
-                    let error = error.to_string();
+                    let error = Error::from(error).to_string();
                     if logged != error {
                         log::warn!("{error}");
                         logged = error;
@@ -149,8 +188,11 @@ impl Joining {
     ///
     /// # Errors
     /// Returns an error if no server responds or the cluster rejects the node.
-    async fn join(&self) -> Result<(), Error> {
-        let failed = |error: ferrolite_client::Error| self.refused(error.to_string());
+    async fn join(&self) -> Result<(), Failed> {
+        let failed = |error: ferrolite_client::Error| match error.is_retryable() {
+            true => Failed::Transient(self.refused(error.to_string()).into()),
+            false => self.refused(error.to_string()),
+        };
         let client = self.connect().await.map_err(failed)?;
         let members = client.cluster().await.map_err(failed)?;
         let known = members.iter().find(|member| member.id == self.id);
@@ -185,7 +227,7 @@ impl Joining {
             }
             RoleAssigner::JoiningNode | RoleAssigner::Clients => Ok(()),
         }
-        .map_err(failed)
+        .map_err(|error| self.refused(error.to_string()))
     }
 
     async fn connect(&self) -> Result<Client, ferrolite_client::Error> {
@@ -199,11 +241,11 @@ impl Joining {
         }
     }
 
-    fn refused(&self, reason: String) -> Error {
-        Error::Join {
+    fn refused(&self, reason: String) -> Failed {
+        Failed::Refused(Error::Join {
             servers: self.servers.join(", "),
             reason,
-        }
+        })
     }
 
     /// Waits until the leader has assigned this node the role that the cluster needs.

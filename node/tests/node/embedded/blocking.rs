@@ -4,36 +4,46 @@ use std::time::Duration;
 
 use ferrolite_node::Node;
 use ferrolite_node::client::{Fields, blocking};
+use ferrolite_node::functions::FunctionKind;
 
 use super::{NAMES, Site, is_complete};
 
-/// Compiling this view needs more stack than the application's thread has.
+/// The application's stack may be too small for the compiler, so a query leaves its thread after a schema change.
 #[test]
-fn statements_are_not_compiled_on_the_calling_thread() {
+fn only_compiled_queries_run_on_the_calling_thread() {
     let site = Site::new();
-    let node = site.builder(0).bootstrap().launch().unwrap();
+    let thread_name = || std::thread::current().name().map(str::to_owned);
+    let builder = site.builder(0).bootstrap();
+    let builder = builder.function("thread_name", 1, FunctionKind::Fast, move |_| {
+        Ok(thread_name())
+    });
+    let node = builder.launch().unwrap();
     let db = node.blocking_client("app").unwrap();
     let run = move || {
         db.execute("CREATE TABLE t(a); INSERT INTO t VALUES (1)", ())
             .unwrap();
-        db.execute("CREATE VIEW v AS SELECT a FROM t", ()).unwrap();
-        let other = db.with_database("app");
         let mut session = db.session().unwrap();
-        for _ in 0..20 {
-            assert_eq!(session.query_one::<i64>("SELECT a FROM v", ()).unwrap(), 1);
+        let mut runs_here =
+            |sql| session.query_one::<Option<String>>(sql, ()).unwrap() == thread_name();
+        let query = "SELECT thread_name(a) FROM t";
+        for round in 0..5 {
+            assert!(!runs_here(query));
+            // A run that takes long on a busy machine sends the next one to another thread.
+            assert!((0..10_000).any(|_| runs_here(query)));
+            db.execute(&format!("CREATE TABLE other{round}(a)"), ())
+                .unwrap();
         }
-        let deep = format!("a{}", " + 1".repeat(900));
-        let sql = format!("DROP VIEW v; CREATE VIEW v AS SELECT {deep} AS a FROM t");
-        other.execute(&sql, ()).unwrap();
-        for _ in 0..20 {
-            assert_eq!(
-                session.query_one::<i64>("SELECT a FROM v", ()).unwrap(),
-                901
-            );
+        for _ in 0..5 {
+            assert!(!runs_here("UPDATE t SET a = 2 RETURNING thread_name(a)"));
         }
     };
-    let thread = std::thread::Builder::new().stack_size(512 << 10);
-    thread.spawn(run).unwrap().join().unwrap();
+    let thread = std::thread::Builder::new().name("application".to_owned());
+    thread
+        .stack_size(512 << 10)
+        .spawn(run)
+        .unwrap()
+        .join()
+        .unwrap();
 }
 
 #[test]

@@ -11,10 +11,12 @@ use std::io;
 use std::net::TcpStream;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use ferrolite_node::client::Role;
 use ferrolite_node::{ClusterState, Listener, Node, NodeBuilder};
 
+const TIMEOUT: Duration = Duration::from_secs(120);
 const NAMES: [&str; 3] = ["north", "south", "west"];
 
 /// A network in which nodes have names that only their dial function resolves.
@@ -73,8 +75,7 @@ fn is_complete(state: &ClusterState) -> bool {
 
 async fn until(node: &Node, condition: impl FnMut(&ClusterState) -> bool) -> ClusterState {
     let mut watch = node.watch();
-    let limit = std::time::Duration::from_secs(120);
-    let state = tokio::time::timeout(limit, watch.wait_for(condition)).await;
+    let state = tokio::time::timeout(TIMEOUT, watch.wait_for(condition)).await;
     state.expect("the state is reached").unwrap()
 }
 

@@ -2,7 +2,7 @@
 
 use ferrolite_node::{Error, Listener, Node};
 
-use super::{NAMES, Site, is_complete, take_leader, until};
+use super::{NAMES, Site, TIMEOUT, is_complete, take_leader, until};
 
 #[tokio::test]
 async fn every_start_order_forms_one_cluster() {
@@ -84,6 +84,20 @@ async fn a_restart_keeps_the_cluster_and_a_lost_directory_creates_no_second_one(
     assert!(refusal.contains("already a voter"), "{refusal}");
 }
 
+#[tokio::test]
+async fn a_peer_that_the_cluster_rejects_does_not_wait_forever() {
+    let site = Site::new();
+    let mut nodes = site.start_all().await;
+    site.stop(nodes.remove(2)).await;
+    let listener = Listener::bind("127.0.0.1:0").unwrap();
+    let addresses = site.addresses.lock().unwrap().clone();
+    let other = Node::builder(9, NAMES[2], site.directory.path().join("other"))
+        .listen([listener])
+        .dial(move |name| Ok(std::net::TcpStream::connect(&addresses[name])?.into()));
+    let refusal = other.peers(NAMES).start().await.unwrap_err().to_string();
+    assert!(refusal.contains("already belongs to node 3"), "{refusal}");
+}
+
 #[test]
 fn an_empty_list_of_peers_is_refused() {
     let site = Site::new();
@@ -108,7 +122,8 @@ async fn a_watch_reports_a_failover_and_ends_with_its_node() {
     assert!(matches!(of_leader.changed().await, Err(Error::Stopped)));
     assert!(!of_leader.current().is_leader);
     let after = loop {
-        let state = of_follower.changed().await.unwrap();
+        let changed = tokio::time::timeout(TIMEOUT, of_follower.changed());
+        let state = changed.await.unwrap().unwrap();
         if state.leader.is_some() && state.leader != before.leader {
             break state;
         }
