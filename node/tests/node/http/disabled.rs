@@ -17,15 +17,16 @@ async fn requests_are_refused() {
     let app = client(leader.address()).await;
     let script = "CREATE TABLE t(a); INSERT INTO t VALUES (7)";
     app.execute(script, params![]).await.unwrap();
-    for (node, request) in [
-        (&leader, "GET /"),
-        (&leader, "GET /livez"),
-        (&leader, "GET /metrics"),
-        (&leader, "POST /app/db/execute"),
-        (&follower, "POST /app/db/execute"),
+    for (node, request, status) in [
+        (&leader, "GET /", 501),
+        (&leader, "GET /livez", 501),
+        (&leader, "GET /metrics", 501),
+        (&leader, "POST /app/db/execute", 501),
+        // The follower cannot forward the request, and reports why.
+        (&follower, "POST /app/db/execute", 503),
     ] {
         let answer = ask(node.address(), request, r#"["DELETE FROM t"]"#).await;
-        assert_eq!(answer.status, 501, "{request}: {}", answer.text());
+        assert_eq!(answer.status, status, "{request}: {}", answer.text());
         assert!(answer.text().contains("HTTP is disabled"), "{request}");
     }
     assert_eq!(rows(&app).await, [1, 7]);
