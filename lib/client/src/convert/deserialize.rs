@@ -48,8 +48,8 @@ pub(super) fn value<'de, T: Deserialize<'de>>(value: &'de Value) -> Option<T> {
 /// Searches for views of the columns that the target accepts.
 ///
 /// All columns begin as probes, so an error identifies the next column that the target reads, which is then revealed.
-/// An error that identifies no column belongs to the column that was revealed last. The number of attempts is linear in
-/// the number of columns, and a result that has seen a probe is never returned.
+/// An error that no probe causes belongs to the column that was revealed last. A result that has seen a probe is never
+/// returned.
 fn search_views<T>(
     columns: usize,
     attempt: impl Fn(&[View]) -> Result<T, Failure>,
@@ -60,7 +60,10 @@ fn search_views<T>(
         if !matches!(failure.cause, Cause::Invalid(_)) && failure.column.is_none() {
             break;
         }
-        last = failure.column.or(last);
+        last = (failure
+            .column
+            .or_else(|| rejected_probe(&views, &failure, &attempt)))
+        .or(last);
         let Some(view) = last.and_then(|index| views.get_mut(index)) else {
             break;
         };
@@ -73,17 +76,34 @@ fn search_views<T>(
             break;
         }
     }
-    for view in &mut views {
-        if let View::Probe(_) = view {
-            *view = View::Stored;
-        }
-    }
-    attempt(&views).map_err(|mut failure| {
+    attempt(&reveal(&views, |_| true)).map_err(|mut failure| {
         if let Some((column, _)) = rejected.filter(|(_, cause)| *cause == failure.cause) {
             failure.column = failure.column.or(column);
         }
         failure
     })
+}
+
+/// Finds the probe that causes an error of the target's own, such as that of an untagged enum, which names no column.
+fn rejected_probe<T>(
+    views: &[View],
+    failure: &Failure,
+    attempt: impl Fn(&[View]) -> Result<T, Failure>,
+) -> Option<usize> {
+    let differs = |views: Vec<View>| attempt(&views).err().as_ref() != Some(failure);
+    if !differs(reveal(views, |_| true)) {
+        return None;
+    }
+    (0..views.len()).find(|column| differs(reveal(views, |index| index == *column)))
+}
+
+/// Replaces the selected probes with the stored values.
+fn reveal(views: &[View], is_selected: impl Fn(usize) -> bool) -> Vec<View> {
+    let revealed = views.iter().map(|view| match *view {
+        View::Probe(index) if is_selected(index) => View::Stored,
+        other => other,
+    });
+    revealed.collect()
 }
 
 #[derive(Clone, Copy)]

@@ -311,3 +311,29 @@ async fn the_blocking_client_has_the_serde_methods() {
     });
     calls.await.unwrap();
 }
+
+/// An untagged enum reports neither the value nor the type that it has rejected.
+#[tokio::test]
+async fn untagged_enums_in_flattened_structs() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(untagged)]
+    enum Limit {
+        Fixed(i64),
+        Range { least: i64 },
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Alarm {
+        armed: bool,
+        fixed: Limit,
+        range: Limit,
+        loud: bool,
+    }
+    let inner = Alarm {
+        armed: true,
+        fixed: Limit::Fixed(5),
+        range: Limit::Range { least: 2 },
+        loud: false,
+    };
+    let alarm = read("armed fixed range loud", (1, 5, r#"{"least":2}"#, 0)).await;
+    assert_eq!(alarm, Ok(Flat { inner }));
+}
