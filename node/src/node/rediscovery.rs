@@ -7,7 +7,8 @@
 //!
 //! The cluster may also have continued without this node. A removed node is never notified, because the entry that
 //! removes it is sent only to the remaining members. The node therefore requests the list of members, as any client
-//! can.
+//! can. It omits the request if that would bypass the application's dial function: the members' addresses then belong to
+//! the application, which may not expect such a connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,6 +40,8 @@ pub(crate) struct Rediscovery {
     pub(crate) servers: Vec<String>,
     /// The client configurations to try, in order of preference.
     pub(crate) clients: Vec<Builder>,
+    /// Whether `clients` may connect to the members' addresses.
+    pub(crate) may_ask_members: bool,
     /// The command that starts this node, as far as it is known here.
     pub(crate) command: String,
     /// The delay before the first search.
@@ -69,7 +72,7 @@ impl Rediscovery {
                 }
                 self.search().await;
                 searches = searches.saturating_add(1);
-                is_removed = self.is_removed().await;
+                is_removed = self.may_ask_members && self.is_removed().await;
                 if is_removed {
                     log::warn!(
                         directory:% = self.handle.store.space.directory().display();

@@ -231,6 +231,7 @@ impl NodeBuilder {
             addresses,
             servers: self.join.clone(),
             clients,
+            may_ask_members: self.dial.is_none() || self.has_peers,
             command,
             time_limit: self.options.election_timeout().1 * rediscovery::INITIAL_DELAY_TIMEOUTS,
         };

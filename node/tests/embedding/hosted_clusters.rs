@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::net::TcpListener;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -134,4 +135,41 @@ fn a_closing_host_is_left_alone() {
     eventually("it follows the leader again", || standby.leader());
     standby.close(false).unwrap();
     leader.close(false).unwrap();
+}
+
+/// A node without a leader does not bypass its host to reach a member, even if the member's address is a TCP address.
+#[test]
+fn a_leaderless_node_reaches_members_only_through_its_host() {
+    let (root, hosts) = (tempfile::tempdir().unwrap(), Hosts::default());
+    let [member, seed] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let address = |listener: &TcpListener| listener.local_addr().unwrap().to_string();
+    let (leader, mut client) = hosts.start(1, root.path());
+    let (standby, _) = hosts.start(2, root.path());
+    let added = client.call(&Request::Add {
+        id: 3,
+        address: address(&member),
+    });
+    assert!(matches!(added, Response::Empty), "{added:?}");
+    add(&mut client, 2, Role::Standby);
+    eventually("it is a member", || standby.is_member().then_some(()));
+    leader.close(false).unwrap();
+    standby.close(false).unwrap();
+
+    let mut options = Options::default();
+    options.latency = Duration::from_millis(1);
+    let standby = Node::builder(2, "2", root.path().join("2"))
+        .options(options)
+        .listen([Listener::bind("@").unwrap()])
+        .dial(|_| Err(io::ErrorKind::NotFound.into()))
+        .join([address(&seed)]);
+    let standby = standby.launch().unwrap();
+    // Each search for a leader begins at the seed, so the first search is complete when the second begins.
+    seed.set_nonblocking(true).unwrap();
+    for _ in 0..2 {
+        eventually("a search begins", || seed.accept().ok());
+    }
+    member.set_nonblocking(true).unwrap();
+    let unused = member.accept().unwrap_err();
+    assert_eq!(unused.kind(), io::ErrorKind::WouldBlock);
+    standby.close(false).unwrap();
 }
