@@ -76,7 +76,7 @@ fn search_views<T>(
             break;
         }
     }
-    attempt(&reveal(&views, |_| true)).map_err(|mut failure| {
+    attempt(&reveal(&views, View::Stored, None)).map_err(|mut failure| {
         if let Some((column, _)) = rejected.filter(|(_, cause)| *cause == failure.cause) {
             failure.column = failure.column.or(column);
         }
@@ -90,17 +90,17 @@ fn rejected_probe<T>(
     failure: &Failure,
     attempt: impl Fn(&[View]) -> Result<T, Failure>,
 ) -> Option<usize> {
-    let differs = |views: Vec<View>| attempt(&views).err().as_ref() != Some(failure);
-    if !differs(reveal(views, |_| true)) {
-        return None;
-    }
-    (0..views.len()).find(|column| differs(reveal(views, |index| index == *column)))
+    let recurs = |view, kept| attempt(&reveal(views, view, kept)).err().as_ref() == Some(failure);
+    let mut candidates = [View::Stored, View::Decoded].into_iter();
+    let view = candidates.find(|view| !recurs(*view, None))?;
+    (0..views.len())
+        .find(|index| views.contains(&View::Probe(*index)) && recurs(view, Some(*index)))
 }
 
-/// Replaces the selected probes with the stored values.
-fn reveal(views: &[View], is_selected: impl Fn(usize) -> bool) -> Vec<View> {
-    let revealed = views.iter().map(|view| match *view {
-        View::Probe(index) if is_selected(index) => View::Stored,
+/// Replaces all probes with `view`, except that of the column `kept`.
+fn reveal(views: &[View], view: View, kept: Option<usize>) -> Vec<View> {
+    let revealed = views.iter().map(|current| match *current {
+        View::Probe(index) if Some(index) != kept => view,
         other => other,
     });
     revealed.collect()
