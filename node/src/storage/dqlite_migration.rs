@@ -16,6 +16,7 @@
 #[cfg_attr(not(feature = "dqlite-import"), path = "dqlite_migration/disabled.rs")]
 mod import;
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use ferrolite_consensus::Role;
@@ -35,6 +36,8 @@ pub(crate) struct DqliteMigration {
     pub(crate) from: Option<PathBuf>,
     /// Whether to migrate even though the cluster had other servers, which must then not migrate their data.
     pub(crate) alone: bool,
+    /// The node forms its cluster with peers. Each of them might have files, so none can choose to migrate its own.
+    pub(crate) has_peers: bool,
 }
 
 /// Prepares a node's data directory before it is opened: migrates the files of a dqlite server, and claims a directory
@@ -53,12 +56,48 @@ pub(crate) fn prepare(
     let decided = successors.map(|members| recovered_members::is_founder(&members, id));
     // A build that cannot migrate also refuses dqlite's files if it only might bootstrap.
     let examines = !joins || bootstraps && cfg!(not(feature = "dqlite-import"));
+    let from = migration.from.as_deref().unwrap_or(directory);
+    if migration.has_peers && decided.is_none() && !is_data_directory(directory) {
+        refuse_dqlite_files(
+            from,
+            "peers would form an empty cluster. Start this node once with bootstrap() instead of peers() to migrate its \
+             data, and give the other nodes empty directories",
+        )?;
+    }
     if decided.unwrap_or(examines) && !is_data_directory(directory) {
-        let from = migration.from.as_deref().unwrap_or(directory);
         let is_chosen = migration.alone || decided.is_some();
         import::migrate(from, directory, (id, address), is_chosen, options)?;
     }
     recovered_members::claim(directory, id)
+}
+
+/// Fails with `reason` if `from` contains a dqlite server's files.
+fn refuse_dqlite_files(from: &Path, reason: &str) -> Result<(), Error> {
+    let unreadable = |error| Error::io(format!("reading {}", from.display()), error);
+    let entries = match std::fs::read_dir(from) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+        entries => entries.map_err(unreadable)?,
+    };
+    for entry in entries {
+        let name = entry.map_err(unreadable)?.file_name();
+        if let Some(name) = name.to_str().filter(|name| is_dqlite_file(name)) {
+            let reason = format!("the directory contains dqlite's file {name}, and {reason}");
+            return Err(refused(from, reason));
+        }
+    }
+    Ok(())
+}
+
+/// Whether this is the name of a metadata file, a log segment or a snapshot.
+fn is_dqlite_file(name: &str) -> bool {
+    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    match name.split('-').collect::<Vec<_>>()[..] {
+        ["metadata1" | "metadata2"] => true,
+        ["open", number] => is_number(number),
+        ["snapshot", term, index, time] => [term, index, time].into_iter().all(is_number),
+        [first, last] => is_number(first) && is_number(last),
+        _ => false,
+    }
 }
 
 fn refused(from: &Path, reason: String) -> Error {

@@ -140,3 +140,18 @@ async fn named_members_take_over() {
         node.stop().await;
     }
 }
+
+#[tokio::test]
+async fn peers_do_not_form_an_empty_cluster_beside_dqlites_files() {
+    let root = tempfile::tempdir().unwrap();
+    let directory = server(root.path(), 1).await;
+    let before = files(&directory);
+    let builder = Node::builder(1, "127.0.0.1:0", &directory);
+    let peer = builder.clone().peers(["127.0.0.1:0"]);
+    let refusal = peer.clone().launch().unwrap_err().to_string();
+    assert!(refusal.contains("once with bootstrap()"), "{refusal}");
+    assert!(files(&directory) == before);
+
+    start(&builder.bootstrap()).await.stop().await;
+    assert!(start(&peer).await.is_member());
+}
