@@ -152,8 +152,11 @@ impl Connection {
     /// The client's own credentials, or else those of its embedded node for a connection to another node.
     fn login(&self, config: &Config) -> Option<Login> {
         config.login.clone().or_else(|| {
-            let is_remote = matches!(self.socket, Some(Transport::Socket(_)));
-            let (name, secret) = config.host.as_ref().filter(|_| is_remote)?.login()?;
+            let (name, secret) = config
+                .host
+                .as_ref()
+                .filter(|_| !self.is_in_memory())?
+                .login()?;
             Some(Login { name, secret })
         })
     }
@@ -199,6 +202,11 @@ impl Connection {
 
     pub(crate) fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Whether the server is the node that the application embeds.
+    pub(crate) fn is_in_memory(&self) -> bool {
+        matches!(self.socket, Some(Transport::Memory(_)))
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -258,7 +266,7 @@ impl Connection {
 
     /// Sends a complete request. Its response is then outstanding.
     async fn send(&mut self, request: &Request) -> Result<(), CallError> {
-        if let Some(Transport::Memory(_)) = self.socket {
+        if self.is_in_memory() {
             // A call to an embedded node may never have to wait, but must still let other tasks run.
             consume_budget().await;
         }

@@ -126,7 +126,7 @@ impl Servers {
     }
 
     /// Fails if the client belongs to an embedded node that has stopped.
-    fn check_host(&self) -> Result<()> {
+    pub(crate) fn check_host(&self) -> Result<()> {
         match &self.host {
             Some(host) if host.has_stopped() => Err(Error::Misuse("the embedded node has stopped")),
             _ => Ok(()),
@@ -207,18 +207,19 @@ impl Servers {
                     return Some(connection);
                 }
                 Ok(Probe {
-                    connection: Ok(_),
+                    connection: Ok(connection),
                     leader,
                     address,
                 }) if leader.is_empty() => {
-                    results.answered(format!("{address} has no known leader"));
+                    results.follows(&connection, format!("{address} has no known leader"));
                 }
                 Ok(Probe {
                     connection: Ok(connection),
                     leader,
                     address,
                 }) => {
-                    results.answered(format!("{address} reports {leader} as the leader"));
+                    let report = format!("{address} reports {leader} as the leader");
+                    results.follows(&connection, report);
                     followers.push((connection, leader.clone()));
                     // Probe the named leader again: its first response may predate its election.
                     if asked.insert(format!("again {leader}")) {
@@ -382,6 +383,13 @@ struct RoundResults {
 impl RoundResults {
     fn answered(&mut self, what: String) {
         self.may_succeed_later = true;
+        self.attempts.push(what);
+    }
+
+    /// Records a server that is not the leader. An embedded node accepts its clients regardless of their credentials, so
+    /// its response gives no hope that the leader will.
+    fn follows(&mut self, connection: &Connection, what: String) {
+        self.may_succeed_later |= !connection.is_in_memory();
         self.attempts.push(what);
     }
 

@@ -141,6 +141,10 @@ impl Liveness {
         received: &mut BytesMut,
         since: Instant,
     ) -> io::Result<usize> {
+        if let Transport::Memory(_) = socket {
+            // Unlike a socket, this connection can outlive the runtime that an earlier timer belongs to.
+            self.timeout = ReusableTimeout::default();
+        }
         let left = self.time_left(since);
         let mut read = self.timeout.wait(left, socket.read(received)).await;
         if read.is_err() {

@@ -118,6 +118,10 @@ impl Pool {
     }
 
     async fn acquire(&self, deadline: Instant) -> Result<OwnedSemaphorePermit> {
+        if let Err(stopped) = self.servers.check_host() {
+            self.idle.lock().clear();
+            return Err(stopped);
+        }
         match self.permits.clone().try_acquire_owned() {
             Ok(permit) => Ok(permit),
             Err(_) => Box::pin(self.wait_for_permit(deadline)).await,

@@ -16,7 +16,8 @@ impl Node {
     /// node's certificates and [login](super::NodeBuilder::user). [Stale reads](Client::stale) use this node's files
     /// when those are recent enough.
     ///
-    /// The client needs a Tokio runtime with I/O and timers. Its calls fail once the node has stopped.
+    /// The client needs a Tokio runtime with I/O and timers. Once the node has stopped, it starts no more statements,
+    /// sessions or transactions, and its leases expire.
     #[must_use]
     pub fn client(&self, database: &str) -> Client {
         self.client_builder().database(database).embedded_client()

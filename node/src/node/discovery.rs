@@ -46,6 +46,8 @@ pub(super) struct Discovery {
     pub(super) clients: Vec<Builder>,
     /// Whether the servers are host names, rather than names that only a dial function knows.
     pub(super) resolves_names: bool,
+    /// Whether this node may bootstrap only if it is one of the servers. The others would not know of it otherwise.
+    pub(super) must_be_listed: bool,
 }
 
 impl Discovery {
@@ -56,7 +58,12 @@ impl Discovery {
             let Some(token) = handle.status.borrow().bootstrap_token else {
                 return false;
             };
-            match decide((handle.id, token.into()), &self.ask_all().await) {
+            let (own, mut answers) = ((handle.id, token.into()), self.ask_all().await);
+            if self.must_be_listed && !answers.contains(&Answer::NoCluster(Some(own))) {
+                let reason = "this node is not among the peers, so it only joins their cluster";
+                answers.push(Answer::Unknown(reason.to_owned()));
+            }
+            match decide(own, &answers) {
                 Decision::Join => return false,
                 Decision::Bootstrap => return true,
                 Decision::Wait(reason) if reason != logged => {

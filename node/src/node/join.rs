@@ -84,6 +84,7 @@ impl Joining {
                 servers: builder.join.clone(),
                 // The status request needs no login, and a node without a cluster has no users.
                 clients: builder.cluster_clients(node, false),
+                must_be_listed: builder.has_peers,
                 resolves_names: !(builder.has_peers && builder.dial.is_some()),
             },
         }

@@ -1,8 +1,8 @@
 //! Opens connections to other members: over TCP or through the application's dial function, and with TLS if the node
 //! has certificates.
 //!
-//! The dial function may block, so each call has its own thread. There is one call at a time per member, and the
-//! function applies its own timeout. A socket that it returns after the caller has stopped waiting is closed.
+//! The dial function may block, so each call has its own thread. The function applies its own
+//! timeout. A socket that it returns after the caller has stopped waiting is closed.
 //!
 //! A stopping node makes no more calls, and waits [a limited time](Connector::end) for those in progress. A function
 //! that does not return cannot be cancelled: its thread stays until it returns, and the node stops regardless.
@@ -27,6 +27,9 @@ use super::HANDSHAKE_TIMEOUT;
 use super::trust_watch::Watched;
 use crate::certificates::{Certificates, has_certificate};
 use crate::sys::stream::{OwnedFd, adopt, set_nodelay};
+
+/// Limits the threads that clients leave behind while the dial function blocks.
+const MAX_CALLS_PER_ADDRESS: usize = 32;
 
 type Function = dyn Fn(&str) -> io::Result<OwnedFd> + Send + Sync;
 
@@ -171,6 +174,15 @@ impl Connector {
         let Some(alive) = active.alive.clone() else {
             return Err(io::Error::other("this node is shutting down"));
         };
+        active.threads.retain(|(_, thread)| !thread.is_finished());
+        let running = active
+            .threads
+            .iter()
+            .filter(|(called, _)| *called == address);
+        if running.count() >= MAX_CALLS_PER_ADDRESS {
+            let reason = "too many earlier calls of the connect function have not returned";
+            return Err(io::Error::other(reason));
+        }
         let (answer, answered) = oneshot::channel();
         let called = address.clone();
         let call = move || {
@@ -182,7 +194,6 @@ impl Connector {
         };
         let thread = std::thread::Builder::new().name("ferrolite-dial".to_owned());
         let thread = thread.spawn(call)?;
-        active.threads.retain(|(_, thread)| !thread.is_finished());
         active.threads.push((called, thread));
         Ok(answered)
     }

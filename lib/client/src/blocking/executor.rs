@@ -3,8 +3,10 @@
 //! Tokio's own `block_on` panics inside a runtime. This executor does not, so a blocking call in an async function only
 //! blocks its thread, like any other blocking I/O.
 
+use std::cell::Cell;
 use std::io;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
@@ -15,32 +17,44 @@ use tokio::task::coop::unconstrained;
 
 use crate::{Error, Result};
 
-struct Unpark(Thread);
+/// Wakes one call of [`block_on`]. The thread's park token is not enough, because a nested blocking call can consume it.
+struct Signal {
+    thread: Thread,
+    is_woken: AtomicBool,
+}
 
-impl Wake for Unpark {
+impl Wake for Signal {
     fn wake(self: Arc<Self>) {
-        self.0.unpark();
+        self.is_woken.store(true, Ordering::Release);
+        self.thread.unpark();
     }
 }
 
-fn new_waker() -> Waker {
-    Arc::new(Unpark(thread::current())).into()
-}
-
 thread_local! {
-    static WAKER: Waker = new_waker();
+    /// Saves an allocation for each call. It is taken during a call, so that a nested one has its own.
+    static SPARE: Cell<Option<Arc<Signal>>> = const { Cell::new(None) };
 }
 
 /// Blocks this thread until `future` completes.
 pub fn block_on<F: Future>(future: F) -> F::Output {
-    // The cached waker is gone in the destructor of another thread-local value.
-    let waker = WAKER.try_with(Waker::clone).unwrap_or_else(|_| new_waker());
+    // The spare is gone in the destructor of another thread-local value.
+    let signal = SPARE.try_with(Cell::take).ok().flatten();
+    let signal = signal.unwrap_or_else(|| {
+        Arc::new(Signal {
+            thread: thread::current(),
+            is_woken: AtomicBool::new(false),
+        })
+    });
+    let waker = Waker::from(Arc::clone(&signal));
     // Inside a task, an exhausted budget would wait for that task to yield.
     let mut future = pin!(unconstrained(future));
     loop {
-        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
-            Poll::Ready(output) => return output,
-            Poll::Pending => thread::park(),
+        if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            SPARE.try_with(|spare| spare.set(Some(signal))).ok();
+            return output;
+        }
+        while !signal.is_woken.swap(false, Ordering::Acquire) {
+            thread::park();
         }
     }
 }
@@ -90,5 +104,28 @@ impl Executor {
     pub(super) fn run<F: Future>(&self, future: F) -> F::Output {
         let _inside = self.0.runtime.enter();
         block_on(future)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn a_wake_up_survives_other_parking() {
+        let mut polls = 0;
+        block_on(poll_fn(|context| {
+            polls += 1;
+            if polls > 1 {
+                return Poll::Ready(());
+            }
+            context.waker().wake_by_ref();
+            thread::park_timeout(Duration::ZERO);
+            Poll::Pending
+        }));
+        assert_eq!(polls, 2);
     }
 }

@@ -221,3 +221,30 @@ async fn follower_reads_are_local_and_see_every_acknowledged_write() {
         assert_eq!(reader.server().as_deref(), Some(node.address()));
     }
 }
+
+#[tokio::test]
+async fn the_client_of_a_stopped_follower_no_longer_writes() {
+    let site = Site::new();
+    let mut nodes = site.start_all().await;
+    let _leader = take_leader(&mut nodes).await;
+    let db = nodes[0].client("app");
+    db.execute("CREATE TABLE t(a)", ()).await.unwrap();
+    site.stop(nodes.remove(0)).await;
+    let error = db
+        .execute("INSERT INTO t VALUES (1)", ())
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("node has stopped"), "{error}");
+}
+
+#[test]
+fn a_client_outlives_the_runtime_that_first_used_it() {
+    let site = Site::new();
+    let node = site.builder(0).bootstrap().launch().unwrap();
+    let db = node.client("app");
+    for table in 0..3 {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let sql = format!("CREATE TABLE t{table}(a)");
+        runtime.block_on(db.execute(&sql, ())).unwrap();
+    }
+}

@@ -131,3 +131,19 @@ async fn a_watch_reports_a_failover_and_ends_with_its_node() {
     assert!(after.term > before.term);
     assert_eq!(after.members.len(), 3);
 }
+
+/// The unlisted node has the lowest ID, but the others do not wait for it.
+#[tokio::test]
+async fn a_node_that_is_missing_from_the_list_only_joins() {
+    let site = Site::new();
+    let launch = |index| {
+        site.builder(index)
+            .peers(NAMES[1..].to_vec())
+            .launch()
+            .unwrap()
+    };
+    let nodes = [0, 1, 2].map(launch);
+    for node in &nodes {
+        assert_eq!(until(node, is_complete).await.members[0].address, NAMES[1]);
+    }
+}

@@ -78,7 +78,15 @@ async fn clients_use_the_certificate_of_their_node() {
 
 #[tokio::test]
 async fn clients_use_the_login_of_their_node() {
-    let (nodes, _root) = check(|builder| builder.user("root", "root's password")).await;
+    let (nodes, root) = check(|builder| builder.user("root", "root's password")).await;
+    let late = Node::builder(4, "127.0.0.1:0", root.path().join("4")).user("bob", "wrong");
+    let joining = late.peers(nodes.iter().map(Node::address)).start();
+    let denied = tokio::time::timeout(super::TIMEOUT, joining).await.unwrap();
+    assert!(
+        matches!(denied, Err(ferrolite_node::Error::Join { .. })),
+        "{denied:?}"
+    );
+
     let anonymous = async {
         let client = Client::connect([nodes[0].address()]).await?;
         client
