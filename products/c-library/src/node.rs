@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 use std::ffi::{CString, c_char, c_int};
+use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{ptr, thread};
 
@@ -67,6 +68,28 @@ impl Phase {
             Self::Running(_) => "the node is already running",
             Self::Stopped => "the node was stopped; create another one on its directory",
         })
+    }
+}
+
+/// Launches a node, and returns it with the lock on its directory.
+fn launch_locked(
+    directory: &Path,
+    launch: impl FnOnce() -> Result<Node, Error>,
+) -> Result<(Node, DirectoryLock), Error> {
+    let lock = DirectoryLock::acquire(directory)?;
+    if matches!(ferrolite_node::recovery::owner(directory), Ok(Some(_))) {
+        return Ok((launch()?, lock));
+    }
+    // The node may have to migrate dqlite's files, and then takes the same lock.
+    drop(lock);
+    let node = launch()?;
+    match DirectoryLock::acquire(directory) {
+        Ok(lock) => Ok((node, lock)),
+        Err(error) => {
+            // Only the error that prevented the start is of interest.
+            drop(node.close(false));
+            Err(error)
+        }
     }
 }
 
@@ -167,10 +190,7 @@ impl Embedded {
             Phase::Created(settings) => Ok(settings),
             other => Err(other),
         })?;
-        let launch = || {
-            let lock = DirectoryLock::acquire(identity.directory())?;
-            Ok((identity.launch(&mut settings)?, lock))
-        };
+        let launch = || launch_locked(identity.directory(), || identity.launch(&mut settings));
         match threads::run(launch).flatten() {
             Ok((node, lock)) => {
                 *self.bound.lock() = settings.bound();
