@@ -82,7 +82,6 @@ impl NodeBuilder {
     /// ```
     pub fn peers<S: Into<String>>(mut self, addresses: impl IntoIterator<Item = S>) -> Self {
         self.has_peers = true;
-        self.take_over.has_peers = true;
         self.bootstrap().join(addresses)
     }
 

@@ -48,9 +48,19 @@ impl NodeBuilder {
         let (address, listeners) = self.bind()?;
         let joins = !self.join.is_empty();
         let own = (self.id, &*address);
-        let (start, migration) = ((self.bootstrap, joins), &self.take_over);
+        let formation = dqlite_migration::Formation {
+            bootstraps: self.bootstrap,
+            joins,
+            has_peers: self.has_peers,
+        };
         let awaited = functions.provide(|| {
-            dqlite_migration::prepare(&self.directory, own, migration, start, &self.options)
+            dqlite_migration::prepare(
+                &self.directory,
+                own,
+                &self.take_over,
+                formation,
+                &self.options,
+            )
         })?;
         let promised = recovered_members::promised(&self.directory)?;
         let (writes, to_write) = WorkQueue::new();

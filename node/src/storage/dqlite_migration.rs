@@ -36,19 +36,30 @@ pub(crate) struct DqliteMigration {
     pub(crate) from: Option<PathBuf>,
     /// Whether to migrate even though the cluster had other servers, which must then not migrate their data.
     pub(crate) alone: bool,
+}
+
+/// How a node without data gets its cluster.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Formation {
+    pub(crate) bootstraps: bool,
+    /// The node receives its data from others.
+    pub(crate) joins: bool,
     /// The node forms its cluster with peers. Each of them might have files, so none can choose to migrate its own.
     pub(crate) has_peers: bool,
 }
 
 /// Prepares a node's data directory before it is opened: migrates the files of a dqlite server, and claims a directory
-/// that was recovered for [several nodes](recovered_members). `joins` means that the node receives its data from
-/// others. If the node must receive its data from the bootstrapping node, returns the role that it waits for; it then
-/// does not bootstrap a cluster.
+/// that was recovered for [several nodes](recovered_members). If the node must receive its data from the
+/// bootstrapping node, returns the role that it waits for; it then does not bootstrap a cluster.
 pub(crate) fn prepare(
     directory: &Path,
     (id, address): (u64, &str),
     migration: &DqliteMigration,
-    (bootstraps, joins): (bool, bool),
+    Formation {
+        bootstraps,
+        joins,
+        has_peers,
+    }: Formation,
     options: &Options,
 ) -> Result<Option<Role>, Error> {
     finish(directory)?;
@@ -57,7 +68,7 @@ pub(crate) fn prepare(
     // A build that cannot migrate also refuses dqlite's files if it only might bootstrap.
     let examines = !joins || bootstraps && cfg!(not(feature = "dqlite-import"));
     let from = migration.from.as_deref().unwrap_or(directory);
-    if migration.has_peers && decided.is_none() && !is_data_directory(directory) {
+    if has_peers && decided.is_none() && !is_data_directory(directory) {
         refuse_dqlite_files(
             from,
             "peers would form an empty cluster. Start this node once with bootstrap() instead of peers() to migrate its \

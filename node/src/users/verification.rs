@@ -80,13 +80,8 @@ impl Users {
         known: &Arc<LoadedUsers>,
         directory: &Directory,
     ) -> Result<Principal, Refused> {
-        if let Some(person) = self
-            .verifier
-            .credential_cache
-            .lock()
-            .get(credentials, Instant::now())
-        {
-            return Ok(person.clone());
+        if let Some(person) = self.remembered(credentials) {
+            return Ok(person);
         }
         match credentials {
             Credentials::Nobody => Ok(caller.person()),
@@ -113,6 +108,12 @@ impl Users {
         }
     }
 
+    /// The result of a recent successful verification of these credentials.
+    fn remembered(&self, credentials: &Credentials) -> Option<Principal> {
+        let cache = &self.verifier.credential_cache;
+        cache.lock().get(credentials, Instant::now()).cloned()
+    }
+
     async fn check(
         &self,
         caller: &Caller,
@@ -126,13 +127,8 @@ impl Users {
         let permit = loop {
             let permit = self.verifier.hashing.admit(directory.password(name)).await;
             // An application may open all its connections at once. Only the first needs a hash computation.
-            if let Some(person) = self
-                .verifier
-                .credential_cache
-                .lock()
-                .get(credentials, Instant::now())
-            {
-                return Ok(person.clone());
+            if let Some(person) = self.remembered(credentials) {
+                return Ok(person);
             }
             if has_waited {
                 break permit;
