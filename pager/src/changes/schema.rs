@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::version::{Version, unsound};
 use super::{Transaction, rows};
-use crate::content::{Encoding, Value, values};
+use crate::content::Encoding;
 use crate::error::Error;
 use crate::format::{HEADER_BYTES, RawHeader};
 use crate::validate::SchemaEntry;
@@ -58,8 +58,10 @@ impl Schema {
                     });
                 }
                 rows::gather(version, &node, &cell, &mut record)?;
-                let entry = entry(&record, encoding).map_err(|why| unsound(leaf, why))?;
-                schema.entries.push(entry);
+                let entry = SchemaEntry::decode(&record, cell.total, encoding);
+                schema
+                    .entries
+                    .push(entry.map_err(|why| unsound(leaf, why))?);
             }
         }
         let tables = schema.entries.iter().filter(|entry| entry.kind == "table");
@@ -92,25 +94,4 @@ impl Schema {
         let is_same = !others.any(|page| transaction.has_changed(*page));
         Ok(is_same.then(|| Arc::clone(self)))
     }
-}
-
-fn entry(record: &[u8], encoding: Encoding) -> Result<SchemaEntry, &'static str> {
-    let values = values(record)?;
-    let text = |column: usize| match values.get(column) {
-        Some(Value::Text(text)) => Some(encoding.read_lossy(text).into_owned()),
-        _ => None,
-    };
-    let (Some(kind), Some(name), Some(table)) = (text(0), text(1), text(2)) else {
-        return Err("a row of the schema has no name");
-    };
-    Ok(SchemaEntry {
-        kind,
-        name,
-        table,
-        root: match values.get(3) {
-            Some(Value::Integer(root)) => *root,
-            _ => 0,
-        },
-        sql: text(4),
-    })
 }

@@ -28,6 +28,21 @@ pub struct SchemaEntry {
     pub sql: Option<String>,
 }
 
+impl SchemaEntry {
+    /// Decodes a row of `total` bytes, of which `row` may be only a prefix. As in SQLite, a blob is read as text.
+    pub(crate) fn decode(row: &[u8], total: u64, encoding: Encoding) -> Result<Self, &'static str> {
+        let entry = read(row, total)?;
+        let text = |bytes: &[u8]| encoding.read_lossy(bytes).into_owned();
+        Ok(Self {
+            kind: text(entry.kind),
+            name: text(entry.name),
+            table: text(entry.table),
+            root: entry.root,
+            sql: entry.sql.map(text),
+        })
+    }
+}
+
 /// A root page and the schema page that refers to it.
 struct Root {
     page: u32,
@@ -92,21 +107,11 @@ pub(super) fn entries(usage: &mut PageUsage<'_>) -> Result<Vec<SchemaEntry>, Err
     let mut entries = Vec::new();
     let mut bytes = 0;
     let encoding = Encoding::of(&usage.header);
-    let text = |bytes: &[u8]| encoding.read_lossy(bytes).into_owned();
     tree::walk(usage, 1, 1, Some(TreeKind::Table), &mut |usage, row| {
         let whole = tree::gather(usage, row, MAX_ROW_BYTES)?;
         bytes += whole.len();
-        match read(&whole, row.payload.total) {
-            Ok(entry) if bytes <= MAX_SCHEMA_BYTES => {
-                let entry = SchemaEntry {
-                    kind: text(entry.kind),
-                    name: text(entry.name),
-                    table: text(entry.table),
-                    root: entry.root,
-                    sql: entry.sql.map(text),
-                };
-                entries.push((row.key, entry));
-            }
+        match SchemaEntry::decode(&whole, row.payload.total, encoding) {
+            Ok(entry) if bytes <= MAX_SCHEMA_BYTES => entries.push((row.key, entry)),
             Ok(_) => {}
             Err(description) => usage.problem(row.page, description),
         }
