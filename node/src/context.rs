@@ -1,7 +1,7 @@
 //! The node state that all front ends share.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use crate::backup::progress::Progress;
@@ -24,6 +24,8 @@ pub(crate) struct Context {
     pub(crate) weight: AtomicU64,
     /// The number of requests in the dqlite protocol, by which a connection sees whether others are active.
     pub(crate) requests: AtomicU64,
+    /// A graceful shutdown is closing the connections.
+    pub(crate) is_shutting_down: AtomicBool,
     pub(crate) page_size: u32,
     pub(crate) dqlite_parameters: bool,
     pub(crate) certificates: Option<Arc<Certificates>>,

@@ -82,6 +82,14 @@ impl Heartbeats {
         }
     }
 
+    /// Writes the last message of the connection, if that is possible without waiting.
+    pub(super) fn write_last(&self, message: &[u8]) {
+        let state = self.state.lock();
+        if !state.is_writing {
+            let _ = self.socket.write_now(&[state.unsent, message].concat());
+        }
+    }
+
     /// Writes whole messages, with no heartbeat in between.
     pub(super) async fn write_all(&self, messages: &[u8]) -> io::Result<()> {
         let unsent = {

@@ -26,6 +26,7 @@ mod output;
 mod polling;
 mod raft_metrics;
 pub(crate) mod rows;
+mod shutdown_notice;
 mod surplus_parameters;
 mod watch;
 
@@ -44,6 +45,7 @@ use self::inbox::{Inbox, Received};
 use self::output::Output;
 use self::polling::Activity;
 use self::rows::Messages;
+use self::shutdown_notice::ShutdownNotice;
 use self::watch::Watch;
 use crate::context::Context;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions, wait_until_serving};
@@ -93,7 +95,13 @@ async fn serve_transport(
     let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
     let mut watch = connection.watch(None);
     let (heartbeats, mut timer) = (inbox.heartbeats(), None);
+    let mut notice = ShutdownNotice {
+        context: Arc::clone(&connection.context),
+        heartbeats: inbox.heartbeats(),
+        is_idle: true,
+    };
     while let Some(message) = connection.next_authorized(&mut inbox, &mut watch).await {
+        notice.is_idle = false;
         if matches!(&message, Ok((header, body)) if heartbeat::is_request(*header, body)) {
             heartbeats.send();
         }
@@ -110,6 +118,7 @@ async fn serve_transport(
             log::debug!(reason:%; "client connection closed");
             break;
         }
+        notice.is_idle = true;
     }
 }
 

@@ -24,6 +24,7 @@ mod single_voter;
 mod start;
 
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -319,6 +320,9 @@ impl Node {
             && !network.block_on(web.end(HTTP_DRAIN_TIMEOUT))
         {
             log::warn!("closing the remaining HTTP connections");
+        }
+        if let Some(Endpoint { context, .. }) = self.endpoint.get() {
+            context.is_shutting_down.store(hand_over, Ordering::Release);
         }
         self.calls.forbid();
         (self.endpoint, self.running) = Default::default();

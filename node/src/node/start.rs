@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use ferrolite_consensus::Role;
 use tokio::sync::watch;
@@ -167,6 +167,7 @@ impl NodeBuilder {
         runtime.spawn(Arc::clone(&users).keep());
         let context = Arc::new(Context {
             requests: AtomicU64::new(0),
+            is_shutting_down: AtomicBool::new(false),
             handle: handle.clone(),
             max_body_bytes: self.options.max_message_bytes,
             busy_timeout: self.options.busy_timeout,

@@ -21,7 +21,7 @@ const GRACE_MS: u64 = 2000;
 /// Waiting sessions poll, because the order in which a channel wakes them would differ between runs of a simulation.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long a completed transfer waits for the waiting sessions to resume.
-const RESUME_TIMEOUT: Duration = Duration::from_millis(500);
+const RESUME_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Counts the tickets of a node.
 #[derive(Debug, Default)]

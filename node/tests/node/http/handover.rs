@@ -84,6 +84,19 @@ async fn a_shutdown_lets_transactions_finish() {
     .await;
 }
 
+/// A write that crosses the end of its connection is refused, so its outcome is not unknown.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_refuses_the_next_request_of_an_idle_client() {
+    let (_root, node) = alone().await;
+    let client = Client::connect([node.address()]).await.unwrap();
+    let mut session = client.session().await.unwrap();
+    session.execute("CREATE TABLE t(a)", ()).await.unwrap();
+    node.shutdown().await.unwrap();
+    let insert = session.execute("INSERT INTO t VALUES (1)", ()).await;
+    let error = insert.unwrap_err();
+    assert!(error.is_not_leader(), "{error}");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_demotion_lets_transactions_finish() {
     transactions_finish(|client, _| {

@@ -1,0 +1,35 @@
+//! The last message on an idle connection of a node that shuts down.
+//!
+//! A client's request may cross the end of its connection. The client could not know whether a write took effect.
+//! It reads this notice as the response instead, and safely retries on the new leader.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::BytesMut;
+use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN};
+
+use super::heartbeats::Heartbeats;
+use crate::context::Context;
+use crate::sessions::failure::Failure;
+
+/// Sends the notice when a shutdown drops the connection's task between two requests.
+pub(super) struct ShutdownNotice {
+    pub(super) context: Arc<Context>,
+    pub(super) heartbeats: Arc<Heartbeats>,
+    /// Every request that was started has been answered.
+    pub(super) is_idle: bool,
+}
+
+impl Drop for ShutdownNotice {
+    fn drop(&mut self) {
+        if !self.is_idle || !self.context.is_shutting_down.load(Ordering::Acquire) {
+            return;
+        }
+        let notice = Failure::new(ErrorCode::IOERR_NOT_LEADER, NO_STATEMENT_RUN).response();
+        let mut message = BytesMut::new();
+        if notice.encode(&mut message).is_ok() {
+            self.heartbeats.write_last(&message);
+        }
+    }
+}
