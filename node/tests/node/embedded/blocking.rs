@@ -27,11 +27,11 @@ fn only_compiled_queries_run_on_the_calling_thread() {
             |sql| session.query_one::<Option<String>>(sql, ()).unwrap() == thread_name();
         let query = "SELECT thread_name(a) FROM t";
         for round in 0..5 {
-            assert!(!runs_here(query));
             // A run that takes long on a busy machine sends the next one to another thread.
             assert!((0..10_000).any(|_| runs_here(query)));
             db.execute(&format!("CREATE TABLE other{round}(a)"), ())
                 .unwrap();
+            assert!(!runs_here(query));
         }
         for _ in 0..5 {
             assert!(!runs_here("UPDATE t SET a = 2 RETURNING thread_name(a)"));
