@@ -76,7 +76,7 @@ async fn import(args: ImportDqliteArgs) -> Result<()> {
     if let Some(new) = &args.extract {
         let place = temporary_beside(new)?;
         let written = write(directory, &place, &args.database).await?;
-        return name(&written, place.path(), new);
+        return extract(&written, new);
     }
     // Connect first, so that a wrong address is reported before gigabytes are written.
     let client = cluster::connect(&args.servers).await?;
@@ -143,8 +143,11 @@ fn is_refusal(error: &Error) -> bool {
     matches!(source, ferrolite_client::Error::Server { .. })
 }
 
-/// Renames the files as a node would name them, and renames their directory to `new`.
-fn name(databases: &[Database], directory: &Path, new: &Path) -> Result<()> {
+/// Moves the files into the directory `new`, and names them as a node would.
+fn extract(databases: &[Database], new: &Path) -> Result<()> {
+    // Their current directory also holds the unselected databases, and any name may be in use there.
+    let staging = temporary_beside(new)?;
+    let directory = staging.path();
     let (mut names, mut written) = (FileNames::default(), Vec::new());
     for Database { name, path, .. } in databases {
         let file = names

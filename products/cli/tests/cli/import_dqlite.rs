@@ -147,6 +147,31 @@ async fn databases_are_extracted() {
     assert!(server.log().is_empty());
 }
 
+/// Extraction writes exactly the selected databases, each to a file of its own, whatever their names.
+#[tokio::test]
+async fn extracted_databases_never_share_a_file() {
+    let place = directory(&["2", "1", "App", "app", "nul"]);
+    let server = server().await;
+    let all = [
+        ("1", "1.sqlite"),
+        ("2", "2.sqlite"),
+        ("App", "App.sqlite"),
+        ("app", "2+app.sqlite"),
+        ("nul", "2+nul.sqlite"),
+    ];
+    let one = [("app", "app.sqlite")];
+    for (new, selected) in [("all", &all[..]), ("one", &one[..])] {
+        let new = place.path().join(new);
+        let mut options = vec!["--extract", new.to_str().unwrap()];
+        options.extend(selected.iter().flat_map(|(name, _)| ["--database", *name]));
+        run(&server, place.path(), &options).await.unwrap();
+        assert_eq!(fs::read_dir(&new).unwrap().count(), selected.len());
+        for (name, file) in selected {
+            assert_eq!(fs::read(new.join(file)).unwrap(), content(name), "{file}");
+        }
+    }
+}
+
 /// A wrong or corrupt directory is rejected with a helpful message.
 #[tokio::test]
 async fn wrong_directories_are_refused() {
