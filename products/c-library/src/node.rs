@@ -6,11 +6,10 @@
 
 use std::collections::BTreeSet;
 use std::ffi::{CString, c_char, c_int};
-use std::path::Path;
 use std::time::{Duration, Instant};
 use std::{ptr, thread};
 
-use ferrolite_node::Node;
+use ferrolite_node::{Node, recovery};
 use parking_lot::{Condvar, Mutex};
 
 use crate::client;
@@ -73,11 +72,12 @@ impl Phase {
 
 /// Launches a node, and returns it with the lock on its directory.
 fn launch_locked(
-    directory: &Path,
+    identity: &Identity,
     launch: impl FnOnce() -> Result<Node, Error>,
 ) -> Result<(Node, DirectoryLock), Error> {
+    let directory = identity.directory();
     let lock = DirectoryLock::acquire(directory)?;
-    if matches!(ferrolite_node::recovery::owner(directory), Ok(Some(_))) {
+    if matches!(recovery::owner(&identity.files()), Ok(Some(_))) {
         return Ok((launch()?, lock));
     }
     // The node may have to migrate dqlite's files, and then takes the same lock.
@@ -190,7 +190,7 @@ impl Embedded {
             Phase::Created(settings) => Ok(settings),
             other => Err(other),
         })?;
-        let launch = || launch_locked(identity.directory(), || identity.launch(&mut settings));
+        let launch = || launch_locked(identity, || identity.launch(&mut settings));
         match threads::run(launch).flatten() {
             Ok((node, lock)) => {
                 *self.bound.lock() = settings.bound();
@@ -334,5 +334,28 @@ impl Embedded {
         let pointer = text.as_ptr();
         c_strings.insert(text);
         pointer
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn the_lock_is_released_only_for_a_possible_migration() {
+        let directory = tempfile::tempdir().unwrap();
+        let identity = Identity::new(1, "one".to_owned(), directory.path()).unwrap();
+        for has_data in [false, true] {
+            let launch = || {
+                assert_eq!(DirectoryLock::acquire(directory.path()).is_err(), has_data);
+                let mut settings = Settings::default();
+                settings.bind("@")?;
+                identity.launch(&mut settings)
+            };
+            let (node, _lock) = launch_locked(&identity, launch).unwrap();
+            assert!(DirectoryLock::acquire(directory.path()).is_err());
+            node.close(false).unwrap();
+        }
     }
 }
