@@ -75,13 +75,45 @@ pub(crate) fn node_describe_last_entry(
 }
 
 fn last_entry(identity: &Identity) -> Result<(u64, u64), Error> {
-    let last = recovery::last_entry(&identity.files())?;
-    if last != (0, 0) {
+    let files = identity.files();
+    let last = recovery::last_entry(&files)?;
+    if last != (0, 0) || recovery::owner(&files)?.is_some() {
         return Ok(last);
     }
-    // Fall back to dqlite's files, which the node migrates when it starts.
+    // Only a node that has never started migrates dqlite's files.
     let old = Directory::open(identity.directory());
     let old = old.map_err(|error| Error::failed(error.to_string()))?;
     let last = old.and_then(|old| old.last_entry());
     Ok(last.map_or((0, 0), |last| (last.index, last.term)))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use ferrolite_dqlite_files::testing::{Entry, segment};
+
+    use super::*;
+    use crate::settings::Settings;
+
+    /// A member that waits for its data must not be chosen as the survivor because of dqlite's old log.
+    #[test]
+    fn the_log_of_dqlite_counts_only_until_the_first_start() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = segment(&[vec![Entry::configuration(7, &[])]]);
+        std::fs::write(directory.path().join("open-1"), log).unwrap();
+        let identity = Identity::new(2, "2".to_owned(), directory.path()).unwrap();
+        let members = [1, 2].map(|id: u64| Member {
+            id,
+            address: id.to_string(),
+            role: Role::Voter,
+        });
+        recovery::reconfigure(&identity.files(), &members).unwrap();
+        assert_eq!(last_entry(&identity).unwrap(), (1, 7));
+
+        let mut settings = Settings::default();
+        settings.bind("@").unwrap();
+        let node = identity.launch(&mut settings).unwrap();
+        node.close(false).unwrap();
+        assert_eq!(last_entry(&identity).unwrap(), (0, 0));
+    }
 }
