@@ -42,6 +42,13 @@ pub enum Error {
     /// The data directory at this path never belonged to a cluster.
     #[error("cannot recover {}: it has never held cluster data", .0.display())]
     NothingToRecover(PathBuf),
+    /// The data directory at this path has not received its data since an earlier recovery.
+    #[error(
+        "cannot recover {}: it has received no data since an earlier recovery. Recover another node's directory, or \
+         replace this directory with its subdirectory `superseded`, which holds its previous contents",
+        .0.display()
+    )]
+    AwaitingData(PathBuf),
     /// The data directory was [recovered](crate::recovery::reconfigure) for other nodes.
     #[error(
         "{} was recovered for nodes {members:?}, which do not include node {id}; start this node with an empty \

@@ -105,6 +105,7 @@ pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
         });
     }
     if is_founder(&members, id) {
+        refuse_if_waiting(directory)?;
         let new = recovery::found(directory, &members)?;
         clear_promotions(directory)?;
         let promised = std::fs::rename(directory.join(SUCCESSORS), directory.join(PROMISED));
@@ -122,6 +123,15 @@ pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
     awaited(directory, id)
 }
 
+/// Fails if the directory still waits for the data of an earlier recovery. Its node would bootstrap an empty cluster,
+/// and then remove the data that was set aside, which may be the last copy.
+pub(super) fn refuse_if_waiting(directory: &Path) -> Result<(), Error> {
+    if named(&directory.join(ASIDE))?.is_some() && recovery::last_entry(directory)? == (0, 0) {
+        return Err(Error::AwaitingData(directory.to_owned()));
+    }
+    Ok(())
+}
+
 /// Sets all data aside, the list of members last. Calling it again resumes an interrupted move.
 fn put_aside(directory: &Path) -> Result<(), Error> {
     let (root, aside) = (DirBackend::open(directory)?, directory.join(ASIDE));
@@ -136,14 +146,15 @@ fn put_aside(directory: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// The role that the node will get, as long as the data set aside exists. Data that was a copy is removed once a leader
-/// has adopted the node.
+/// The role that the node will get, as long as the data set aside exists. Data that was a copy is removed once the
+/// node has received its cluster's data.
 fn awaited(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
     let aside = directory.join(ASIDE);
     let Some(members) = named(&aside)? else {
         return Ok(None);
     };
-    if owner(&aside)? != Some(id) && is_member(directory)? {
+    let has_data = || Ok::<_, Error>(recovery::last_entry(directory)? != (0, 0));
+    if owner(&aside)? != Some(id) && is_member(directory)? && has_data()? {
         remove(&aside)?;
         return Ok(None);
     }

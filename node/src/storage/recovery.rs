@@ -104,13 +104,17 @@ pub fn found_anew(directory: &Path, address: &str) -> Result<NewCluster, Error> 
 /// same members, the data of that first voter is used. The cluster lists its members in the given order.
 ///
 /// # Errors
-/// Returns an error, and changes nothing, if the directory is corrupt, in use by a running process, or not writable, or
-/// if the members are not a valid configuration.
+/// Returns an error, and changes nothing, if the directory is corrupt, in use by a running process, or not writable, if
+/// the members are not a valid configuration, or if the first voter owns the directory and still waits for the data of an
+/// earlier recovery.
 pub fn reconfigure(directory: &Path, members: &[Member]) -> Result<(), Error> {
     let members = configuration(members)?;
     dqlite_migration::finish(directory)?;
     if let Some(id) = owner(directory)? {
         // Detect now anything that would prevent the recovery.
+        if recovered_members::is_founder(&members, id) {
+            recovered_members::refuse_if_waiting(directory)?;
+        }
         let environment = Environment::system(directory)?;
         let (store, past) = storage::open(environment, id, &Options::default())?;
         force(&past.recovered, store.incarnation(), &members)?;

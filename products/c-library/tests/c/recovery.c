@@ -146,6 +146,35 @@ static void others_start_on_copies_of_a_recovered_directory(void)
 	ended(nodes[1]);
 }
 
+/* The founder of a recovered cluster is lost before it has sent the data to the other member. */
+static void a_member_without_the_data_cannot_be_recovered(void)
+{
+	dqlite_node *node = started(1, "1", directory);
+	int fd = session(dqlite_node_get_bind_address(node));
+	CHECK(execute(fd, "CREATE TABLE t AS SELECT 42 AS n") == 0);
+	close(fd);
+	ended(node);
+	dqlite_node_info_ext infos[] = {info(1, "1", DQLITE_VOTER), info(2, "2", DQLITE_VOTER)};
+	node = created(1, "1", directory);
+	CHECK(dqlite_node_recover_ext(node, infos, 2) == 0);
+	dqlite_node_destroy(node);
+	ended(started(2, "2", directory));
+
+	node = created(2, "2", directory);
+	CHECK(dqlite_node_recover_ext(node, &infos[1], 1) == DQLITE_ERROR && says(node, "superseded"));
+	char command[2 * PATH_MAX];
+	snprintf(command, sizeof command, "cd '%s' && mv ferrolite empty && mv empty/superseded ferrolite", directory);
+	CHECK(system(command) == 0);
+	CHECK(dqlite_node_recover_ext(node, &infos[1], 1) == 0);
+	dqlite_node_destroy(node);
+	node = started(2, "2", directory);
+	CHECK(await_leader(dqlite_node_get_bind_address(node)) == 2);
+	fd = session(dqlite_node_get_bind_address(node));
+	CHECK(query(fd, "SELECT n FROM t") == 42);
+	close(fd);
+	ended(node);
+}
+
 const struct test recovery_tests[] = {
 	TEST(the_last_entry_is_described),
 	TEST(recovery_checks_its_arguments),
@@ -153,5 +182,6 @@ const struct test recovery_tests[] = {
 	TEST(an_empty_directory_founds_what_it_is_told),
 	TEST(a_node_gets_another_address),
 	TEST(others_start_on_copies_of_a_recovered_directory),
+	TEST(a_member_without_the_data_cannot_be_recovered),
 	{NULL, NULL},
 };
