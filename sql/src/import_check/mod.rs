@@ -9,6 +9,7 @@
 //! The engine's errors seldom name the object. It is found by executing the schema's statements one by one in an empty
 //! in-memory database, until the first one fails.
 
+mod application_functions;
 mod depth_check;
 
 use std::collections::HashSet;
@@ -74,8 +75,10 @@ pub fn examine(
     let unreadable = |error: &dyn fmt::Display| Error::io(&error.to_string());
     let file = Arc::new(PageFile::open(path).map_err(|error| unreadable(&error))?);
     let entries = validate::schema(&file).map_err(|error| unreadable(&error))?;
-    if let Some(unsupported) = find_unsafe_definition(&entries) {
-        return Ok(Some(unsupported));
+    let found = find_unsafe_definition(&entries)
+        .or_else(|| application_functions::find_dependent(&entries));
+    if found.is_some() {
+        return Ok(found);
     }
     let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
     let database = match Database::open(&path.display().to_string(), file, view) {

@@ -277,6 +277,38 @@ fn a_schema_that_calls_functions_can_be_changed_and_opened_without_them() {
     );
 }
 
+/// Another program may have stored calls that a client cannot.
+#[test]
+fn an_import_must_not_depend_on_functions() {
+    for (definition, object) in [
+        ("CREATE TABLE u(a CHECK (lower(a)))", Some("table u")),
+        ("CREATE TABLE u(a, CHECK (1 + lower(a)))", Some("table u")),
+        ("CREATE TABLE u(a, b AS (lower(a)))", Some("table u")),
+        ("CREATE INDEX i ON t(lower(a))", Some("index i")),
+        ("CREATE INDEX i ON t(a) WHERE lower(a)", Some("index i")),
+        ("CREATE TABLE u(a DEFAULT (lower(1)))", None),
+        ("CREATE VIEW v AS SELECT lower(a) FROM t", None),
+    ] {
+        let (directory, database, mut session) = open();
+        run(&mut session, "CREATE TABLE t(a)").unwrap();
+        run(&mut session, definition).unwrap();
+        reopened(&directory, &database).close();
+        let mut file = std::fs::read(directory.path().join("a")).unwrap();
+        assert!(file.windows(5).any(|it| it == b"lower"), "{definition}");
+        while let Some(at) = file.windows(5).position(|it| it == b"lower") {
+            file[at..at + 5].copy_from_slice(b"twice");
+        }
+        let path = directory.path().join("b");
+        std::fs::write(&path, file).unwrap();
+        let found = functions().provide(|| import_check::examine(&path, 4096, 4).unwrap());
+        let found_object = found.as_ref().map(|it| it.object.as_str());
+        assert_eq!(found_object, object, "{definition}");
+        if let Some(found) = found {
+            assert!(found.reason.contains("such as twice()"), "{found}");
+        }
+    }
+}
+
 #[test]
 fn only_fast_functions_run_within_an_allowance() {
     let (_directory, database, mut session) = functions().provide(open);

@@ -1,0 +1,65 @@
+//! Detection of CHECK constraints, generated columns and indexes that call an [application-defined
+//! function](crate::functions::application).
+//!
+//! A client cannot create them, but another program's file may have them. The engine would accept some of them while it has
+//! the function, and the table would then not be writable on a node that lacks it.
+
+use ferrolite_pager::validate::SchemaEntry;
+use limbo_core::LimboError;
+use turso_parser::ast::{ColumnConstraint, CreateTableBody, Expr, Stmt};
+
+use super::{Unsupported, plain, unsupported};
+use crate::ast::aggregates::contents;
+use crate::ast::scope::{EMPTY_SCHEMA, Scope};
+use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::context::functions::{self, Functions};
+use crate::parser::definition;
+
+/// Returns the first table or index with such a call. The statements must be [safe to parse](super::depth_check).
+pub(super) fn find_dependent(entries: &[SchemaEntry]) -> Option<Unsupported> {
+    if Functions::current().iter().len() == 0 {
+        return None;
+    }
+    let mut stored = entries
+        .iter()
+        .filter(|entry| matches!(entry.kind.as_str(), "table" | "index"));
+    stored.find_map(|entry| {
+        let mut stmt = definition(entry.sql.as_deref()?)?;
+        remove_defaults(&mut stmt);
+        let error = visit::statement(&mut stmt, &Scope::of(&EMPTY_SCHEMA), &mut Calls).err()?;
+        Some(unsupported(entry, plain(error)))
+    })
+}
+
+/// A default value may call a function, because only its result is stored.
+fn remove_defaults(stmt: &mut Stmt) {
+    let Stmt::CreateTable {
+        body: CreateTableBody::ColumnsAndConstraints { columns, .. },
+        ..
+    } = stmt
+    else {
+        return;
+    };
+    for column in columns {
+        let constraints = &mut column.constraints;
+        constraints.retain(|it| !matches!(it.constraint, ColumnConstraint::Default(_)));
+    }
+}
+
+struct Calls;
+
+impl Visitor for Calls {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        match contents::call(expr) {
+            Some((name, ..)) if functions::find(name).is_some() => {
+                Err(LimboError::ParseError(format!(
+                    "application-defined functions, such as {name}(), are prohibited in CHECK constraints, generated \
+                     columns and indexes"
+                )))
+            }
+            _ => Ok(Descend::Yes),
+        }
+    }
+}
