@@ -5,6 +5,7 @@ pub(crate) mod compound_limit_counter;
 pub(crate) mod compound_real_column;
 pub(crate) mod correlated_cte;
 pub(crate) mod deferred_exists;
+pub(crate) mod exists_missing_function;
 pub(crate) mod in_rows;
 pub(crate) mod outer_join_partial_index;
 pub(crate) mod recursive_cte_cursor;

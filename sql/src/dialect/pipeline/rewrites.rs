@@ -53,8 +53,8 @@ use crate::workarounds::conflicts::upsert_resolution::Allowed;
 use crate::workarounds::conflicts::{update_order, upsert_resolution, upsert_target};
 use crate::workarounds::expression_indexes::{aggregate, json, seek};
 use crate::workarounds::queries::{
-    compound_in, compound_real_column, correlated_cte, deferred_exists, in_rows,
-    outer_join_partial_index, right_join_hash_input, right_join_subquery, rowid_scope,
+    compound_in, compound_real_column, correlated_cte, deferred_exists, exists_missing_function,
+    in_rows, outer_join_partial_index, right_join_hash_input, right_join_subquery, rowid_scope,
     shadowing_cte, subquery_affinity, union_all_limit, update_derived_table,
 };
 use crate::workarounds::{
@@ -446,6 +446,13 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             let has_subqueries = it.features.aggregates.subquery;
             it.visit(window_misuse::WindowMisuse { has_subqueries })
         },
+    },
+    // Before the optimizer, which may omit the result of such a subquery.
+    Rule {
+        name: "exists_missing_function",
+        kind: Workaround,
+        applies: |it| it.features.exists,
+        apply: |it| it.visit(exists_missing_function::ExistsMissingFunction),
     },
     // Before the remaining rules, which assume that an aggregate belongs to the query that contains it.
     Rule {

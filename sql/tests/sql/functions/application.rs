@@ -277,6 +277,19 @@ fn a_schema_that_calls_functions_can_be_changed_and_opened_without_them() {
     );
 }
 
+/// As a scalar function, an aggregate would give the opposite result here.
+#[test]
+fn a_missing_aggregate_in_exists_is_an_error() {
+    play(
+        "CREATE TABLE t(a)
+         CREATE VIEW v AS SELECT EXISTS (SELECT listed(a) FROM t)
+         CREATE TRIGGER r AFTER INSERT ON t WHEN EXISTS (SELECT listed(a) FROM t WHERE a > new.a) BEGIN SELECT 1; END
+         SELECT * FROM v => !no such function: listed
+         SELECT a FROM t u WHERE NOT EXISTS (SELECT 1, 1 + listed(a) FROM t WHERE a > u.a) => !no such function: listed
+         INSERT INTO t VALUES (1) => !no such function: listed",
+    );
+}
+
 /// Another program may have stored calls that a client cannot.
 #[test]
 fn an_import_must_not_depend_on_functions() {
