@@ -116,6 +116,12 @@ pub trait Node: Send + Sync + 'static {
         }
     }
 
+    /// Returns the reason why no client can log in on this node, if there is one. An anonymous client that lacks a right
+    /// then receives it with status 403, instead of a request for credentials. By default there is none.
+    fn login_error(&self) -> Option<String> {
+        None
+    }
+
     /// Opens a database for the holder of `permit`. The server opens every session this way. No statement may exceed
     /// the permit or its own [access level](Statement::extent). By default this calls [`Node::open`] and
     /// [`Session::renew`].

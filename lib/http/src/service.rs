@@ -203,7 +203,15 @@ impl<N: Node> Service<N> {
             .authorize(caller, &credentials, forwarded, &target.database);
         let permit = permit.await;
         let (rights, user) = (permit.rights(), permit.user().cloned());
-        let needed = access::check(route, request.method(), rights)?;
+        let needed =
+            access::check(route, request.method(), rights).map_err(|refusal| {
+                match self.node.login_error() {
+                    Some(reason) if user.is_none() => {
+                        Refusal::new(StatusCode::FORBIDDEN, format!("not authorized: {reason}"))
+                    }
+                    _ => refusal,
+                }
+            })?;
         // Retries are automatic, so the parameter is only validated.
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();

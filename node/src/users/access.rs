@@ -192,18 +192,12 @@ impl Access {
     /// The error for a client that is not authorized to do `what`.
     pub(crate) fn refusal(&self, what: &str) -> Failure {
         let Some(who) = self.who() else {
-            let has_users = {
-                let known = self.subject.users.known.borrow();
-                known
-                    .directory
-                    .as_ref()
-                    .is_none_or(|known| !known.is_empty())
-            };
-            if has_users && !verification::IS_SUPPORTED {
-                let message = format!("not authorized to {what}: {}", Refused::Unsupported);
+            let users = &self.subject.users;
+            if let Some(reason) = users.login_error() {
+                let message = format!("not authorized to {what}: {reason}");
                 return Failure::new(ErrorCode::AUTH, message);
             }
-            let way = match has_users {
+            let way = match users.may_have_users() {
                 true => "log in as a user with permission to",
                 false => "present a certificate to",
             };

@@ -4,7 +4,7 @@ use std::fmt;
 
 use ferrolite_users::{Credentials, Principal};
 
-use super::{Caller, Users};
+use super::{Caller, Users, verification};
 
 /// Why authentication failed. The client gets no further detail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,6 +36,18 @@ impl fmt::Display for Refused {
 }
 
 impl Users {
+    /// Whether the cluster has users, or they are not loaded yet.
+    pub(super) fn may_have_users(&self) -> bool {
+        let known = self.known.borrow();
+        known.directory.as_ref().is_none_or(|it| !it.is_empty())
+    }
+
+    /// The reason why no client can log in, if the cluster has users and this build cannot verify credentials.
+    pub(crate) fn login_error(&self) -> Option<String> {
+        (!verification::IS_SUPPORTED && self.may_have_users())
+            .then(|| Refused::Unsupported.to_string())
+    }
+
     /// Authenticates a caller. The check is delayed after earlier failures.
     pub(crate) async fn identify(
         &self,

@@ -120,6 +120,10 @@ impl Node for NodeAdapter {
         .await
     }
 
+    fn login_error(&self) -> Option<String> {
+        self.context().users.login_error()
+    }
+
     async fn open_for(
         &self,
         permit: &Permit,

@@ -64,6 +64,29 @@ async fn rights_by_path() {
     }
 }
 
+/// A node that cannot verify credentials reports that, and does not ask for them again.
+#[tokio::test]
+async fn a_node_without_logins_gives_the_reason() {
+    let (node, mut client) = leading().await;
+    let status = Rights {
+        status: true,
+        ..Rights::default()
+    };
+    allow(&node, "@default", status);
+    *node.login_error.lock() = Some("logins are not supported");
+    for head in [
+        "POST /db/execute",
+        &*format!("POST /db/execute\n{BOB}"),
+        "POST /v2/pipeline\nAuthorization: Bearer token",
+    ] {
+        let answer = client.ask(head, "[]").await;
+        assert_eq!(answer.status, 403, "{head}");
+        assert!(answer.text().contains("logins are not supported"), "{head}");
+        assert!(answer.header("www-authenticate").is_empty(), "{head}");
+    }
+    assert_eq!(client.ask("GET /status", "").await.status, 200);
+}
+
 /// Writes by a read-only Hrana client are rejected, also within a stream.
 #[tokio::test]
 async fn streams_of_readers() {

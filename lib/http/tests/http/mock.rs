@@ -49,6 +49,8 @@ pub struct Mock {
     pub users: Mutex<HashMap<String, Rights>>,
     /// The user that the node's connections identify, if any.
     pub shown: Mutex<Option<&'static str>>,
+    /// Why no client can log in.
+    pub login_error: Mutex<Option<&'static str>>,
     /// The file that an export returns and an import replaces.
     pub file: Mutex<Vec<u8>>,
     pub statements: Mutex<Vec<StatementStats>>,
@@ -75,6 +77,7 @@ impl Mock {
             checks: Mutex::default(),
             users: Mutex::default(),
             shown: Mutex::default(),
+            login_error: Mutex::default(),
             file: Mutex::default(),
             statements: Mutex::default(),
             report: Mutex::default(),
@@ -268,6 +271,10 @@ impl Node for Mock {
     type Session = MockSession;
     type Stream = DuplexStream;
     type Caller = ();
+
+    fn login_error(&self) -> Option<String> {
+        self.login_error.lock().map(str::to_owned)
+    }
 
     async fn rights(&self, (): &(), who: &Credentials, database: &str) -> Rights {
         let users = self.users.lock();
