@@ -5,6 +5,7 @@
 
 mod handshake;
 mod node_names;
+mod secured;
 
 use std::collections::HashMap;
 use std::fmt;

@@ -2,6 +2,8 @@
 //!
 //! The node behaves like one that was started without certificates: it answers a handshake with an alert.
 
+mod secured;
+
 use std::future::Pending;
 use std::io;
 use std::sync::Arc;
@@ -13,6 +15,7 @@ use ferrolite_socket::Socket;
 use ferrolite_wire::Secret;
 use tokio::net::TcpStream;
 
+use self::secured::Secured;
 use crate::error::Error;
 use crate::options::Options;
 
@@ -50,14 +53,6 @@ pub(crate) enum WatchGuard {}
 #[derive(Debug, Clone)]
 pub(crate) struct Details {
     pub(crate) name: Option<String>,
-}
-
-pub(crate) struct Secured {
-    pub(crate) socket: Socket,
-    pub(crate) certificate: Option<Details>,
-    pub(crate) may_be_node: bool,
-    pub(crate) has_expired: bool,
-    pub(crate) standing: Option<WatchGuard>,
 }
 
 impl Certificates {

@@ -10,18 +10,8 @@ use ferrolite_tls::{Details, explain, speaks_tls};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{Certificates, WatchGuard};
-
-/// An inbound connection whose handshake is complete.
-pub(crate) struct Secured {
-    pub(crate) socket: Socket,
-    /// The caller's verified certificate, if it has presented one.
-    pub(crate) certificate: Option<Details>,
-    pub(crate) may_be_node: bool,
-    pub(crate) has_expired: bool,
-    /// Must be kept as long as the connection lasts.
-    pub(crate) standing: Option<WatchGuard>,
-}
+use super::Certificates;
+use super::secured::Secured;
 
 impl Certificates {
     /// Performs the server's handshake. Returns `None` if it takes longer than `time_limit`. `end` is called once the
