@@ -8,12 +8,13 @@
 //! hello    (first frame, from the connecting node)
 //!          "FRLP" · u16 version = 1 · u16 capabilities · u128 cluster (0: none yet) · u64 from · u64 to · u64 incarnation
 //!          · u64 log index up to which its database files hold everything
-//!          · optionally u32 checksum of its application's SQL functions (absent: it has none)
+//!          · u32 checksum of its application's SQL functions (0, or absent in earlier releases: it has none)
 //! answer   (the only frame back) u8 1: accepted, or u8 0 and a reason in UTF-8
 //! message  (every further frame) see `messages`
 //! ```
 //!
-//! The capabilities are a bit set, listed in [`messages`](crate::messages). A node ignores unknown bits.
+//! The capabilities are a bit set, listed in [`messages`](crate::messages). A node ignores unknown bits, and
+//! further bytes at the end of a hello.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::{ClusterId, Index, NodeId};
@@ -21,7 +22,8 @@ use tokio::sync::watch;
 
 const MAGIC: &[u8; 4] = b"FRLP";
 const VERSION: u16 = 1;
-const HELLO_BYTES: usize = 56;
+/// The size of a hello without the checksum.
+const MIN_HELLO_BYTES: usize = 56;
 
 /// This node's identity, as announced to its peers.
 #[derive(Debug)]
@@ -44,23 +46,23 @@ pub(super) struct Hello {
     pub(super) incarnation: u64,
     pub(super) files_done: Index,
     /// See [`functions_checksum`].
-    pub(super) functions: Option<u32>,
+    pub(super) functions: u32,
 }
 
-/// The CRC-32 of a line `name min max` for each SQL function of the application, or `None` if there are none.
-pub(super) fn functions_checksum(functions: &ferrolite_sql::Functions) -> Option<u32> {
+/// The CRC-32 of a line `name min max` for each SQL function of the application. It is 0 if there are none.
+pub(super) fn functions_checksum(functions: &ferrolite_sql::Functions) -> u32 {
     // Counts are limited so that "any number" is the same on 32-bit and 64-bit machines.
     let count = |count: &usize| u32::try_from(*count).unwrap_or(u32::MAX);
     let lines: String = functions
         .signatures()
         .map(|(name, arity)| format!("{name} {} {}\n", count(arity.start()), count(arity.end())))
         .collect();
-    (!lines.is_empty()).then(|| crc32fast::hash(lines.as_bytes()))
+    crc32fast::hash(lines.as_bytes())
 }
 
 impl Hello {
     pub(super) fn encode(&self) -> BytesMut {
-        let mut hello = BytesMut::with_capacity(HELLO_BYTES);
+        let mut hello = BytesMut::new();
         hello.put_slice(MAGIC);
         hello.put_u16_le(VERSION);
         hello.put_u16_le(self.capabilities);
@@ -69,14 +71,12 @@ impl Hello {
         hello.put_u64_le(self.to);
         hello.put_u64_le(self.incarnation);
         hello.put_u64_le(self.files_done);
-        if let Some(checksum) = self.functions {
-            hello.put_u32_le(checksum);
-        }
+        hello.put_u32_le(self.functions);
         hello
     }
 
     pub(super) fn decode(mut bytes: Bytes) -> Result<Self, String> {
-        if bytes.len() < HELLO_BYTES || !bytes.starts_with(MAGIC) {
+        if bytes.len() < MIN_HELLO_BYTES || !bytes.starts_with(MAGIC) {
             return Err("invalid peer handshake".to_owned());
         }
         bytes.advance(MAGIC.len());
@@ -96,7 +96,7 @@ impl Hello {
             to,
             incarnation: bytes.get_u64_le(),
             files_done: bytes.get_u64_le(),
-            functions: bytes.try_get_u32_le().ok(),
+            functions: bytes.try_get_u32_le().unwrap_or(0),
         })
     }
 
@@ -131,5 +131,43 @@ impl Hello {
             ));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    fn encoded(functions: u32) -> BytesMut {
+        let hello = Hello {
+            capabilities: 1,
+            cluster: 2,
+            from: 3,
+            to: 4,
+            incarnation: 5,
+            files_done: 6,
+            functions,
+        };
+        hello.encode()
+    }
+
+    fn last_fields(hello: BytesMut) -> (Index, u32) {
+        let hello = Hello::decode(hello.freeze()).unwrap();
+        (hello.files_done, hello.functions)
+    }
+
+    /// A node of an earlier release equals one without functions, and a field of a later release is not read as the checksum.
+    #[test]
+    fn hellos_of_other_releases() {
+        let none = functions_checksum(&ferrolite_sql::Functions::default());
+        let mut earlier = encoded(7);
+        earlier.truncate(56);
+        assert_eq!(last_fields(earlier), (6, none));
+        for functions in [none, 7] {
+            let mut later = encoded(functions);
+            later.put_u64_le(u64::MAX);
+            assert_eq!(last_fields(later), (6, functions));
+        }
     }
 }
