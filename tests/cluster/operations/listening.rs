@@ -1,6 +1,6 @@
-//! Listen addresses that differ from the advertised address.
+//! Listen addresses that differ from the advertised address, and the protocols that they serve.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ use ferrolite_client::params;
 use ferrolite_wire::{Request, Response};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::harness::{Cluster, RawConnection, eventually, finished, program, text};
+use crate::harness::{Cluster, RawConnection, WAIT_TIMEOUT, eventually, finished, program, text};
 
 /// Forwards connections from `address` to the Unix socket `inside`, like a NAT router or a container host.
 async fn forward(address: &str, inside: PathBuf) {
@@ -190,4 +190,35 @@ async fn invalid_listen_addresses() {
         );
         assert!(!node.directory.exists(), "{endpoint}");
     }
+}
+
+/// With `--no-http`, every node refuses HTTP with the reason, and nodes, clients and commands work as usual.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_without_http() {
+    let mut cluster = Cluster::with_options(2, &["--latency-ms", "50", "--no-http"]).await;
+    let client = cluster.client().await;
+    let script = "CREATE TABLE t(a); INSERT INTO t VALUES (1)";
+    client.execute(script, params![]).await.unwrap();
+    for id in 1..=2 {
+        let address = cluster.node(id).address.clone();
+        let mut stream = std::net::TcpStream::connect(&address).unwrap();
+        stream.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+        stream.write_all(b"GET /livez HTTP/1.0\r\n\r\n").unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).unwrap();
+        assert!(
+            response.starts_with("HTTP/1.1 501 ") && response.contains("--no-http"),
+            "{response}"
+        );
+        let status = finished(program().args(["status", "--servers", &address])).await;
+        let table = text(&status.stdout);
+        assert!(table.contains(&address), "{table}{}", text(&status.stderr));
+    }
+    let both = finished(cluster.make(3).command().args(["--http", "127.0.0.1:0"])).await;
+    let printed = text(&both.stderr);
+    assert!(
+        !both.status.success() && printed.contains("--no-http"),
+        "{printed}"
+    );
+    cluster.stop().await;
 }
