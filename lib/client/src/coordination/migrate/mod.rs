@@ -49,7 +49,8 @@ impl Client {
     /// - A step that contains `PRAGMA foreign_keys = OFF` or DROP TABLE runs without foreign key enforcement, so
     ///   rebuilding a table does not delete its children. All foreign keys are then checked before the commit. To keep
     ///   enforcement and cascades in a step with DROP TABLE, begin it with `PRAGMA foreign_keys = ON`.
-    /// - The checksum covers the whole script, including comments. CRLF and LF are equivalent.
+    /// - The checksum covers the whole script, including comments. It ignores a byte order mark, CRLF versus LF, and
+    ///   whitespace around the script or at the end of a line.
     ///
     /// # Errors
     /// - [`Error::Migration`] if the list is invalid or contradicts the database, if the database has a newer schema, or

@@ -107,10 +107,11 @@ fn boolean(tokens: &[Lexeme<'_>]) -> Option<bool> {
     }
 }
 
-/// Returns the 64-bit FNV-1a hash of the SQL, without a byte order mark and with CRLF read as LF. Databases store it, so
-/// it must never change.
+/// Returns the 64-bit FNV-1a hash of the SQL. It ignores what editors and Git change when they save a file: a byte order
+/// mark, and whitespace around the script and at the ends of lines. Databases store the hash, so it must never change.
 fn checksum(sql: &str) -> String {
-    let text = sql.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+    let lines = sql.trim_start_matches('\u{feff}').trim_ascii().lines();
+    let text = Vec::from_iter(lines.map(str::trim_ascii_end)).join("\n");
     let hash = text.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
     });
@@ -123,11 +124,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_checksum_is_stable_and_ignores_only_the_encoding_of_the_file() {
+    fn the_checksum_is_stable_and_ignores_only_how_the_file_was_saved() {
         // A published test vector of FNV-1a.
         assert_eq!(checksum("foobar"), "85944171f73967e8");
-        assert_eq!(checksum("\u{feff}a;\r\nb;\r\n"), checksum("a;\nb;\n"));
-        for edited in ["a;\nb; ", "a;\rb;", "A;\nb;", "a;\nb;--"] {
+        for saved in ["\u{feff}a;\r\nb;\r\n", "a;\nb;\n", "\na; \t\nb; \n\n"] {
+            assert_eq!(checksum(saved), checksum("a;\nb;"), "{saved:?}");
+        }
+        for edited in ["a;b;", "a;\n b;", "a;\rb;", "A;\nb;", "a;\nb;--"] {
             assert_ne!(checksum(edited), checksum("a;\nb;"), "{edited:?}");
         }
     }
