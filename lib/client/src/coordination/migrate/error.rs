@@ -80,7 +80,7 @@ pub enum MigrationError {
     /// A step that ran without foreign key enforcement would have left an orphan row. The step was rolled back.
     #[error(
         "migration {name:?} leaves a row in {table:?} without its parent in {parent:?}; delete or update such rows in \
-         the step"
+         the step, or begin it with PRAGMA foreign_keys = ON to run foreign key actions"
     )]
     ForeignKey {
         /// The step's name.

@@ -23,7 +23,7 @@ impl<'a> Step<'a> {
             line,
             reason,
         };
-        let (mut kept, mut begun, mut enforces, mut drops_table) = (Vec::new(), None, None, false);
+        let (mut kept, mut begun, mut enforces) = (Vec::new(), None, None);
         for (line, statement) in numbered_statements(sql) {
             let words: Vec<_> = Scanner::new(statement).take(8).collect();
             let is = |at: usize, word| words.get(at).is_some_and(|token| token.is(word));
@@ -47,7 +47,10 @@ impl<'a> Step<'a> {
                 let is_on = boolean(value).ok_or_else(|| invalid(line, reason))?;
                 enforces = Some(is_on && enforces != Some(false));
             } else {
-                drops_table |= is(0, "DROP") && is(1, "TABLE");
+                if is(0, "DROP") && is(1, "TABLE") {
+                    // With enforcement, dropping a table in order to rebuild it would delete its children by cascade.
+                    enforces.get_or_insert(false);
+                }
                 kept.push((line, statement));
             }
         }
@@ -58,8 +61,7 @@ impl<'a> Step<'a> {
             name,
             checksum: checksum(sql),
             statements: kept,
-            // With enforcement, dropping a table in order to rebuild it would delete its children by cascade.
-            enforces_foreign_keys: enforces.unwrap_or(!drops_table),
+            enforces_foreign_keys: enforces.unwrap_or(true),
         })
     }
 }
@@ -175,6 +177,11 @@ mod tests {
             ("SELECT 'DROP TABLE t' -- PRAGMA foreign_keys = 0", true),
             ("drop /**/ table t", false),
             ("PRAGMA foreign_keys = ON; DROP TABLE t", true),
+            ("DROP TABLE t; PRAGMA foreign_keys = ON", false),
+            (
+                "PRAGMA foreign_keys=1; DROP TABLE t; PRAGMA foreign_keys=1",
+                true,
+            ),
             ("PRAGMA foreign_keys=OFF; PRAGMA foreign_keys=ON;", false),
             ("PRAGMA foreign_keys=1; PRAGMA foreign_keys='no';", false),
             ("pragma main.\"foreign_keys\"(0);", false),
