@@ -259,7 +259,9 @@ async fn a_migration_waits_for_the_write_lock_only_if_it_has_work() {
     db.migrate(&STEPS[..1]).await.unwrap();
     let deadline = Duration::from_millis(700);
     let impatient = Client::builder().retry_deadline(deadline).database("app");
-    let impatient = impatient.servers([node.address()]).connect().await.unwrap();
+    let impatient = impatient.servers([node.address()]);
+    let connect = async || impatient.clone().connect().await.ok();
+    let impatient = eventually("a connection", connect).await;
     let lock = db.transaction().await.unwrap();
     assert!(impatient.migrate(&STEPS[..1]).await.unwrap().is_empty());
     let mut migration = pin!(impatient.migrate(&STEPS));

@@ -18,7 +18,7 @@ use super::random_id;
 use super::retry::{RetryBudget, is_transient};
 use crate::session::Call;
 use crate::sql::Effect;
-use crate::{Client, Error, Result, Row, Transaction};
+use crate::{Client, Error, Result, Row, Session, Transaction};
 
 /// The pause between two requests for the write lock.
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -117,6 +117,14 @@ impl Run<'_> {
         };
         // The session is not returned to the pool, because a script can leave settings and temporary tables in it.
         let mut session = self.client.session().await?;
+        let result = self.apply(&mut session, step, done).await;
+        // Wait for the rollback, so that the caller's next write does not find the database locked.
+        session.connection.drain().await.ok();
+        result.map(|()| None)
+    }
+
+    /// Applies `step`, unless another client holds the write lock or the history no longer has `done` steps.
+    async fn apply(&mut self, session: &mut Session, step: &Step<'_>, done: usize) -> Result<()> {
         let setting = match step.enforces_foreign_keys {
             true => "PRAGMA foreign_keys = ON",
             false => "PRAGMA foreign_keys = OFF",
@@ -128,22 +136,21 @@ impl Run<'_> {
             Err(error) if error.is_busy() => {
                 // The server may be configured to report this without waiting.
                 tokio::time::sleep(LOCK_POLL_INTERVAL).await;
-                return Ok(None);
+                return Ok(());
             }
             Err(error) => return Err(error),
         };
         let history = History::read_for_update(&mut transaction).await?;
         self.is_in_doubt = false;
         if history.verify(self.steps)? != done {
-            return Ok(None);
+            return Ok(());
         }
         run_statements(&mut transaction, step).await?;
         history.append(&mut transaction, step, self.id).await?;
         transaction.commit().await.map_err(|error| {
             self.is_in_doubt = error.is_outcome_unknown();
             failed(step, None, error)
-        })?;
-        Ok(None)
+        })
     }
 }
 
