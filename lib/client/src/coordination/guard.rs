@@ -22,7 +22,7 @@ const ROLLED_BACK: &str = "an earlier statement failed and rolled back the trans
 pub(crate) struct Guard {
     /// Why the transaction cannot continue.
     aborted: Option<Abort>,
-    /// Whether the last statement failed or was cancelled, which may have ended the transaction.
+    /// Whether the last statement may have ended the transaction: it failed, was cancelled, or had several batches.
     may_have_ended: bool,
     /// Whether a result had several batches. The guard does not see an error that follows the first.
     has_streamed: bool,
@@ -104,8 +104,9 @@ impl Guard {
         // The statement cannot commit, so a lost connection has the same meaning as for a read.
         match session.run(Effect::Read, call).await {
             Ok(first) => {
-                self.may_have_ended = false;
-                self.has_streamed |= matches!(&first, Response::Rows(batch) if batch.more);
+                let streams = matches!(&first, Response::Rows(batch) if batch.more);
+                self.may_have_ended = streams;
+                self.has_streamed |= streams;
                 Ok(first)
             }
             Err(error) if is_transient(&error) => {

@@ -122,6 +122,19 @@ async fn a_failure_in_the_middle_of_a_result_is_retried() {
     }
 }
 
+/// The mock accepts BEGIN, as a server does after a rollback. The write would be committed on its own.
+#[tokio::test]
+async fn nothing_runs_after_a_rollback_in_the_middle_of_a_result() {
+    let acts = [vec![Act::Answer(rows(&[1], true))], fails(ErrorCode::FULL)];
+    let (server, client) = failing_once("SELECT", acts.concat()).await;
+    let result = client.transact(async |tx| {
+        assert!(tx.query::<i64>("SELECT", ()).await.is_err());
+        tx.execute("INSERT", ()).await
+    });
+    assert!(matches!(result.await, Err(Error::Misuse(_))));
+    assert_eq!((count(&server, "INSERT"), count(&server, "COMMIT")), (0, 0));
+}
+
 #[tokio::test]
 async fn a_commit_is_retried_only_if_it_was_refused() {
     let [busy, not_leader, leadership_lost, disconnected] = transient_failures();
