@@ -343,6 +343,16 @@ async fn a_lease_has_one_holder_and_growing_tokens() {
 }
 
 #[tokio::test]
+async fn try_lease_does_not_wait_for_the_holders_transaction() {
+    let (_root, _node, db) = single().await;
+    let _lease = db.lease("job", LONG).await.unwrap();
+    let lock = db.transaction().await.unwrap();
+    assert!(db.try_lease("job", LONG).await.unwrap().is_none());
+    // This fails if the server had to end the idle transaction.
+    lock.commit().await.unwrap();
+}
+
+#[tokio::test]
 async fn a_lease_is_renewed_on_a_new_leader() {
     let (_root, mut nodes, db) = three().await;
     let lease = db.lease("job", Duration::from_secs(20)).await.unwrap();

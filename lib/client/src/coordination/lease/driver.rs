@@ -5,8 +5,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::protocol::{Action, Machine, Now, Outcome, Patience, Statement};
+use super::protocol::{Action, CREATE, Machine, Now, Outcome, Patience, Statement};
 use crate::coordination::retry::is_transient;
+use crate::coordination::table_exists;
 use crate::{Client, Error, Result};
 
 /// A state machine that the task and the [`Lease`](super::Lease) share. The clock is always read under the machine's
@@ -47,10 +48,7 @@ pub(super) async fn drive(client: Client, shared: Shared) -> Result<()> {
         });
         let result = match action {
             Action::Query(statement) => query(&client, statement).await,
-            Action::Execute(Statement { sql, params }) => {
-                let result = client.execute(sql, params).await;
-                result.map(|result| Outcome::Changed(result.rows_affected))
-            }
+            Action::Execute(statement) => execute(&client, statement).await,
             Action::Sleep(time) => {
                 timeout(time, changes.changed()).await.ok();
                 continue;
@@ -90,6 +88,15 @@ pub(super) async fn drive(client: Client, shared: Shared) -> Result<()> {
         let complete = |machine: &mut Machine| machine.complete(shared.now(), outcome);
         shared.machine.send_modify(complete);
     }
+}
+
+async fn execute(client: &Client, Statement { sql, params }: Statement) -> Result<Outcome> {
+    // A contender must be able to see a live holder while that holder has the write lock.
+    if sql == CREATE && table_exists(client, "ferrolite_leases").await? {
+        return Ok(Outcome::Changed(0));
+    }
+    let result = client.execute(sql, params).await?;
+    Ok(Outcome::Changed(result.rows_affected))
 }
 
 async fn query(client: &Client, Statement { sql, params }: Statement) -> Result<Outcome> {

@@ -2,10 +2,9 @@
 
 use super::MigrationError;
 use super::step::Step;
+use crate::coordination::table_exists;
 use crate::{Client, Result, Transaction};
 
-const EXISTS: &str =
-    "SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = 'ferrolite_migrations'";
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS ferrolite_migrations (position INTEGER PRIMARY KEY, \
      name TEXT NOT NULL, checksum TEXT NOT NULL, applied_at TEXT NOT NULL, run_id INTEGER NOT NULL)";
 const SELECT: &str =
@@ -20,7 +19,7 @@ pub(super) struct History(Vec<(i64, String, String, i64)>);
 impl History {
     /// Reads the history without the write lock.
     pub(super) async fn read(client: &Client) -> Result<Self> {
-        if client.query_one::<i64>(EXISTS, ()).await? == 0 {
+        if !table_exists(client, "ferrolite_migrations").await? {
             return Ok(Self(Vec::new()));
         }
         client.query(SELECT, ()).await.map(Self)

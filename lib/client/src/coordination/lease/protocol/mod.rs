@@ -20,7 +20,8 @@ use std::time::Duration;
 
 use ferrolite_wire::Value;
 
-const CREATE: &str = "CREATE TABLE IF NOT EXISTS ferrolite_leases (name TEXT PRIMARY KEY, token INTEGER NOT NULL, \
+/// Creates the table of leases.
+pub(super) const CREATE: &str = "CREATE TABLE IF NOT EXISTS ferrolite_leases (name TEXT PRIMARY KEY, token INTEGER NOT NULL, \
      version INTEGER NOT NULL, holder INTEGER NOT NULL, ttl_ms INTEGER NOT NULL, renewed_ms INTEGER NOT NULL)";
 const READ: &str =
     "SELECT token, version, holder, ttl_ms, renewed_ms FROM ferrolite_leases WHERE name = ?";
