@@ -21,7 +21,8 @@ impl Client {
     ///
     /// The lease renews itself three times per `ttl`. If its holder crashes or is cut off, another client acquires it
     /// slightly more than `ttl` later. Choose a `ttl` well above the duration of a failover and of the longest write
-    /// transaction, because both delay renewals; 10 seconds suits most programs.
+    /// transaction, because both delay renewals; 10 seconds suits most programs. The lease is not granted while a write
+    /// takes more than half of `ttl`.
     ///
     /// ```no_run
     /// # use std::time::Duration;
@@ -120,7 +121,8 @@ impl Lease {
     /// The fencing token, which is greater than that of every earlier holder of this name. Another system can reject the
     /// requests of a former holder by remembering the greatest token that it has seen.
     ///
-    /// Tokens are stored in the database, so restoring a backup or dropping `ferrolite_leases` sets them back.
+    /// Tokens are stored in the database, so they go back if the lease's row in `ferrolite_leases` is deleted, a backup is
+    /// restored, or a cluster is recovered from a node that lacks the latest writes.
     pub fn token(&self) -> u64 {
         self.token
     }
