@@ -23,6 +23,14 @@ impl<'a> Step<'a> {
             line,
             reason,
         };
+        // Only LF ends a comment, so the step would be recorded without the statements that follow one.
+        let text = sql.trim_ascii();
+        if !text.contains('\n') && text.contains('\r') && text.contains("--") {
+            return Err(invalid(
+                1,
+                "lines end with CR; save the script with LF or CRLF",
+            ));
+        }
         let (mut kept, mut begun, mut enforces) = (Vec::new(), None, None);
         for (line, statement) in numbered_statements(sql) {
             let words: Vec<_> = Scanner::new(statement).take(8).collect();
@@ -151,7 +159,7 @@ mod tests {
             (8, "ROLLBACK TO s;"),
         ];
         assert_eq!(Step::parse("", &sql).unwrap().statements, expected);
-        assert_eq!(Step::parse("", "-- nothing").unwrap().statements, []);
+        assert_eq!(Step::parse("", "-- nothing\r\n").unwrap().statements, []);
     }
 
     #[test]
@@ -162,6 +170,7 @@ mod tests {
             ("SELECT 1; COMMIT", "line 1: COMMIT without BEGIN"),
             ("BEGIN;\n\nBEGIN; END; END", "line 3: BEGIN inside"),
             ("BEGIN\nDROP TABLE t; COMMIT", "expected a semicolon"),
+            ("-- schema\rCREATE TABLE t(a);\r", "lines end with CR"),
             ("PRAGMA foreign_keys = maybe", "ON or OFF"),
             ("PRAGMA foreign_keys = OFF\nDROP TABLE t", "ON or OFF"),
         ] {
