@@ -151,7 +151,7 @@ impl Node for NodeAdapter {
         let handle = self.handle();
         let status = handle.status();
         let members = status.configuration.iter();
-        let members = members.flat_map(|configuration| configuration.members_in_join_order());
+        let members = members.flat_map(|configuration| configuration.members());
         let members = members.map(|member| (member.id, member.address.clone(), role(member.role)));
         let (store, address) = (&handle.store, &self.parts.identity.address);
         let scheme = match self.context().certificates {
