@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use ferrolite_consensus::Index;
 use ferrolite_wire::ErrorCode;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::client_database::{Attempt, ClientDatabase, REOPEN_PAUSE, Source};
 use super::failure::Failure;
@@ -68,15 +68,25 @@ impl ClientDatabase {
     ) -> Result<Source, Failure> {
         loop {
             // `applied` must be read before the database is looked up, which may be created in between.
-            let (leads, serves, applied) = {
+            let (term, leads, serves, applied) = {
                 let status = self.handle.status.borrow();
-                (status.leads, status.serves, status.applied)
+                (status.term, status.leads, status.serves, status.applied)
             };
             if serves {
                 match self.open_live(false).await {
                     // The node has lost leadership, or the database is being replaced.
                     Err(failure) if failure.code == ErrorCode::IOERR_NOT_LEADER => {}
                     Err(failure) if failure.code == ErrorCode::BUSY => {}
+                    Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => {
+                        let Staleness::Within(bound) = staleness else {
+                            return Err(failure);
+                        };
+                        // Another leader may have created the database.
+                        let is_fresh = self.is_fresh_as_leader(bound, attempt).await?;
+                        if is_fresh && self.handle.status.borrow().term == term {
+                            return Err(failure);
+                        }
+                    }
                     opened => return Ok((opened?, None)),
                 }
             } else if !leads {
@@ -138,21 +148,13 @@ impl ClientDatabase {
         let database = Arc::clone(&session.database);
         let since = self.since(bound, attempt);
         let Some(mut progress) = progress else {
-            // The leader has all committed entries.
-            if handle.freshness.as_of(u64::MAX) >= Some(since) {
+            if self.is_fresh_as_leader(bound, attempt).await? {
+                // The node is the leader, but possibly in a later term with another engine.
                 return Ok(!database.sql.is_closed());
             }
-            let deadline = attempt.deadline;
-            return match tokio::time::timeout_at(deadline, handle.confirm()).await {
-                // The node is the leader, but possibly in a later term with another engine.
-                Ok(Ok(())) => Ok(!database.sql.is_closed()),
-                // The node has lost leadership, so its databases are closed or about to be.
-                Ok(Err(_)) => {
-                    tokio::time::sleep(REOPEN_PAUSE).await;
-                    Ok(false)
-                }
-                Err(_) => Err(Failure::too_stale(bound, None)),
-            };
+            // The node has lost leadership, so its databases are closed or about to be.
+            tokio::time::sleep(REOPEN_PAUSE).await;
+            return Ok(false);
         };
         let mut answers = handle.freshness.answers();
         let mut asked_again = Instant::now();
@@ -189,6 +191,22 @@ impl ClientDatabase {
                 () = database.closed() => {}
                 () = tokio::time::sleep_until(until) => {}
             }
+        }
+    }
+
+    /// Waits until this leader meets the staleness bound. Returns false if it has lost leadership.
+    async fn is_fresh_as_leader(
+        &self,
+        bound: Duration,
+        attempt: &Attempt,
+    ) -> Result<bool, Failure> {
+        // The leader has all committed entries.
+        if self.handle.freshness.as_of(u64::MAX) >= Some(self.since(bound, attempt)) {
+            return Ok(true);
+        }
+        match timeout_at(attempt.deadline, self.handle.confirm()).await {
+            Ok(confirmed) => Ok(confirmed.is_ok()),
+            Err(_) => Err(Failure::too_stale(bound, None)),
         }
     }
 

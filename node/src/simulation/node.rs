@@ -455,6 +455,19 @@ impl SimNode {
         SimSession::open_for_reads(&self.handle, database, staleness, self.busy_timeout).await
     }
 
+    /// Like [`open_stale`](Self::open_stale), with a staleness bound.
+    ///
+    /// # Errors
+    /// Returns the failure that a client would receive.
+    pub async fn open_within(
+        &self,
+        database: &str,
+        bound: Duration,
+    ) -> Result<SimSession, Refused> {
+        let staleness = Staleness::Within(bound);
+        SimSession::open_for_reads(&self.handle, database, staleness, self.busy_timeout).await
+    }
+
     /// Treats a peer as a node of a version without freshness queries, until its next handshake.
     pub fn downgrade_peer(&self, peer: NodeId) {
         let capabilities = CAPABILITIES & !SUPPORTS_FRESHNESS;

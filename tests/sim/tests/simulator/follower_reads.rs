@@ -167,6 +167,22 @@ fn an_isolated_node_refuses() {
     }
 }
 
+/// A leader reports a missing database only if it meets the staleness bound, because a successor may have created it.
+#[test]
+fn a_missing_database_respects_the_bound() {
+    simulate(async {
+        let cluster = Cluster::with(|options| options.read_lease = false).await;
+        let (node, bound) = (&cluster.machine(LEADER).node, Duration::from_millis(10));
+        let missing = node.open_within("unknown", bound).await;
+        assert_refused(missing, ErrorCode::DQLITE_NOTFOUND, "unknown");
+        cluster.isolated.set(Some(LEADER));
+        sleep(5 * bound).await;
+        assert!(node.status().serves);
+        let missing = node.open_within("unknown", bound).await;
+        assert_refused(missing, ErrorCode::BUSY, "use another node");
+    });
+}
+
 /// A failover only delays reads, on the node that is elected and on the other. They see the old leader's last write.
 #[test]
 fn reads_survive_a_failover() {
