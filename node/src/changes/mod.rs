@@ -30,7 +30,7 @@ pub(crate) use self::filter::Filter;
 use self::lag_check::LagCheck;
 use crate::journal::{Cursor, FOLLOWED, ReadError, SWITCH, Stored};
 use crate::replica::handle::Handle;
-use crate::sessions::client_database::{ClientDatabase, OpenOptions};
+use crate::sessions::client_database::{ClientDatabase, OpenOptions, require_database};
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
@@ -267,11 +267,7 @@ async fn keep(handle: &Handle, name: &str, may: bool) -> Result<(), Failure> {
             ),
         ));
     }
-    let (looker, wanted) = (handle.clone(), name.to_owned());
-    if !run_blocking(move || looker.has_database(&wanted)).await?? {
-        handle.confirm().await?;
-        return Err(Failure::no_database(name));
-    }
+    require_database(handle, name).await?;
     follow(handle, name).await
 }
 

@@ -13,6 +13,7 @@ use ferrolite_wire::{ErrorCode, NodeInfo, NodesFormat, Request, Response, Secret
 
 use super::{Connection, find};
 use crate::replica::event::Event;
+use crate::sessions::client_database::require_database;
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
@@ -255,9 +256,7 @@ impl Connection {
         }
         if level < Level::Write && creates_database(request) {
             self.wait_until_serving().await?;
-            if !self.has_database(name).await? {
-                return Err(Failure::no_database(name));
-            }
+            require_database(&self.context.handle, name).await?;
         }
         Ok(())
     }

@@ -16,7 +16,7 @@
 use ferrolite_wire::{ErrorCode, Request, Response};
 
 use super::Connection;
-use crate::sessions::export::run_blocking;
+use crate::sessions::client_database::require_database;
 use crate::sessions::failure::Failure;
 use crate::sessions::import::check_droppable;
 
@@ -24,11 +24,7 @@ impl Connection {
     pub(super) async fn drop_database(&mut self, name: String) -> Result<Response, Failure> {
         check_droppable(&name)?;
         self.wait_until_serving().await?;
-        let (handle, wanted) = (self.context.handle.clone(), name.clone());
-        if !run_blocking(move || handle.has_database(&wanted)).await?? {
-            self.context.handle.confirm().await?;
-            return Err(Failure::no_database(&name));
-        }
+        require_database(&self.context.handle, &name).await?;
         let user = self.access.name().await;
         self.context.handle.delete_database(name, user).await?;
         Ok(Response::Empty)

@@ -36,7 +36,7 @@ use ferrolite_sql::Settings;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 
-pub(crate) use self::open::{Create, OpenOptions, wait_until_serving};
+pub(crate) use self::open::{Create, OpenOptions, require_database, wait_until_serving};
 pub(super) use self::placeholder::UNUSED_LOG_BYTES;
 pub(super) use self::retry::{Attempt, REOPEN_PAUSE, Source};
 use super::change_counters::SessionCounters;

@@ -21,7 +21,7 @@ use ferrolite_wire::ErrorCode;
 use tokio::sync::mpsc;
 
 use self::position::exact_copy;
-use super::client_database::{ClientDatabase, OpenOptions};
+use super::client_database::{ClientDatabase, OpenOptions, require_database};
 use super::failure::Failure;
 use super::interrupts::Interrupts;
 use super::snapshots;
@@ -68,10 +68,7 @@ pub(crate) trait PageSink {
 impl Export {
     /// Takes a linearizable snapshot of the database `name` on the leader.
     pub(crate) async fn newest(handle: &Handle, name: &str) -> Result<Self, Failure> {
-        let (opener, wanted) = (handle.clone(), name.to_owned());
-        if !run_blocking(move || opener.has_database(&wanted)).await?? {
-            return Err(Failure::no_database(name));
-        }
+        require_database(handle, name).await?;
         let database = open_any(handle, name.to_owned()).await?;
         let snapshot = snapshots::HeldSnapshot::of_copy(&database);
         let (copy, index) = exact_copy(handle, &database).await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use ferrolite_client::{ErrorCode, ReadClient, Role, Value};
-use ferrolite_wire::Response;
+use ferrolite_wire::{Request, Response};
 
 use crate::harness::raw::open;
 use crate::harness::{Cluster, RawConnection, eventually, finished, program, text};
@@ -51,6 +51,24 @@ async fn every_role() {
     for _ in 0..3 {
         assert_eq!(read(&reads).await, -1);
     }
+}
+
+/// A leader without a quorum does not report that a database is missing, because a successor may have created it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_database_is_confirmed() {
+    let mut cluster = Cluster::with_options(3, &["--no-read-lease"]).await;
+    let leader = cluster.leader().await;
+    let address = cluster.node(leader).address.clone();
+    let mut connection = RawConnection::open(&address).await;
+    for id in (1..=3).filter(|id| *id != leader) {
+        cluster.node(id).suspend().await;
+    }
+    let name = "missing".to_owned();
+    let answer = connection.call(&Request::Export { name }).await;
+    assert!(
+        matches!(&answer, Response::Failure { code, .. } if *code == ErrorCode::IOERR_NOT_LEADER),
+        "{answer:?}"
+    );
 }
 
 /// The client's reads reach every node, and continue without an error or an old value when nodes fail.

@@ -11,6 +11,7 @@ use crate::metrics::Client;
 use crate::replica::handle::Handle;
 use crate::scheduling::permits::Purpose;
 use crate::sessions::client_session::ClientSession;
+use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
@@ -123,4 +124,22 @@ pub(crate) async fn wait_until_serving(handle: &Handle, timeout: Duration) -> Re
         Ok(Ok(status)) if status.serves => Ok(()),
         _ => Err(Failure::not_leader()),
     }
+}
+
+/// Fails unless the database exists on this leader. "No database" is the result of a read, so it needs the same proof:
+/// the node's files were complete, and no other leader can have created the database.
+pub(crate) async fn require_database(handle: &Handle, name: &str) -> Result<(), Failure> {
+    let (term, serves) = {
+        let status = handle.status.borrow();
+        (status.term, status.serves)
+    };
+    let (looker, wanted) = (handle.clone(), name.to_owned());
+    if run_blocking(move || looker.has_database(&wanted)).await?? {
+        return Ok(());
+    }
+    handle.confirm().await?;
+    if !serves || handle.status.borrow().term != term {
+        return Err(Failure::not_leader());
+    }
+    Err(Failure::no_database(name))
 }
