@@ -20,7 +20,7 @@ use crate::databases::read_index::{RETRY_INTERVAL, Step};
 use crate::replica::event::Event;
 
 const NO_LEADER: &str = "it cannot reach a leader";
-const LAGGING: &str = "it is still catching up with the leader";
+pub(super) const LAGGING: &str = "it is still catching up with the leader";
 
 /// What a node has learned after a read arrived.
 #[derive(Debug, Clone, Copy)]

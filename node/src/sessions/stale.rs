@@ -11,7 +11,9 @@
 //! [linearizable](super::linearizable). A bound measured from the snapshot could not be zero, because of network
 //! latency.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ferrolite_consensus::Index;
@@ -20,8 +22,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::client_database::{Attempt, ClientDatabase, REOPEN_PAUSE, Source};
 use super::failure::Failure;
+use super::linearizable::LAGGING;
 use super::staleness::Staleness;
-use crate::databases::follower_reads::Unopened;
+use crate::databases::follower_reads::{Attached, Unopened};
 use crate::databases::freshness::{MIN_QUERY_INTERVAL, Question};
 use crate::replica::event::Event;
 
@@ -30,6 +33,8 @@ const QUERY_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// An answered query is repeated after this time if the entries have not been applied. The leader reports only the
 /// committed entries that it knows this node to have, which may not have been all at the first response.
 const COMMIT_RETRY_INTERVAL: Duration = Duration::from_millis(10);
+/// Interval between checks for a full disk while opening a database is overdue.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ClientDatabase {
     /// Opens the database at any staleness. A bound other than zero applies only to the statements that follow.
@@ -90,7 +95,7 @@ impl ClientDatabase {
                     opened => return Ok((opened?, None)),
                 }
             } else if !leads {
-                match self.handle.follow_database(&self.name).await {
+                match self.follow(attempt).await {
                     Ok(attached) => return Ok((Arc::clone(&attached.live), Some(attached))),
                     Err(Unopened::Failed(error)) => return Err(error.into()),
                     Err(Unopened::Missing) if self.is_up_to_date(applied, staleness, attempt) => {
@@ -105,12 +110,31 @@ impl ClientDatabase {
                 }
             }
             if Instant::now() >= attempt.deadline {
+                if self.uses_read_index() {
+                    return Err(Failure::not_current(LAGGING));
+                }
                 return Err(Failure::new(
                     ErrorCode::BUSY,
                     "this node cannot serve reads while it is becoming leader or catching up; use another node, or retry later",
                 ));
             }
             tokio::time::sleep(REOPEN_PAUSE).await;
+        }
+    }
+
+    /// Opens the database on this follower, after the checkpointer's earlier jobs. A linearizable read waits for them
+    /// until its deadline. A stale read waits longer, unless they are stalled by a full disk.
+    async fn follow(&self, attempt: &Attempt) -> Result<Attached, Unopened> {
+        let mut opening = pin!(self.handle.follow_database(&self.name));
+        let mut until = attempt.deadline;
+        loop {
+            if let Ok(opened) = timeout_at(until, opening.as_mut()).await {
+                return opened;
+            }
+            if self.uses_read_index() || self.handle.store.is_stalled.load(Ordering::Relaxed) {
+                return Err(Unopened::NotNow);
+            }
+            until = Instant::now() + STALL_CHECK_INTERVAL;
         }
     }
 

@@ -53,6 +53,8 @@ pub(crate) struct Machine {
     pub(crate) hangs: Rc<Cell<bool>>,
     /// The duration of a write to the log.
     pub(crate) latency: Rc<Cell<Duration>>,
+    /// The duration of a job of the checkpointer.
+    pub(crate) checkpoint_latency: Rc<Cell<Duration>>,
 }
 
 impl Machine {
@@ -80,10 +82,12 @@ impl Machine {
         };
         let (replica, log, pages) = (Rc::clone(&node), Rc::clone(&node), Rc::clone(&node));
         let feed = Rc::clone(&node);
+        let checkpoint_latency = Rc::new(Cell::new(QUICK));
+        let job_takes = Rc::clone(&checkpoint_latency);
         let tasks = [
             spawn_local(async move { replica.run_replica().await }),
             spawn_local(async move { log.run_log(takes).await }),
-            spawn_local(async move { pages.run_pages(|_| QUICK, |_| {}).await }),
+            spawn_local(async move { pages.run_pages(|_| job_takes.get(), |_| {}).await }),
             spawn_local(async move { feed.run_feed(|| QUICK).await }),
         ];
         Self {
@@ -94,6 +98,7 @@ impl Machine {
             capacity,
             hangs,
             latency,
+            checkpoint_latency,
         }
     }
 

@@ -87,6 +87,22 @@ fn a_slow_follower_catches_up() {
     });
 }
 
+/// A linearizable read does not wait beyond the busy timeout for a slow checkpointer. A stale read does.
+#[test]
+fn a_slow_checkpointer_does_not_block_reads() {
+    simulate(async {
+        let cluster = Cluster::start().await;
+        let follower = cluster.machine(FOLLOWER);
+        follower.checkpoint_latency.set(TIMEOUT);
+        let begun = Instant::now();
+        let opened = open(&cluster, FOLLOWER).await;
+        assert_refused(opened, ErrorCode::BUSY_TOO_STALE, "catching up");
+        assert!(begun.elapsed() < TIMEOUT, "{:?}", begun.elapsed());
+        let mut stale = follower.node.open_stale("main").await.unwrap();
+        assert_eq!(number(&mut stale, COUNT).await, Ok(0));
+    });
+}
+
 /// A statement costs one query to the leader, and so does a transaction. Concurrent reads share theirs.
 #[test]
 fn reads_are_batched() {
