@@ -72,7 +72,10 @@ impl RequestOptions {
                     | ErrorCode::CANTOPEN
                     | ErrorCode::CORRUPT
                     | ErrorCode::DQLITE_NOTFOUND
+                    | ErrorCode::FULL
+                    | ErrorCode::INTERNAL
                     | ErrorCode::IOERR
+                    | ErrorCode::NOTADB
             )
     }
 

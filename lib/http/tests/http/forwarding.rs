@@ -129,6 +129,9 @@ async fn linearizable_reads_fall_back() {
         ErrorCode::BUSY_SNAPSHOT,
         ErrorCode::DQLITE_NOTFOUND,
         ErrorCode::CORRUPT,
+        ErrorCode::FULL,
+        ErrorCode::INTERNAL,
+        ErrorCode::NOTADB,
     ] {
         let failure = Outcome {
             failure: Some((code, "not here")),
