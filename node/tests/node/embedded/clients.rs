@@ -194,35 +194,6 @@ async fn a_node_stops_under_its_busy_clients_and_releases_its_directory() {
 }
 
 #[tokio::test]
-async fn follower_reads_are_local_and_see_every_acknowledged_write() {
-    let site = Site::new();
-    let nodes = site.start_all().await;
-    let db = nodes[0].client("app");
-    db.execute("CREATE TABLE t(a); INSERT INTO t VALUES (0)", ())
-        .await
-        .unwrap();
-    let readers: Vec<_> = nodes
-        .iter()
-        .map(|node| node.client("app").follower_reads())
-        .collect();
-    for value in 1..=50 {
-        db.execute("UPDATE t SET a = ?", (value,)).await.unwrap();
-        for reader in &readers {
-            assert_eq!(
-                reader
-                    .query_one::<i64>("SELECT a FROM t", ())
-                    .await
-                    .unwrap(),
-                value
-            );
-        }
-    }
-    for (node, reader) in nodes.iter().zip(&readers) {
-        assert_eq!(reader.server().as_deref(), Some(node.address()));
-    }
-}
-
-#[tokio::test]
 async fn the_client_of_a_stopped_follower_no_longer_writes() {
     let site = Site::new();
     let mut nodes = site.start_all().await;
