@@ -81,7 +81,7 @@ impl SharedTask {
 
 impl InlineServer for SharedTask {
     fn serve(&self) {
-        if !self.poll_here() {
+        if !(BorrowedThread::is_available() && self.poll_here()) {
             self.wake.notify_one();
         }
     }

@@ -31,6 +31,13 @@ impl BorrowedThread {
         }
     }
 
+    /// Returns whether the current thread may be borrowed. It may not while it runs a statement, such as in an
+    /// application-defined function, because a thread holds the state of only one statement.
+    #[must_use]
+    pub fn is_available() -> bool {
+        super::CURRENT.with_borrow(Option::is_none)
+    }
+
     /// Returns whether the current thread is marked.
     #[must_use]
     pub fn is_current() -> bool {

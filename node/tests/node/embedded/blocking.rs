@@ -1,5 +1,6 @@
 //! The blocking client.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ferrolite_node::Node;
@@ -44,6 +45,27 @@ fn only_compiled_queries_run_on_the_calling_thread() {
         .unwrap()
         .join()
         .unwrap();
+}
+
+/// A thread holds the state of one statement, so the query of a function must not run on the function's thread.
+#[test]
+fn a_function_reads_through_the_embedded_client() {
+    let site = Site::new();
+    let client = Arc::new(OnceLock::<blocking::Client>::new());
+    let inner = Arc::clone(&client);
+    let thread = || format!("{:?}", std::thread::current().id());
+    let builder = site.builder(0).bootstrap();
+    let builder = builder.function("thread", 1, FunctionKind::Fast, move |_| Ok(thread()));
+    let builder = builder.function("is_nested", 1, FunctionKind::Volatile, move |_| {
+        let query = "SELECT thread(a) FROM t LIMIT 1";
+        Ok(inner.get().unwrap().query_one::<String>(query, ())? == thread())
+    });
+    let node = builder.launch().unwrap();
+    let db = client.get_or_init(|| node.blocking_client("app").unwrap());
+    let create = "CREATE TABLE t AS SELECT value AS a FROM generate_series(1, 200)";
+    db.execute(create, ()).unwrap();
+    let counts = db.query_one::<(i64, i64)>("SELECT count(*), sum(is_nested(a)) FROM t", ());
+    assert_eq!(counts.unwrap(), (200, 0));
 }
 
 #[test]
