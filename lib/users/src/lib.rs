@@ -14,8 +14,8 @@
 //!   failures.
 //! - [`rqlite`] parses rqlite's user file.
 //!
-//! The crate does no I/O, reads no clock and does not depend on the node. Without its default feature `authentication`,
-//! it contains no cryptography and cannot verify credentials.
+//! The crate does no I/O, reads no clock and does not depend on the node. Its default feature `authentication` verifies
+//! credentials, and includes `management`, which creates them. Without both, the crate contains no cryptography.
 
 mod bearer;
 #[cfg(feature = "authentication")]
@@ -26,15 +26,17 @@ mod deprecated;
 mod directory;
 #[cfg(feature = "authentication")]
 mod jwt;
+#[cfg(feature = "management")]
+mod key;
 #[cfg(feature = "authentication")]
 mod login_throttle;
-#[cfg(feature = "authentication")]
+#[cfg(feature = "management")]
 pub mod password;
 mod rights;
-#[cfg(feature = "authentication")]
+#[cfg(feature = "management")]
 pub mod rqlite;
 pub mod schema;
-#[cfg(feature = "authentication")]
+#[cfg(feature = "management")]
 mod token;
 
 pub use bearer::{Bearer, Key};
@@ -47,7 +49,11 @@ pub use rights::{Grants, Level, Rights};
 #[cfg(feature = "authentication")]
 pub use {
     credential_cache::CredentialCache,
-    jwt::{InvalidToken, KeyError, TokenError},
+    jwt::{InvalidToken, TokenError},
     login_throttle::{LoginThrottle, Throttled},
+};
+#[cfg(feature = "management")]
+pub use {
+    key::KeyError,
     token::{Token, TokenHash},
 };

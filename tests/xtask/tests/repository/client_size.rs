@@ -33,3 +33,11 @@ fn the_client_without_tls_is_small() {
         assert!(crates.len() <= MAX_CRATES, "{}: {crates:?}", crates.len());
     }
 }
+
+/// Only a node verifies signed tokens, which takes RSA and several elliptic curves.
+#[test]
+fn user_management_omits_token_verification() {
+    let crates = crates("users");
+    assert!(crates.iter().any(|name| name.starts_with("argon2 v")));
+    assert!(!crates.iter().any(|name| name.starts_with("jsonwebtoken v")));
+}
