@@ -238,10 +238,10 @@ impl ChangeStream {
             return self.connect().await;
         };
         match timeout(IDLE_TIMEOUT, connection.next_answer()).await {
-            Ok(Ok(answer @ Response::Changes { .. })) => self.take(answer)?,
             // Reconnect regardless of the cause. If the failure persists, the next server reports it.
             Ok(Ok(Response::Failure { .. }) | Err(_)) | Err(_) => self.connection = None,
-            Ok(Ok(other)) => return Err(unexpected(&self.request(), &other)),
+            // The messages that follow an invalid one would skip its changes.
+            Ok(Ok(answer)) => self.take(answer).inspect_err(|_| self.connection = None)?,
         }
         Ok(())
     }
@@ -257,8 +257,9 @@ impl ChangeStream {
     async fn connect(&mut self) -> Result<()> {
         let (connection, has_history, first) = Search::new(self).run().await?;
         self.has_history = has_history;
+        self.take(first)?;
         self.connection = Some(connection);
-        self.take(first)
+        Ok(())
     }
 
     fn request(&self) -> Request {

@@ -184,3 +184,27 @@ async fn is_a_stream() {
     assert!(StreamExt::next(&mut stream).await.is_none());
     assert_eq!(stream.position(), Some(Position::after(12)));
 }
+
+/// A call after an error resumes before the message that could not be decoded.
+#[tokio::test]
+async fn an_invalid_message_is_not_skipped() {
+    let server = Server::start(&Leadership::default(), |_, request| {
+        let Request::Changes { from, .. } = request else {
+            return None;
+        };
+        let invalid = Act::Answer(Response::Changes {
+            more: true,
+            changes: vec![0xff].into(),
+        });
+        Some(match from {
+            ChangesFrom::Now => vec![changes(7, 0, true), invalid, changes(9, 1, false)],
+            _ => vec![changes(8, 1, false)],
+        })
+    })
+    .await;
+    let client = client(&[&server]).await;
+    let mut stream = client.changes(ChangesOptions::default()).await.unwrap();
+    assert!(matches!(stream.next().await, Err(Error::Encode(_))));
+    let event = stream.next().await.unwrap().unwrap();
+    assert_eq!(event.position, Position::after(8));
+}
