@@ -43,13 +43,19 @@ pub(super) fn value<T: Serialize + ?Sized>(data: &T) -> Result<Value, ValueError
         }
         // A UUID is text only in its human-readable form. A string is text in both forms.
         Ok(Value::Text(text)) if text.len() == UUID_TEXT_BYTES => Ok(match scalar(Form::Compact) {
-            Ok(Value::Blob(bytes)) if bytes.len() == 16 => Value::Blob(bytes),
+            Ok(Value::Blob(bytes)) if is_uuid(&text, &bytes) => Value::Blob(bytes),
             _ => Value::Text(text),
         }),
         Ok(value) => Ok(value),
         Err(Stop::Shape) => json().map(Value::Text),
         Err(Stop::Failed(error)) => Err(error),
     }
+}
+
+/// Whether the text and the bytes are the two forms of one UUID.
+fn is_uuid(text: &str, bytes: &[u8]) -> bool {
+    let number = u128::from_str_radix(&text.replace('-', ""), 16);
+    number.is_ok_and(|number| number.to_be_bytes() == bytes)
 }
 
 /// The fields of a struct, each with the result of its conversion.

@@ -337,3 +337,11 @@ async fn untagged_enums_in_flattened_structs() {
     let alarm = read("armed fixed range loud", (1, 5, r#"{"least":2}"#, 0)).await;
     assert_eq!(alarm, Ok(Flat { inner }));
 }
+
+/// The text of this address is as long as that of a UUID, and its compact form has 16 bytes.
+#[test]
+fn an_ipv6_address_is_not_a_uuid() {
+    let text = "2001:db8:85a3:1234:5678:8a2e:370:733";
+    let address: std::net::Ipv6Addr = text.parse().unwrap();
+    assert_eq!(bound("", (Serde(address),)), Ok(vec![text.into()]));
+}
