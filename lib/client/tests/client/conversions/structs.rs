@@ -345,3 +345,9 @@ fn an_ipv6_address_is_not_a_uuid() {
     let address: std::net::Ipv6Addr = text.parse().unwrap();
     assert_eq!(bound("", (Serde(address),)), Ok(vec![text.into()]));
 }
+
+#[tokio::test]
+async fn floats_in_json_are_read_exactly() {
+    let floats: Vec<f64> = (1..100).map(|n| f64::from(n).sqrt() / 7.0).collect();
+    assert_eq!(read("a", (Serde(&floats),)).await, Ok((floats,)));
+}
