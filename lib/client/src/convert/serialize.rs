@@ -30,17 +30,21 @@ impl ser::Error for Stop {
 
 /// Serializes one value. Anything that is not a scalar or a sequence of bytes becomes JSON text.
 pub(super) fn value<T: Serialize + ?Sized>(data: &T) -> Result<Value, ValueError> {
-    let scalar = |form| data.serialize(ScalarSerializer(form));
+    convert(data, false)
+}
+
+/// Like [`value`]. In a map, a JSON string or boolean is a plain value, as when a row is read into that map.
+fn convert<T: Serialize + ?Sized>(data: &T, is_in_map: bool) -> Result<Value, ValueError> {
+    let scalar = |form| data.serialize(ScalarSerializer { form, is_in_map });
     let json = || serde_json::to_string(data).map_err(ValueError::new);
     let form = match TimeForm::of::<T>() {
         Some(TimeForm::Tuple(parts)) => Form::Time(parts),
         _ => Form::Readable,
     };
+    let is_document = is::<T, serde_json::Value>() && !is_in_map;
     match scalar(form) {
         // A JSON document keeps its quotes, so that it can be parsed again.
-        Ok(Value::Text(_) | Value::Boolean(_)) | Err(_) if is::<T, serde_json::Value>() => {
-            json().map(Value::Text)
-        }
+        Ok(Value::Text(_) | Value::Boolean(_)) | Err(_) if is_document => json().map(Value::Text),
         // A UUID is text only in its human-readable form. A string is text in both forms.
         Ok(Value::Text(text)) if text.len() == UUID_TEXT_BYTES => Ok(match scalar(Form::Compact) {
             Ok(Value::Blob(bytes)) if is_uuid(&text, &bytes) => Value::Blob(bytes),
@@ -104,7 +108,17 @@ enum Form {
     Time(Parts),
 }
 
-struct ScalarSerializer(Form);
+struct ScalarSerializer {
+    form: Form,
+    is_in_map: bool,
+}
+
+impl ScalarSerializer {
+    fn new(form: Form) -> Self {
+        let is_in_map = false;
+        Self { form, is_in_map }
+    }
+}
 
 impl Serializer for ScalarSerializer {
     type Ok = Value;
@@ -133,7 +147,7 @@ impl Serializer for ScalarSerializer {
     }
 
     fn is_human_readable(&self) -> bool {
-        matches!(self.0, Form::Readable)
+        matches!(self.form, Form::Readable)
     }
 
     fn serialize_char(self, v: char) -> Result<Value, Stop> {
@@ -157,7 +171,7 @@ impl Serializer for ScalarSerializer {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, inner: &T) -> Result<Value, Stop> {
-        Ok(value(inner)?)
+        Ok(convert(inner, self.is_in_map)?)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
@@ -165,7 +179,7 @@ impl Serializer for ScalarSerializer {
         _: Name,
         inner: &T,
     ) -> Result<Value, Stop> {
-        Ok(value(inner)?)
+        Ok(convert(inner, self.is_in_map)?)
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -179,7 +193,7 @@ impl Serializer for ScalarSerializer {
     }
 
     fn serialize_tuple(self, len: usize) -> Result<Tuple, Stop> {
-        Ok(match self.0 {
+        Ok(match self.form {
             Form::Time(parts) => Tuple::Time(parts, Vec::with_capacity(len)),
             Form::Readable | Form::Compact => Tuple::Bytes(Vec::with_capacity(len)),
         })
@@ -206,7 +220,7 @@ impl Serializer for ScalarSerializer {
 }
 
 fn integer<T: Serialize + ?Sized, I: TryFrom<i64>>(data: &T) -> Result<I, Stop> {
-    match data.serialize(ScalarSerializer(Form::Compact))? {
+    match data.serialize(ScalarSerializer::new(Form::Compact))? {
         Value::Integer(integer) => integer.try_into().map_err(|_| Stop::Shape),
         _ => Err(Stop::Shape),
     }
@@ -244,6 +258,8 @@ struct FieldsSerializer {
     fields: FieldValues,
     /// The key of the map entry whose value comes next.
     key: String,
+    /// Whether that entry belongs to a map. Serde also presents the fields of a flattened struct as entries.
+    is_in_map: bool,
 }
 
 impl Serializer for FieldsSerializer {
@@ -340,16 +356,19 @@ impl ser::SerializeMap for FieldsSerializer {
     type Error = Stop;
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Stop> {
-        let Value::Text(key) = key.serialize(ScalarSerializer(Form::Readable))? else {
+        let Value::Text(key) = key.serialize(ScalarSerializer::new(Form::Readable))? else {
             return Err(Stop::Shape);
         };
         self.key = key;
+        // Only the name of a field is an unsized `str`.
+        self.is_in_map = std::any::type_name::<T>() != "str";
         Ok(())
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, data: &T) -> Result<(), Stop> {
         let key = std::mem::take(&mut self.key);
-        self.fields.push((key.into(), value(data)));
+        self.fields
+            .push((key.into(), convert(data, self.is_in_map)));
         Ok(())
     }
 

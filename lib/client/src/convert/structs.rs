@@ -72,7 +72,7 @@ impl<T: Serialize> IntoValue for Serde<T> {
 
 /// Binds the fields of a struct, or the entries of a map, to the [named parameters](Named) of the same names. Fields
 /// that the SQL does not use are ignored. [`Serde`] describes the conversions, and [`Named::fields`] combines fields
-/// with further values.
+/// with further values. The strings and booleans of a JSON object are bound as text and integers, not as JSON.
 ///
 /// ```no_run
 /// use ferrolite_client::{Client, Fields, Result};

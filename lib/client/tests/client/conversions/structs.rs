@@ -351,3 +351,28 @@ async fn floats_in_json_are_read_exactly() {
     let floats: Vec<f64> = (1..100).map(|n| f64::from(n).sqrt() / 7.0).collect();
     assert_eq!(read("a", (Serde(&floats),)).await, Ok((floats,)));
 }
+
+/// The values of a map are columns in both directions. Only a field of a struct is a JSON document.
+#[tokio::test]
+async fn json_objects_bind_their_members() {
+    #[derive(Serialize)]
+    struct Open {
+        a: serde_json::Value,
+        #[serde(flatten)]
+        rest: BTreeMap<&'static str, Option<serde_json::Value>>,
+    }
+    let object = serde_json::json!({ "a": "text", "b": true, "c": null, "d": ["x"], "e": 5 });
+    let expected = params!["text", true, (), r#"["x"]"#, 5].to_vec();
+    assert_eq!(bound(":a :b :c :d :e", Fields(&object)), Ok(expected));
+
+    let columns = row("a b", ("text", 5)).await;
+    let object: serde_json::Value = columns.deserialize().unwrap();
+    assert_eq!(row(":a :b", Fields(object)).await, columns);
+
+    let open = Open {
+        a: "text".into(),
+        rest: BTreeMap::from([("b", Some("text".into()))]),
+    };
+    let expected = params![r#""text""#, "text"].to_vec();
+    assert_eq!(bound(":a :b", Fields(open)), Ok(expected));
+}
