@@ -1,5 +1,6 @@
 //! Serde deserialization of one column.
 
+use std::cell::Cell;
 use std::fmt::Display;
 
 use ferrolite_wire::convert::Temporal;
@@ -13,15 +14,20 @@ use crate::{FromValue, Value};
 /// The character that stands for column 0 in a [probe](View::Probe). It begins a private use area.
 const FIRST_PROBE: u32 = 0x10_0000;
 
+thread_local! {
+    /// See [`Failure::take_latest`]. Serde creates errors without access to the deserializer.
+    static LATEST: Cell<Option<Failure>> = const { Cell::new(None) };
+}
+
 /// A deserialization error, with the index of its column if that is known.
-#[derive(Debug, PartialEq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{cause}")]
 pub(super) struct Failure {
     pub(super) column: Option<usize>,
     pub(super) cause: Cause,
 }
 
-#[derive(Debug, PartialEq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub(super) enum Cause {
     #[error("{0}")]
     Invalid(String),
@@ -33,6 +39,19 @@ pub(super) enum Cause {
     ColumnCount(usize),
 }
 
+impl Failure {
+    /// Removes and returns the latest rejection of a value other than NULL, even if the target has discarded it.
+    pub(super) fn take_latest() -> Option<Self> {
+        LATEST.try_with(Cell::take).ok().flatten()
+    }
+
+    fn recorded(self) -> Self {
+        // This fails only while the thread exits.
+        let _ = LATEST.try_with(|latest| latest.set(Some(self.clone())));
+        self
+    }
+}
+
 impl From<Cause> for Failure {
     fn from(cause: Cause) -> Self {
         let column = None;
@@ -42,7 +61,7 @@ impl From<Cause> for Failure {
 
 impl de::Error for Failure {
     fn custom<T: Display>(message: T) -> Self {
-        Cause::Invalid(message.to_string()).into()
+        Self::from(Cause::Invalid(message.to_string())).recorded()
     }
 
     fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
@@ -54,6 +73,7 @@ impl de::Error for Failure {
         };
         let index = probe.and_then(|probe| u32::from(probe).checked_sub(FIRST_PROBE));
         let column = index.and_then(|index| index.try_into().ok());
+        let is_null = found == Unexpected::Unit;
         // Text and blobs are omitted, because they can be large or confidential.
         let found = match found {
             Unexpected::Unit => "null".to_owned(),
@@ -64,7 +84,8 @@ impl de::Error for Failure {
             other => other.to_string(),
         };
         let cause = Cause::Invalid(format!("expected {expected}, found {found}"));
-        Self { column, cause }
+        let failure = Self { column, cause };
+        if is_null { failure } else { failure.recorded() }
     }
 
     fn invalid_value(found: Unexpected<'_>, expected: &dyn Expected) -> Self {

@@ -16,15 +16,23 @@ use crate::{Error, Result, Row, Value};
 
 /// Deserializes a row.
 pub(super) fn row<'de, T: Deserialize<'de>>(row: &'de Row) -> Result<T> {
-    let attempt = |views: &[View]| T::deserialize(RowDeserializer { row, views });
-    let result = attempt(&[]).or_else(|_| search_views(row.values().len(), attempt));
+    let attempt = |views: &[View]| {
+        Failure::take_latest();
+        T::deserialize(RowDeserializer { row, views })
+    };
+    let columns = row.values().len();
+    let result = attempt(&[]).or_else(|_| search_views(columns, attempt));
+    let result = result.map(|target| match Failure::take_latest() {
+        Some(_) => search_optional(columns, attempt).unwrap_or(target),
+        None => target,
+    });
     result.map_err(|Failure { column, cause }| {
         let message = cause.to_string();
         let column = match (cause, column) {
             (Cause::Duplicate(name), None) => Some(name),
             (Cause::Missing(name), None) => return Error::UnknownColumn(name.to_owned()),
             (Cause::ColumnCount(expected), _) => {
-                let found = row.values().len();
+                let found = columns;
                 return Error::ColumnCount { expected, found };
             }
             (_, column) => column.and_then(|index| row.columns().get(index).cloned()),
@@ -84,6 +92,27 @@ fn search_views<T>(
     })
 }
 
+/// Searches for views that also fill each `#[serde(flatten)] Option<T>`, which turns any error into `None`.
+///
+/// An untagged enum discards errors too, but does not accept a probe. Without an optional struct, the search therefore
+/// has no result, so that such an enum keeps the variant that matches the stored type.
+fn search_optional<T>(
+    columns: usize,
+    attempt: impl Fn(&[View]) -> Result<T, Failure>,
+) -> Option<T> {
+    let has_optional = Cell::new(false);
+    let strict = |views: &[View]| {
+        let target = attempt(views)?;
+        let Some(discarded) = Failure::take_latest() else {
+            return Ok(target);
+        };
+        has_optional.update(|known| known || discarded.column.is_some());
+        Err(discarded)
+    };
+    let target = search_views(columns, strict).ok();
+    target.filter(|_| has_optional.get())
+}
+
 /// Finds the probe that causes an error of the target's own, such as that of an untagged enum, which names no column.
 fn rejected_probe<T>(
     views: &[View],
@@ -127,7 +156,10 @@ impl<'de, 'v> RowDeserializer<'de, 'v> {
             view: self.views.get(index).copied().unwrap_or(View::Stored),
             is_in_map,
         };
-        read(column).map_err(|failure| Failure {
+        let result = read(column);
+        // Only errors about buffered columns call for other views.
+        Failure::take_latest();
+        result.map_err(|failure| Failure {
             column: Some(index),
             ..failure
         })

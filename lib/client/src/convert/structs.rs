@@ -35,7 +35,8 @@ use crate::{
 ///
 /// Serde hides the field types of a struct under `#[serde(flatten)]`, which has four effects there: names are
 /// case-sensitive, an integer is rounded to a float field, a `serde_json::Value` receives JSON text unparsed, and reading
-/// is slower if a field is a boolean, blob, time or nested value.
+/// is slower if a field is a boolean, blob, time or nested value. A flattened `Option` of a struct, as for an outer join,
+/// is `None` whenever a column does not fit its field.
 ///
 /// ```no_run
 /// use ferrolite_client::{Client, Result, Serde};

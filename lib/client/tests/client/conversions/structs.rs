@@ -376,3 +376,55 @@ async fn json_objects_bind_their_members() {
     let expected = params![r#""text""#, "text"].to_vec();
     assert_eq!(bound(":a :b", Fields(open)), Ok(expected));
 }
+
+/// Serde turns any error in such a struct into `None`, including one that another view of a column avoids.
+#[tokio::test]
+async fn optional_flattened_structs_are_not_lost() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Switch {
+        on: bool,
+        tags: Vec<String>,
+        spare: bool,
+    }
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Joined {
+        #[serde(flatten)]
+        switch: Option<Switch>,
+        #[serde(flatten)]
+        small: Option<Small>,
+        #[serde(flatten)]
+        rule: Option<Rule>,
+    }
+    let switch = || Switch {
+        on: true,
+        tags: vec!["x".to_owned()],
+        spare: false,
+    };
+    let columns = "on tags spare a kind limit strict";
+    let first = Joined {
+        switch: Some(switch()),
+        small: None,
+        rule: None,
+    };
+    let values = (1, r#"["x"]"#, 0, (), (), (), ());
+    assert_eq!(read(columns, values).await, Ok(first));
+    let all = Joined {
+        switch: Some(switch()),
+        small: Some(Small { a: 1, b: 0.0 }),
+        rule: Some(sensor().rule),
+    };
+    let values = (1, r#"["x"]"#, 0, 1, "Above", 3, 1);
+    assert_eq!(read(columns, values).await, Ok(all));
+    let none = Flat::<Option<Switch>> { inner: None };
+    assert_eq!(read("on tags spare", ((), (), ())).await, Ok(none));
+
+    // An untagged enum also discards errors, and still receives the stored type.
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(untagged)]
+    enum Any {
+        Flag(bool),
+        Number(i64),
+    }
+    let inner = BTreeMap::from([("a".to_owned(), Any::Number(1))]);
+    assert_eq!(read("a", (1,)).await, Ok(Flat { inner }));
+}
