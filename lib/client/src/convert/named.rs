@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
 use ferrolite_sql_text::{Parameters, statements};
 
-use super::params::parameter_error;
-use crate::{IntoParams, IntoValue, Result, Value, ValueError};
+use super::params::{FallibleParams, parameter_error};
+use crate::{IntoValue, Result, Value, ValueError};
 
 /// Values for the parameters `:name`, `@name`, `$name` and `?NNN`. [`named!`](crate::named) builds them.
 ///
@@ -109,12 +109,8 @@ impl Named {
     }
 }
 
-impl IntoParams for Named {
-    fn into_params(self) -> Vec<Value> {
-        panic!("named parameters have no order without their SQL: use try_into_params")
-    }
-
-    fn try_into_params(mut self, sql: &str) -> Result<Vec<Value>> {
+impl FallibleParams for Named {
+    fn bind(mut self, sql: &str) -> Result<Vec<Value>> {
         if let Some((name, error)) = self.error.take() {
             return Err(parameter_error(name, error));
         }
@@ -130,13 +126,9 @@ impl IntoParams for Named {
     }
 }
 
-impl IntoParams for &Named {
-    fn into_params(self) -> Vec<Value> {
-        self.clone().into_params()
-    }
-
-    fn try_into_params(self, sql: &str) -> Result<Vec<Value>> {
-        self.clone().try_into_params(sql)
+impl FallibleParams for &Named {
+    fn bind(self, sql: &str) -> Result<Vec<Value>> {
+        self.clone().bind(sql)
     }
 }
 

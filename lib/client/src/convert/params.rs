@@ -13,8 +13,21 @@ pub trait IntoParams {
     /// Returns the values in parameter order. Code that accepts any parameters should call
     /// [`try_into_params`](Self::try_into_params) instead.
     ///
-    /// # Panics
-    /// Panics for named parameters, and if a value has no SQL representation. Types that are `Into<Value>` never panic.
+    /// This method cannot report an error, so a call builds only for values by position that are `Into<Value>`:
+    ///
+    /// ```
+    /// # use ferrolite_client::{IntoParams, named};
+    /// assert_eq!((1u32,).into_params(), (1u64,).try_into_params("").unwrap());
+    /// assert_eq!([1].into_params(), named! { a: 1 }.try_into_params("SELECT :a").unwrap());
+    /// ```
+    /// ```compile_fail,E0080
+    /// # use ferrolite_client::IntoParams;
+    /// (1u64,).into_params();
+    /// ```
+    /// ```compile_fail,E0080
+    /// # use ferrolite_client::{IntoParams, named};
+    /// named! { a: 1 }.into_params();
+    /// ```
     fn into_params(self) -> Vec<Value>;
 
     /// Returns the values in the order of the parameters of `sql`.
@@ -28,6 +41,33 @@ pub trait IntoParams {
         let _ = sql;
         Ok(self.into_params())
     }
+}
+
+/// Parameters whose binding can always fail.
+pub trait FallibleParams {
+    /// Implements [`IntoParams::try_into_params`].
+    fn bind(self, sql: &str) -> Result<Vec<Value>>;
+}
+
+// The implementation is generic so that only a call of `into_params` evaluates the constant.
+#[diagnostic::do_not_recommend]
+impl<T: FallibleParams> IntoParams for T {
+    fn into_params(self) -> Vec<Value> {
+        const { require_infallible(false) };
+        Vec::new()
+    }
+
+    fn try_into_params(self, sql: &str) -> Result<Vec<Value>> {
+        self.bind(sql)
+    }
+}
+
+/// Fails the build if it is evaluated as a constant with `false`.
+const fn require_infallible(is_infallible: bool) {
+    assert!(
+        is_infallible,
+        "binding these parameters can fail: call try_into_params instead of into_params"
+    );
 }
 
 pub(super) fn parameter_error(name: impl Display, reason: impl Display) -> Error {
@@ -70,9 +110,10 @@ impl<T: IntoValue> FromIterator<T> for Positional {
 
 /// Defines the methods of [`IntoParams`] with a conversion to [`Positional`].
 macro_rules! by_position {
-    (|$params:pat_param| $positional:expr) => {
+    ($($type:ident)+, |$params:pat_param| $positional:expr) => {
         fn into_params(self) -> Vec<Value> {
-            (self.try_into_params("")).unwrap_or_else(|error| panic!("{error}"))
+            const { require_infallible($($type::IS_INFALLIBLE)&&+) };
+            self.try_into_params("").unwrap_or_default()
         }
 
         #[allow(non_snake_case, reason = "one name serves for a type and its value")]
@@ -83,12 +124,16 @@ macro_rules! by_position {
     };
 }
 
-impl IntoParams for Positional {
-    by_position!(|values| values);
+impl FallibleParams for Positional {
+    fn bind(self, _: &str) -> Result<Vec<Value>> {
+        self.finish()
+    }
 }
 
-impl IntoParams for &Positional {
-    by_position!(|values| values.clone());
+impl FallibleParams for &Positional {
+    fn bind(self, _: &str) -> Result<Vec<Value>> {
+        self.clone().finish()
+    }
 }
 
 impl IntoParams for () {
@@ -98,11 +143,11 @@ impl IntoParams for () {
 }
 
 impl<T: IntoValue> IntoParams for Vec<T> {
-    by_position!(|values| Positional::from_iter(values));
+    by_position!(T, |values| Positional::from_iter(values));
 }
 
 impl<T: IntoValue, const N: usize> IntoParams for [T; N] {
-    by_position!(|values| Positional::from_iter(values));
+    by_position!(T, |values| Positional::from_iter(values));
 }
 
 impl IntoParams for &[Value] {
@@ -126,7 +171,7 @@ impl<const N: usize> IntoParams for &[Value; N] {
 macro_rules! tuples_into_params {
     ($($($name:ident)+;)*) => {
         $(impl<$($name: IntoValue),+> IntoParams for ($($name,)+) {
-            by_position!(|($($name,)+)| Positional::default()$(.with($name))+);
+            by_position!($($name)+, |($($name,)+)| Positional::default()$(.with($name))+);
         })*
     };
 }

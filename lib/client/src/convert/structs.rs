@@ -8,6 +8,7 @@ use futures_core::Stream;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::params::FallibleParams;
 use super::{deserialize, serialize};
 use crate::{
     Client, FromRow, FromValue, IntoParams, IntoValue, Named, Result, Row, RowStream, Session,
@@ -89,13 +90,9 @@ impl<T: Serialize> IntoValue for Serde<T> {
 #[derive(Debug, Clone, Copy)]
 pub struct Fields<T>(pub T);
 
-impl<T: Serialize> IntoParams for Fields<T> {
-    fn into_params(self) -> Vec<Value> {
-        Named::new().into_params()
-    }
-
-    fn try_into_params(self, sql: &str) -> Result<Vec<Value>> {
-        Named::new().fields(&self.0).try_into_params(sql)
+impl<T: Serialize> FallibleParams for Fields<T> {
+    fn bind(self, sql: &str) -> Result<Vec<Value>> {
+        Named::new().fields(&self.0).bind(sql)
     }
 }
 

@@ -28,6 +28,10 @@ impl ValueError {
     note = "wrap a type that implements `Serialize` in `Serde`"
 )]
 pub trait IntoValue {
+    /// Whether the type is `Into<Value>`.
+    #[doc(hidden)]
+    const IS_INFALLIBLE: bool = false;
+
     /// Converts to a value.
     ///
     /// # Errors
@@ -36,6 +40,8 @@ pub trait IntoValue {
 }
 
 impl<T: Into<Value>> IntoValue for T {
+    const IS_INFALLIBLE: bool = true;
+
     fn into_value(self) -> Result<Value, ValueError> {
         Ok(self.into())
     }

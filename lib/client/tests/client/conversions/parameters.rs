@@ -161,6 +161,13 @@ fn custom_and_generic_parameters() {
             vec![self.0.into(), self.0.into()]
         }
     }
+    struct Column<T>(Vec<T>);
+    impl<T: Into<Value> + Clone> IntoParams for &Column<T> {
+        fn into_params(self) -> Vec<Value> {
+            self.0.clone().into_params()
+        }
+    }
+    assert_eq!(bound("", &Column(vec![4])), Ok(vec![4.into()]));
     fn generic<T: Into<Value>>(first: T, second: T) -> ([Value; 1], Vec<Value>) {
         (params![first], (Some(second),).into_params())
     }
