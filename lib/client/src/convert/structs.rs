@@ -17,8 +17,9 @@ use crate::{
 
 /// Converts a row, a column or a parameter with serde. The `query_as` methods use it.
 ///
-/// As a row, a struct or a map takes columns by name, a tuple takes them by position, and any other type takes the only
-/// column. A struct ignores columns that it has no field for. A field without a column is an error, unless it is an
+/// As a row, a struct or a map takes columns by name, a tuple or a sequence other than `Vec<u8>` takes them by
+/// position, and any other type takes the only column.
+/// A struct ignores columns that it has no field for. A field without a column is an error, unless it is an
 /// `Option` or has `#[serde(default)]`. A field that matches two columns is an error.
 ///
 /// | Rust | SQL |
