@@ -25,6 +25,8 @@ use crate::{Client, Error, FromRow, Result, RowStream, Session};
 /// The delay before the first probe of a failed server. It doubles with each probe, up to the maximum.
 const FIRST_PROBE_DELAY: Duration = Duration::from_millis(500);
 const MAX_PROBE_DELAY: Duration = Duration::from_secs(8);
+/// A probe that has not ended after this time is replaced. Its runtime may have dropped it.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum age of the member list while there are reads.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -49,8 +51,7 @@ struct Rotation {
 
 #[derive(Debug)]
 struct Failed {
-    /// `None` while a probe runs.
-    probe_at: Option<Instant>,
+    probe_at: Instant,
     delay: Duration,
 }
 
@@ -66,16 +67,17 @@ impl Rotation {
 
     fn fail(&mut self, server: &str, now: Instant) {
         self.failed.entry(server.to_owned()).or_insert(Failed {
-            probe_at: Some(now + FIRST_PROBE_DELAY),
+            probe_at: now + FIRST_PROBE_DELAY,
             delay: FIRST_PROBE_DELAY,
         });
     }
 
     /// Returns the servers to probe now.
     fn begin_probes(&mut self, now: Instant) -> Vec<String> {
-        let due = self.failed.iter_mut().filter_map(|(server, failed)| {
-            failed.probe_at.take_if(|at| *at <= now)?;
-            Some(server.clone())
+        let due = self.failed.iter_mut().filter(|(_, it)| it.probe_at <= now);
+        let due = due.map(|(server, failed)| {
+            failed.probe_at = now + PROBE_TIMEOUT;
+            server.clone()
         });
         due.collect()
     }
@@ -85,7 +87,7 @@ impl Rotation {
             self.failed.remove(server);
         } else if let Some(failed) = self.failed.get_mut(server) {
             failed.delay = (failed.delay * 2).min(MAX_PROBE_DELAY);
-            failed.probe_at = Some(now + failed.delay);
+            failed.probe_at = now + failed.delay;
         }
     }
 
@@ -306,6 +308,9 @@ mod tests {
         rotation.fail("b", now);
         rotation.set_servers(vec!["b".to_owned()]);
         assert_eq!(rotation.next(), None);
-        assert_eq!(rotation.begin_probes(now + MAX_PROBE_DELAY), ["b"]);
+        now += MAX_PROBE_DELAY;
+        assert_eq!(rotation.begin_probes(now), ["b"]);
+        // That probe never ends.
+        assert_eq!(rotation.begin_probes(now + PROBE_TIMEOUT), ["b"]);
     }
 }
