@@ -10,6 +10,7 @@ const CRATES: &[&str] = &[
     "wal",
     "pager",
     "lib/sql-text",
+    "lib/search",
     "sql",
     "lib/wire",
     "lib/socket",

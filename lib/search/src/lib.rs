@@ -1,0 +1,26 @@
+//! Full-text, spatial and vector search in the formats of SQLite and libSQL.
+//!
+//! An index consists of ordinary rows in SQLite's *shadow tables*, so transactions, replication and backups need no
+//! special handling, and stock SQLite can read and change the same file. This crate has no SQL engine, clock or I/O. It
+//! reaches those rows through a [`Store`], which the host implements.
+//!
+//! [`connect`] turns a [`Definition`] into a [`Table`]. A table opens a [`Cursor`] for each query, and a [`Writer`] for
+//! each transaction that changes it.
+//!
+//! Clients can write to shadow tables, so their content is untrusted. Invalid content yields [`Error::Corrupt`], and
+//! every loop whose length depends on data calls [`Store::charge`].
+
+mod error;
+mod modules;
+mod store;
+mod table;
+mod value;
+
+pub use error::{Error, Result};
+pub use modules::{Catalog, Definition, MODULES, connect};
+pub use store::{Direction, KeyRange, Relation, Store, Visitor};
+pub use table::{
+    Change, Column, Constraint, Cursor, OnConflict, Operator, Order, Query, Role, Shadow, Slicing,
+    Support, Table, Target, Writer, Written,
+};
+pub use value::{Value, ValueRef};

@@ -1,0 +1,125 @@
+//! The interface to the rows of shadow tables and external content tables.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use crate::{Result, Table, Value, ValueRef};
+
+/// Some columns of an ordinary table, ordered by a unique key. A row consists of the key, followed by the other columns.
+///
+/// A [`Table`] creates its relations once, so that a store can cache prepared statements by the address of the [`Arc`].
+#[derive(Debug, PartialEq, Eq)]
+pub struct Relation {
+    /// The database that holds the table, such as `main` or `temp`.
+    pub schema: String,
+    /// The unquoted name of the table. External content may also be a view or a virtual table.
+    pub table: String,
+    /// The unquoted names of the key's columns. `rowid` is allowed.
+    pub key: Vec<String>,
+    /// The unquoted names of the other columns.
+    pub columns: Vec<String>,
+}
+
+impl Relation {
+    /// Creates a relation.
+    pub fn new(
+        schema: &str,
+        table: &str,
+        key: &[&str],
+        columns: impl IntoIterator<Item = impl Into<String>>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            schema: schema.to_owned(),
+            table: table.to_owned(),
+            key: key.iter().map(|&name| name.to_owned()).collect(),
+            columns: columns.into_iter().map(Into::into).collect(),
+        })
+    }
+}
+
+/// The keys that begin with `prefix` and whose next column lies within the bounds, in SQLite's order of values.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyRange<'a> {
+    /// The values of the key's first columns.
+    pub prefix: &'a [ValueRef<'a>],
+    /// The lower bound of the next column.
+    pub lower: Bound<ValueRef<'a>>,
+    /// The upper bound of the next column.
+    pub upper: Bound<ValueRef<'a>>,
+}
+
+impl<'a> KeyRange<'a> {
+    /// All keys.
+    pub const ALL: Self = Self::prefix(&[]);
+
+    /// The keys that begin with, or consist of, these values.
+    pub const fn prefix(prefix: &'a [ValueRef<'a>]) -> Self {
+        Self {
+            prefix,
+            lower: Bound::Unbounded,
+            upper: Bound::Unbounded,
+        }
+    }
+
+    /// The keys whose first column is in `first..=last`.
+    pub const fn between(first: i64, last: i64) -> Self {
+        Self {
+            prefix: &[],
+            lower: Bound::Included(ValueRef::Integer(first)),
+            upper: Bound::Included(ValueRef::Integer(last)),
+        }
+    }
+}
+
+/// The direction of a scan or a sort.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Direction {
+    /// The smallest value first.
+    Ascending,
+    /// The largest value first.
+    Descending,
+}
+
+/// Receives a row and returns whether the scan continues. It may read from the store, but not write to it.
+pub type Visitor<'a> = &'a mut dyn FnMut(&[ValueRef<'_>]) -> Result<bool>;
+
+/// The tables that one session sees in its current transaction.
+///
+/// Starting a scan costs about as much as visiting ten rows.
+pub trait Store {
+    /// Visits the rows in `range` in key order.
+    fn scan(
+        &self,
+        relation: &Arc<Relation>,
+        range: KeyRange<'_>,
+        direction: Direction,
+        visit: Visitor<'_>,
+    ) -> Result;
+
+    /// Inserts a row, or replaces the row with the same key. Columns outside the relation become NULL.
+    fn put(&self, relation: &Arc<Relation>, row: &[ValueRef<'_>]) -> Result;
+
+    /// Deletes the rows in `range`.
+    fn delete(&self, relation: &Arc<Relation>, range: KeyRange<'_>) -> Result;
+
+    /// Accounts for work, in units of about one SQL instruction (20 ns), and fails if the statement must stop.
+    fn charge(&self, work: usize) -> Result;
+
+    /// Returns a number that changes whenever this session writes to a table or rolls back. A cursor must then read
+    /// the index's structure again and seek to its position.
+    fn generation(&self) -> u64;
+
+    /// Returns another virtual table, after flushing its writer.
+    fn table(&self, schema: &str, name: &str) -> Result<Option<Arc<dyn Table>>>;
+
+    /// Returns the columns after the key of the row with this key.
+    fn get(&self, relation: &Arc<Relation>, key: &[ValueRef<'_>]) -> Result<Option<Vec<Value>>> {
+        let mut found = None;
+        let range = KeyRange::prefix(key);
+        self.scan(relation, range, Direction::Ascending, &mut |row| {
+            found = Some(row.iter().skip(key.len()).map(|&it| it.into()).collect());
+            Ok(false)
+        })?;
+        Ok(found)
+    }
+}
