@@ -10,14 +10,18 @@
 //! Clients can write to shadow tables, so their content is untrusted. Invalid content yields [`Error::Corrupt`], and
 //! every loop whose length depends on data calls [`Store::charge`].
 
+mod definition;
 mod error;
+pub mod memory;
 mod modules;
 mod store;
 mod table;
 mod value;
+mod varint;
 
+pub use definition::Definition;
 pub use error::{Error, Result};
-pub use modules::{Catalog, Definition, MODULES, connect};
+pub use modules::{Catalog, MODULES, connect};
 pub use store::{Direction, KeyRange, Relation, Store, Visitor};
 pub use table::{
     Change, Column, Constraint, Cursor, OnConflict, Operator, Order, Query, Role, Shadow, Slicing,

@@ -2,23 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::{Error, Result, Table};
+use crate::{Definition, Error, Result, Table};
 
 /// The lower-case names of the supported modules.
 pub const MODULES: &[&str] = &["fts3", "fts4", "fts5", "fts5vocab", "rtree", "rtree_i32"];
-
-/// The parts of a CREATE VIRTUAL TABLE statement.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Definition {
-    /// The database that holds the table, such as `main` or `temp`.
-    pub schema: String,
-    /// The unquoted name of the table.
-    pub name: String,
-    /// The unquoted name of the module.
-    pub module: String,
-    /// The arguments as they were written, each from its first token to its last.
-    pub arguments: Vec<String>,
-}
 
 /// Returns the column names of another table in the same database. An FTS4 table can inherit them from its content.
 pub type Catalog<'a> = &'a dyn Fn(&str) -> Option<Vec<String>>;

@@ -1,0 +1,4 @@
+//! Tests of the virtual tables on a store in memory.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
+
+mod definition;
