@@ -8,7 +8,7 @@ use ferrolite_client::{Builder, Client, Error, ErrorCode, Fields, Role, named};
 use ferrolite_node::Node;
 use serde::{Deserialize, Serialize};
 
-use crate::support::client;
+use crate::support::{client, eventually};
 
 async fn node() -> (Node, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
@@ -84,10 +84,15 @@ async fn structs_and_named_parameters() {
 async fn users_and_status() {
     let (node, _directory) = node().await;
     let anonymous = client(node.address()).await;
-    let status = anonymous.typed_status().await.unwrap();
+    // A node starts once it is elected. It takes over its files and measures its disk in the background.
+    let status = eventually("a serving leader with disk figures", async || {
+        let status = anonymous.typed_status().await.unwrap();
+        (status.is_serving && status.disk.is_some()).then_some(status)
+    })
+    .await;
     assert_eq!((status.id, status.role), (1, Some(Role::Voter)));
     assert_eq!(status.leader.unwrap().address, node.address());
-    assert!(status.is_leader && status.is_serving && status.log.unwrap().committed > 0);
+    assert!(status.is_leader && status.log.unwrap().committed > 0);
     assert!(status.disk.unwrap().total_bytes > 0 && status.other.contains_key("raft"));
 
     // Listing creates nothing, and the first user must be an administrator.
