@@ -16,6 +16,7 @@ pub mod memory;
 mod modules;
 mod store;
 mod table;
+pub mod tokenize;
 mod value;
 mod varint;
 
