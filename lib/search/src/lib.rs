@@ -14,6 +14,7 @@ mod definition;
 mod error;
 pub mod memory;
 mod modules;
+mod rtree;
 mod store;
 mod table;
 pub mod tokenize;
@@ -23,6 +24,7 @@ mod varint;
 pub use definition::Definition;
 pub use error::{Error, Result};
 pub use modules::{Catalog, MODULES, connect};
+pub use rtree::RTree;
 pub use store::{Direction, KeyRange, Relation, Store, Visitor};
 pub use table::{
     Change, Column, Constraint, Cursor, OnConflict, Operator, Order, Query, Role, Shadow, Slicing,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::rtree::{self, CoordinateType};
 use crate::{Definition, Error, Result, Table};
 
 /// The lower-case names of the supported modules.
@@ -13,5 +14,9 @@ pub type Catalog<'a> = &'a dyn Fn(&str) -> Option<Vec<String>>;
 /// Validates a definition and returns its table, without reading any row.
 pub fn connect(definition: &Definition, _catalog: Catalog<'_>) -> Result<Arc<dyn Table>> {
     let module = &definition.module;
-    Err(Error::invalid(format!("no such module: {module}")))
+    match module.to_ascii_lowercase().as_str() {
+        "rtree" => rtree::connect(definition, CoordinateType::Real),
+        "rtree_i32" => rtree::connect(definition, CoordinateType::Integer),
+        _ => Err(Error::invalid(format!("no such module: {module}"))),
+    }
 }
