@@ -28,6 +28,7 @@ use crate::import_check;
 use crate::schema::sqlite_sequence;
 use crate::session::Session;
 use crate::value::ValueRef;
+use crate::virtual_tables::State;
 use statistics::Statistics;
 
 pub(crate) use schema_copies::SchemaCopies;
@@ -134,6 +135,14 @@ impl Database {
     pub fn set_lowercase_names(&self, lowercase: bool) {
         if let Ok(running) = self.running() {
             running.understood.write_small_names(lowercase);
+        }
+    }
+
+    /// Sets whether CREATE VIRTUAL TABLE is allowed in the main schema, which it is by default. Older releases cannot
+    /// open a database that has such a table.
+    pub fn set_virtual_tables_allowed(&self, allowed: bool) {
+        if let Ok(running) = self.running() {
+            running.understood.allow_virtual_tables(allowed);
         }
     }
 
@@ -416,7 +425,7 @@ fn connect_with_statistics(
     engine: &Arc<Engine>,
 ) -> Result<Arc<Connection>, limbo_core::LimboError> {
     let _reader = reader::leave();
-    engine.connect(ConnectOpts::new())
+    engine.connect_with_context(ConnectOpts::new(), Arc::<State>::default())
 }
 
 #[cfg(test)]

@@ -91,6 +91,7 @@ mod step;
 mod sys;
 mod transaction;
 mod value;
+mod virtual_tables;
 mod workarounds;
 
 pub use apply::{

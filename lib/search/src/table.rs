@@ -28,7 +28,12 @@ pub trait Table: Any + Debug + Send + Sync {
         &[]
     }
 
-    /// Opens a cursor before its first row. The host has flushed the table's writer.
+    /// Returns whether a query may depend on changes that a writer has buffered.
+    fn needs_flush(&self, _query: &Query<'_>) -> bool {
+        true
+    }
+
+    /// Opens a cursor before its first row. The host has flushed the table's writer if the query needs that.
     fn search(self: Arc<Self>, store: &dyn Store, query: &Query<'_>) -> Result<Box<dyn Cursor>>;
 
     /// Creates a writer, or returns `None` if the table is read-only.

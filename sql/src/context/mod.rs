@@ -24,6 +24,7 @@ use parking_lot::{Mutex, MutexGuard};
 use turso_parser::ast::Stmt;
 
 use crate::rule::Trace;
+use crate::virtual_tables::State;
 use counters::{LastRowid, TotalChanges};
 use functions::Functions;
 use pending_keys::PendingKeys;
@@ -117,6 +118,11 @@ impl SessionContext {
         } else {
             name.to_owned()
         }
+    }
+
+    /// Returns whether a virtual table may be created in the main schema.
+    pub(crate) fn allows_virtual_tables(&self) -> bool {
+        self.rewritten.allows_virtual_tables()
     }
 
     /// Returns the client's settings.
@@ -216,6 +222,14 @@ impl SessionContext {
     /// Makes a session with a trace rewrite the stored ASTs again before its next write.
     pub(crate) fn forget_rewritten(&self) {
         *self.last.lock() = Weak::new();
+    }
+}
+
+impl Drop for SessionContext {
+    fn drop(&mut self) {
+        if let Ok(state) = State::of(&self.connection) {
+            state.clear();
+        }
     }
 }
 

@@ -48,6 +48,8 @@ pub(crate) struct RewrittenSchemas {
     schemas: Mutex<Vec<Weak<Schema>>>,
     /// New names are written in lower case; see [`name_case`](crate::ddl::name_case).
     small_names: AtomicBool,
+    /// Some member of the cluster cannot open a database that has a virtual table.
+    refuses_virtual_tables: AtomicBool,
 }
 
 impl RewrittenSchemas {
@@ -57,6 +59,15 @@ impl RewrittenSchemas {
 
     pub(crate) fn has_small_names(&self) -> bool {
         self.small_names.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn allow_virtual_tables(&self, allowed: bool) {
+        self.refuses_virtual_tables
+            .store(!allowed, Ordering::Relaxed);
+    }
+
+    pub(super) fn allows_virtual_tables(&self) -> bool {
+        !self.refuses_virtual_tables.load(Ordering::Relaxed)
     }
 
     pub(crate) fn has(&self, schema: &Arc<Schema>) -> bool {

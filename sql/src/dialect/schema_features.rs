@@ -18,6 +18,7 @@ use crate::optimizer::conditions::partial_index_condition::excludes_null;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SchemaFeatures {
     pub(super) views: bool,
+    pub(super) virtual_tables: bool,
     /// A trigger, which may be an internal one.
     pub(super) triggers: bool,
     pub(super) without_rowid: bool,
@@ -39,6 +40,7 @@ pub(super) struct SchemaFeatures {
 impl SchemaFeatures {
     pub(super) const UNKNOWN: Self = Self {
         views: true,
+        virtual_tables: true,
         triggers: true,
         without_rowid: true,
         autoincrement: true,
@@ -86,6 +88,7 @@ impl SchemaFeatures {
         let mut keys = schema.indexes(MAIN).flat_map(|index| &index.columns);
         Self {
             views: schema.views(MAIN).next().is_some(),
+            virtual_tables: crate::virtual_tables::all(schema).next().is_some(),
             triggers: schema.triggers(MAIN).next().is_some(),
             without_rowid: any_table(&|table| !has_rowid(table)),
             autoincrement: any_table(&|table| table.has_autoincrement),

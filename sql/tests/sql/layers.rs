@@ -10,7 +10,7 @@ const LAYERS: &[&[&str]] = &[
     &["rule", "step", "sys", "value"],
     &["budget", "error", "error_messages", "guard"],
     &["engine", "transaction"],
-    &["context"],
+    &["context", "virtual_tables"],
     &["functions"],
     &["ast"],
     &["parameters", "parser"],
