@@ -10,6 +10,7 @@
 //! Clients can write to shadow tables, so their content is untrusted. Invalid content yields [`Error::Corrupt`], and
 //! every loop whose length depends on data calls [`Store::charge`].
 
+mod content;
 mod definition;
 mod error;
 pub mod memory;
