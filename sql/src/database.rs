@@ -425,7 +425,9 @@ fn connect_with_statistics(
     engine: &Arc<Engine>,
 ) -> Result<Arc<Connection>, limbo_core::LimboError> {
     let _reader = reader::leave();
-    engine.connect_with_context(ConnectOpts::new(), Arc::<State>::default())
+    let mut state = State::default();
+    state.statements.compiler = Some(crate::dialect::compile_nested);
+    engine.connect_with_context(ConnectOpts::new(), Arc::new(state))
 }
 
 #[cfg(test)]

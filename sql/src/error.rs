@@ -33,6 +33,8 @@ pub mod code {
     pub const IOERR: u32 = 10;
     /// The database file is malformed.
     pub const CORRUPT: u32 = 11;
+    /// The content of a virtual table is malformed.
+    pub const CORRUPT_VTAB: u32 = 267;
     /// The database or the disk is full.
     pub const FULL: u32 = 13;
     /// The schema changed.
@@ -72,6 +74,9 @@ pub mod code {
     /// The file is not a database.
     pub const NOTADB: u32 = 26;
 }
+
+/// The text of the engine's `Corrupt` that stands for [`code::CORRUPT_VTAB`].
+pub(crate) const MALFORMED: &str = "malformed virtual table";
 
 /// An error of the SQL engine.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -218,6 +223,9 @@ impl From<LimboError> for Error {
         let code = match &error {
             LimboError::Interrupt => return Self::Interrupted,
             LimboError::Busy => return Self::Busy,
+            LimboError::Corrupt(text) if text == MALFORMED => {
+                return Self::statement(code::CORRUPT_VTAB, "database disk image is malformed");
+            }
             LimboError::BusySnapshot => code::BUSY_SNAPSHOT,
             LimboError::Constraint(text) => constraint_code(text),
             LimboError::ForeignKeyConstraint(text) => constraint_code(text),

@@ -67,3 +67,12 @@ impl<'a> From<&'a Value> for ValueRef<'a> {
         }
     }
 }
+
+/// The bytes of a string or blob. Other values have none.
+pub(crate) fn bytes(value: &Value) -> &[u8] {
+    match value {
+        Value::Null | Value::Numeric(_) => &[],
+        Value::Text(text) => text.as_str().as_bytes(),
+        Value::Blob(blob) => blob,
+    }
+}

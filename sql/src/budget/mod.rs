@@ -8,6 +8,7 @@
 //! |---|---|---|
 //! | the engine's progress handler, [`tick`] | every 128 instructions | allowance, stack, interrupt, time, memory |
 //! | VACUUM, [`tick`] | for each page that it reads | the same |
+//! | virtual tables, [`charge`] | for work that equals 512 instructions | the same |
 //! | SQL functions, [`admit_value`] | before they allocate a result | value size, memory |
 //! | rewrites and long functions, [`check_interrupt`] | in their loops | interrupt, time, memory |
 //! | application-defined functions, [`check_cancelled`] | before each call that may block | interrupt, time |
@@ -50,6 +51,8 @@ const TICKS_PER_POLL: u64 = 32;
 const RECURSION_TICK_INSTRUCTIONS: u64 = 8;
 /// Calls of [`check_interrupt`] that count as one tick.
 const CHECKS_PER_TICK: u32 = 32;
+/// [Charged](charge) work is counted once it reaches this many instructions.
+const CHARGE_BATCH: u64 = 512;
 /// Time between two memory measurements of a statement that handles no large values.
 const MEASURE_INTERVAL: Duration = Duration::from_millis(1);
 /// From this size on, memory is measured before a value is allocated. Between two ticks, smaller ones add up to 32 MiB at most.
@@ -67,6 +70,8 @@ thread_local! {
     static SUSPENDED: Cell<bool> = const { Cell::new(false) };
     /// Bytes read so far of the current chain of overflow pages.
     static CHAIN_BYTES: Cell<usize> = const { Cell::new(0) };
+    /// Work that was [charged](charge) to the current run and is not yet counted in ticks.
+    static CHARGED: Cell<u64> = const { Cell::new(0) };
     static CHECKS: Cell<u32> = const { Cell::new(0) };
 }
 
@@ -188,6 +193,7 @@ impl Budget {
             true => RECURSION_TICK_INSTRUCTIONS,
             false => state.limits.tick_instructions,
         };
+        CHARGED.set(0);
         let before = std::mem::replace(&mut state.tick_instructions, tick_instructions);
         state.run = Run {
             kind,
@@ -230,7 +236,7 @@ impl Budget {
 
 impl State {
     fn instructions(&self) -> u64 {
-        self.run.ticks * self.run.tick_instructions
+        self.run.ticks.saturating_mul(self.run.tick_instructions)
     }
 
     /// Runs `check` unless the statement was stopped already. Records its error as the reason for the stop.
@@ -243,7 +249,12 @@ impl State {
     }
 
     fn tick(&mut self) -> Result<(), Error> {
-        self.run.ticks += 1;
+        self.advance(1)
+    }
+
+    #[inline]
+    fn advance(&mut self, ticks: u64) -> Result<(), Error> {
+        self.run.ticks = self.run.ticks.saturating_add(ticks);
         if self.run.kind == Stoppable::Never {
             return Ok(());
         }
@@ -255,7 +266,7 @@ impl State {
         if is_writer && self.run.stack_start.abs_diff(stack_position()) > self.limits.stack_bytes {
             return Err(Exceeded::Recursion.into());
         }
-        if is_writer || self.run.ticks.is_multiple_of(TICKS_PER_POLL) {
+        if is_writer || self.run.ticks % TICKS_PER_POLL < ticks {
             self.check_callback()?;
         }
         if self.limits.time.is_none() && self.limits.resources.is_none() {
@@ -355,6 +366,18 @@ pub(crate) fn unstoppable<T>(work: impl FnOnce() -> T) -> T {
 /// The engine's progress handler. Returns whether the statement has to stop.
 pub(crate) fn tick() -> bool {
     enforce(State::tick).is_err()
+}
+
+/// Counts work outside of the engine as this many instructions, and fails if the statement has to stop.
+#[inline]
+pub(crate) fn charge(instructions: usize) -> Result<(), LimboError> {
+    let charged = CHARGED.get().saturating_add(instructions as u64);
+    if charged < CHARGE_BATCH {
+        CHARGED.set(charged);
+        return Ok(());
+    }
+    CHARGED.set(0);
+    enforce(|state| state.advance(charged / state.run.tick_instructions.max(1)))
 }
 
 /// The largest string or blob that the current statement may produce, in bytes.

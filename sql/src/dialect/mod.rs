@@ -70,6 +70,7 @@ pub(crate) use crate::foreign_keys::mismatch::{
 pub(crate) use crate::foreign_keys::parent_affinity::{is_internal, may_miss_children};
 pub(crate) use crate::foreign_keys::self_referencing::Orphans;
 pub(crate) use crate::functions::guard_functions;
+pub(crate) use nested_query::for_virtual_table as compile_nested;
 pub(crate) use pipeline::rules;
 pub(crate) use recompile::step as step_guarded;
 pub(crate) use replay::replaying;

@@ -1,13 +1,14 @@
-//! Compilation of a [subquery of an upsert](crate::compat::upsert_subquery), while the upsert runs.
+//! Compilation of a statement while another one runs: a [subquery of an upsert](crate::compat::upsert_subquery), or a
+//! [statement of a virtual table](crate::virtual_tables::statements).
 //!
-//! The query has passed through the rules up to `upsert_subquery` as a part of its statement, and now passes through the
+//! The subquery has passed through the rules up to `upsert_subquery` as part of its statement, and now passes through the
 //! rest. It is not compiled as one of the engine's own statements, which cannot call the functions of the dialect.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use limbo_core::{PrepareContext, QueryMode, Statement};
-use turso_parser::ast::{Cmd, Stmt};
+use limbo_core::{Connection, PrepareContext, QueryMode, Statement};
+use turso_parser::ast::{Cmd, SelectTable, Stmt};
 
 use super::features::Features;
 use super::pipeline::{FINAL, REWRITE, SESSION};
@@ -16,7 +17,7 @@ use super::stages::{self, Owner};
 use super::{SessionContext, StatementInfo};
 use crate::ast::scope::Scope;
 use crate::ast::visit::Result;
-use crate::ast::work_limit;
+use crate::ast::{from_clause, work_limit};
 use crate::checks::expansion;
 use crate::context::{self, temporary};
 use crate::rule;
@@ -83,4 +84,37 @@ fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
     let journal = &program.needs_stmt_subtransactions;
     journal.store(false, Ordering::Relaxed);
     super::finish(session, statement, &StatementInfo::default()).map(Some)
+}
+
+/// Compiles a statement on a shadow table or on external content. Only a view or a virtual table needs the rules.
+pub(crate) fn for_virtual_table(connection: &Arc<Connection>, sql: &str) -> Result<Statement> {
+    let session = context::current().filter(|it| Arc::ptr_eq(&it.connection, connection));
+    if let Some(session) = session
+        && let (Some(Cmd::Stmt(Stmt::Select(mut query))), _) = stages::parse(sql, None)?
+    {
+        let schemas = session.temporary.over(connection.current_schema())?;
+        let scope = Scope::of(schemas.visible());
+        let is_ordinary = from_clause::froms(&mut query).all(|from| match &*from.select {
+            SelectTable::Table(name, ..) => {
+                scope.table(name).is_some_and(|it| it.btree().is_some())
+            }
+            _ => false,
+        });
+        if !is_ordinary {
+            let owner = Owner::Session {
+                session: &session,
+                schemas: &schemas,
+                schema_has: SchemaFeatures::UNKNOWN,
+                optimizes: !temporary::hides_tables(scope.schema),
+            };
+            let (mut stmt, mut info) = (Stmt::Select(query), StatementInfo::default());
+            stages::rewrite(owner, &mut stmt, &scope, &mut info, None)?;
+            return super::finish(
+                &session,
+                connection.prepare_translated_stmt(stmt, sql)?,
+                &info,
+            );
+        }
+    }
+    super::guard_functions(connection.prepare(sql)?)
 }

@@ -451,7 +451,7 @@ pub(super) fn step_limit(measured: Measured) -> u64 {
     STEPS + STEPS_PER_TERM * measured.terms
 }
 
-fn rewrite(
+pub(super) fn rewrite(
     owner: Owner<'_>,
     stmt: &mut Stmt,
     scope: &Scope<'_>,

@@ -6,6 +6,7 @@ pub(crate) mod first_page;
 pub(crate) mod instructions;
 pub(crate) mod io;
 pub(crate) mod operands;
+pub(crate) mod packed;
 pub(crate) mod page_caches;
 pub(crate) mod programs;
 pub(crate) mod reader;

@@ -5,7 +5,6 @@
 //! therefore never depends on a function that the next leader may lack or define differently.
 
 mod calls;
-pub(crate) mod packed;
 
 use limbo_core::native_ext::FunctionArity;
 use limbo_core::vdbe::insn::Insn;
@@ -14,6 +13,7 @@ use limbo_core::{ExternalFunc, Func, OpenOptions, PreparedProgram};
 use super::arguments::Result;
 use super::{subquery, table};
 use crate::context::functions::{Function, Functions};
+use crate::engine::packed;
 use crate::engine::programs;
 use crate::error::Error;
 

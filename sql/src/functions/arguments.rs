@@ -3,6 +3,7 @@
 use limbo_core::{LimboError, Register, Value};
 
 use crate::budget::{admit_memory, check_interrupt, max_value_bytes};
+pub(super) use crate::value::bytes;
 
 pub(super) type Result<T = ()> = std::result::Result<T, LimboError>;
 
@@ -48,15 +49,6 @@ impl<'a> Arguments<'a> {
             Self::Registers([Register::Aggregate(Builtin(state)), ..]) => state,
             _ => &[],
         }
-    }
-}
-
-/// The bytes of a string or blob. Other values have none.
-pub(super) fn bytes(value: &Value) -> &[u8] {
-    match value {
-        Value::Null | Value::Numeric(_) => &[],
-        Value::Text(text) => text.as_str().as_bytes(),
-        Value::Blob(blob) => blob,
     }
 }
 

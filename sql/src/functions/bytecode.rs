@@ -207,9 +207,8 @@ pub(super) fn reads_json(program: &PreparedProgram, cursor: usize) -> bool {
     let Some((_, CursorType::VirtualTable(table))) = program.cursor_ref.get(cursor) else {
         return false;
     };
-    Table::Virtual(Arc::clone(table))
-        .get_name()
-        .starts_with("json")
+    let table = Table::Virtual(Arc::clone(table));
+    table.get_name().starts_with("json") && crate::virtual_tables::of(&table).is_none()
 }
 
 fn join_ends<const REVERSED: bool>(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {

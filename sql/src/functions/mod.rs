@@ -39,6 +39,7 @@ use std::ops::RangeInclusive;
 use limbo_core::{Connection, Dialect as _, Func, LimboError, SqliteDialect, Value};
 use turso_parser::ast::{Expr, FunctionTail, Name};
 
+use crate::engine::packed;
 use arguments::Arguments;
 use table::Guard;
 
@@ -72,7 +73,7 @@ const OWN_FUNCTIONS: [&str; 6] = [
 const FUNCTIONS: [(&str, RangeInclusive<usize>); 13] = [
     (affinity::NUMBER, 1..=1),
     (affinity::TEXT, 1..=1),
-    (application::packed::FUNCTION, 1..=usize::MAX),
+    (packed::FUNCTION, 0..=usize::MAX),
     (min_max_row::MAX, 2..=3),
     (min_max_row::MIN, 2..=3),
     (min_max_row::BESIDE, 1..=1),
@@ -195,6 +196,7 @@ fn execute_own(
             return Ok(Value::from_i64(connection.foreign_keys_enabled().into()));
         }
         INTERRUPT_POINT | SORT_KEYS | ORDERED_KEYS => return Ok(Value::from_i64(1)),
+        packed::FUNCTION => return packed::pack(arguments),
         like::FUNCTION => return like::run(arguments),
         total_changes::FUNCTION => return Ok(total_changes::execute(connection)),
         foreign_keys::CHECK_REPLACED => return foreign_keys::look_up(connection),
@@ -228,7 +230,6 @@ fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
     let first = arguments.first()?;
     match name {
         affinity::NUMBER => Some(affinity::as_number(first)),
-        application::packed::FUNCTION => Some(application::packed::pack(arguments)),
         affinity::TEXT => Some(affinity::as_text(first)),
         min_max_row::MAX => Some(Ok(min_max_row::pack(Extreme::Max, arguments))),
         min_max_row::MIN => Some(Ok(min_max_row::pack(Extreme::Min, arguments))),

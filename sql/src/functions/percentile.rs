@@ -10,8 +10,8 @@ use limbo_core::native_ext::{Aggregate, AggregateFunction};
 use limbo_core::types::IOResultOr;
 use limbo_core::{ExternalFunc, IOResult, LimboError, OpenOptions, Value};
 
-use super::application::packed;
 use super::arguments::Result;
+use crate::engine::packed;
 use crate::value::ValueRef;
 
 /// The positions that the rows of a group name may differ by less than this.

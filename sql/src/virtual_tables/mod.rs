@@ -7,7 +7,12 @@
 //! the ID of its [`Hosted`], and [`of`] finds it in any copy of a schema. A session's buffered changes are in its
 //! [`State`].
 
+pub(crate) mod reading;
+pub(crate) mod request;
+mod scan;
 pub(crate) mod state;
+pub(crate) mod statements;
+pub(crate) mod store;
 mod text;
 mod unusable;
 pub(crate) mod writers;

@@ -10,11 +10,13 @@ use limbo_core::{Connection, LimboError};
 use parking_lot::Mutex;
 
 use super::Hosted;
+use super::statements::Statements;
 use super::writers::Writers;
 
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) writers: Writers,
+    pub(crate) statements: Statements,
     /// The session's copy of its temporary schema.
     pub(crate) temporary: Mutex<Option<Arc<Schema>>>,
     generation: AtomicUsize,
@@ -45,5 +47,6 @@ impl State {
     /// Drops everything that refers to the connection, which could otherwise never be freed.
     pub(crate) fn clear(&self) {
         self.writers.discard();
+        self.statements.clear();
     }
 }

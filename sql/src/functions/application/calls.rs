@@ -10,9 +10,9 @@ use limbo_core::types::IOResultOr;
 use limbo_core::{Connection, IOResult, LimboError, Register, Value};
 use parking_lot::Mutex;
 
-use super::packed;
 use crate::budget;
 use crate::context::functions::{Accumulator, Body, Function};
+use crate::engine::packed;
 use crate::functions::arguments::{Result, bytes};
 use crate::functions::wrong_count;
 use crate::value::{OwnedValue, ValueRef};

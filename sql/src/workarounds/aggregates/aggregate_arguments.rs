@@ -16,7 +16,8 @@ use turso_parser::ast::{Distinctness, Expr};
 use crate::ast::aggregates::contents;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{Descend, Result, Visitor};
-use crate::functions::{self, application::packed};
+use crate::engine::packed;
+use crate::functions;
 
 pub(crate) struct AggregateArguments;
 

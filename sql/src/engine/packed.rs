@@ -1,17 +1,17 @@
-//! Several arguments of an aggregate as [one value](crate::workarounds::aggregates::aggregate_arguments).
+//! Several values as one: the [arguments of an aggregate](crate::workarounds::aggregates::aggregate_arguments), or a
+//! [request](crate::virtual_tables::request) to a virtual table.
 //!
 //! The value is a blob: [`MAGIC`], and for each argument a type byte, eight bytes with its number or length, and the
 //! bytes of a string or blob. It is never stored.
 
-use limbo_core::Value;
+use limbo_core::{LimboError, Value};
 
 use crate::budget::admit_value;
-use crate::functions::arguments::{Result, bytes, sum};
-use crate::value::ValueRef;
+use crate::value::{ValueRef, bytes};
 
 pub(crate) const FUNCTION: &str = "ferrolite_arguments";
 /// The engine's arity of an aggregate that takes any number of arguments.
-pub(in crate::functions) const ANY_COUNT: i32 = -1;
+pub(crate) const ANY_COUNT: i32 = -1;
 
 /// Distinguishes the value from a single argument that is a blob.
 const MAGIC: &[u8; 16] = b"\xf7\x1c\x9b\x52\xe0\x3d\xa6\x84\x0f\xc9\x71\xbe\x28\xd5\x6a\x93";
@@ -23,9 +23,9 @@ const REAL: u8 = 2;
 const TEXT: u8 = 3;
 const BLOB: u8 = 4;
 
-pub(in crate::functions) fn pack(arguments: &[Value]) -> Result<Value> {
+pub(crate) fn pack(arguments: &[Value]) -> Result<Value, LimboError> {
     let sizes = arguments.iter().map(|it| HEADER_BYTES + bytes(it).len());
-    let size = sum(sizes.chain([MAGIC.len()]));
+    let size = sizes.fold(MAGIC.len(), usize::saturating_add);
     admit_value(size)?;
     let mut packed = Vec::with_capacity(size);
     packed.extend_from_slice(MAGIC);
@@ -46,10 +46,15 @@ pub(in crate::functions) fn pack(arguments: &[Value]) -> Result<Value> {
 }
 
 /// Returns `None` unless the value is a result of [`pack`].
-pub(in crate::functions) fn unpack(value: &Value) -> Option<Vec<ValueRef<'_>>> {
+pub(crate) fn unpack(value: &Value) -> Option<Vec<ValueRef<'_>>> {
     let Value::Blob(packed) = value else {
         return None;
     };
+    unpack_bytes(packed)
+}
+
+/// Like [`unpack`], for the content of a blob.
+pub(crate) fn unpack_bytes(packed: &[u8]) -> Option<Vec<ValueRef<'_>>> {
     let mut rest = packed.strip_prefix(MAGIC)?;
     let mut arguments = Vec::new();
     while let Some(kind) = rest.split_off_first() {
