@@ -15,6 +15,7 @@ mod definition;
 mod error;
 pub mod memory;
 mod modules;
+mod pending;
 mod rtree;
 mod store;
 mod table;

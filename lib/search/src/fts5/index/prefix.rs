@@ -1,0 +1,144 @@
+//! Prefix queries for which there is no prefix index.
+//!
+//! Any number of terms can match, so their entries are collected and sorted. To bound memory, that is done for one window
+//! of rowids at a time: the window shrinks whenever the buffer is full, and the terms are scanned again for the next one.
+
+use super::cursor::Source;
+use super::positions::{self, Position};
+use super::storage::Storage;
+use super::union::{Scan, orient};
+use super::{Layout, required};
+use crate::{Direction, Result};
+
+/// The size of the buffer in bytes. Unit tests use a small one to get several windows.
+const CAPACITY: usize = if cfg!(test) { 2 << 10 } else { 16 << 20 };
+
+#[derive(Debug, Clone, Copy)]
+struct Item {
+    key: i64,
+    start: u32,
+    end: u32,
+}
+
+impl Item {
+    fn new(key: i64, positions: &[u8], buffer: &mut Vec<u8>) -> Result<Self> {
+        let start = required(u32::try_from(buffer.len()).ok())?;
+        buffer.extend_from_slice(positions);
+        Ok(Self {
+            key,
+            start,
+            end: required(u32::try_from(buffer.len()).ok())?,
+        })
+    }
+
+    fn positions(self, buffer: &[u8]) -> &[u8] {
+        buffer
+            .get(self.start as usize..self.end as usize)
+            .unwrap_or_default()
+    }
+}
+
+/// The live entries of all terms with a prefix, within a range of keys. Keys are rowids after [`orient`].
+#[derive(Debug, Default)]
+pub(super) struct Window {
+    items: Vec<Item>,
+    positions: Vec<u8>,
+    /// The first item of the current row.
+    current: usize,
+    /// The last key of the range.
+    last: i64,
+}
+
+impl Window {
+    /// Reads the first window of the keys `first..=last`. It is empty only if they have no entry.
+    pub(super) fn read(
+        storage: &Storage<'_>,
+        sources: &[Source],
+        prefix: &[u8],
+        direction: Direction,
+        first: i64,
+        last: i64,
+    ) -> Result<Self> {
+        let mut window = Self {
+            items: Vec::new(),
+            positions: Vec::new(),
+            current: 0,
+            last,
+        };
+        let mut capacity = CAPACITY;
+        let mut scan = Scan::open(storage, sources, prefix)?;
+        while first <= last && scan.term().is_some_and(|term| term.starts_with(prefix)) {
+            loop {
+                let (a, b) = (orient(first, direction), orient(window.last, direction));
+                scan.entries.seek(storage, a.min(b))?;
+                let Some(rowid) = scan.entries.key().filter(|&rowid| rowid <= a.max(b)) else {
+                    break;
+                };
+                let positions = scan.entries.positions(storage)?;
+                window.items.push(Item::new(
+                    orient(rowid, direction),
+                    positions,
+                    &mut window.positions,
+                )?);
+                if window.size() > capacity {
+                    storage.store.charge(window.items.len())?;
+                    window.shrink()?;
+                    // A single row can exceed the capacity.
+                    capacity = CAPACITY.max(window.size().saturating_add(window.size() / 4));
+                }
+                scan.entries.step(storage)?;
+            }
+            scan.next_term(storage)?;
+        }
+        storage.store.charge(window.items.len())?;
+        window.items.sort_unstable_by_key(|item| item.key);
+        Ok(window)
+    }
+
+    fn size(&self) -> usize {
+        size_of_val(self.items.as_slice()) + self.positions.len()
+    }
+
+    /// Drops the later half of the items, which must not be empty.
+    fn shrink(&mut self) -> Result {
+        let middle = (self.items.len() - 1) / 2;
+        self.last = self
+            .items
+            .select_nth_unstable_by_key(middle, |item| item.key)
+            .1
+            .key;
+        self.items.retain(|item| item.key <= self.last);
+        let old = std::mem::take(&mut self.positions);
+        for item in &mut self.items {
+            *item = Item::new(item.key, item.positions(&old), &mut self.positions)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn key(&self) -> Option<i64> {
+        self.items.get(self.current).map(|item| item.key)
+    }
+
+    /// Moves to the first row from the key `target`. Returns `false` if that needs another window.
+    pub(super) fn seek(&mut self, target: i64) -> bool {
+        while self.key().is_some_and(|key| key < target) {
+            self.current += 1;
+        }
+        target <= self.last
+    }
+
+    /// Decodes the positions of all terms in the current row into an empty vector.
+    pub(super) fn positions(&self, layout: &Layout, out: &mut Vec<Position>) -> Result {
+        for item in self
+            .items
+            .iter()
+            .skip(self.current)
+            .take_while(|item| Some(item.key) == self.key())
+        {
+            positions::decode(item.positions(&self.positions), layout, out)?;
+        }
+        out.sort_unstable();
+        out.dedup();
+        Ok(())
+    }
+}
