@@ -15,7 +15,7 @@ use crate::compat::{
 };
 use crate::optimizer::access_paths::narrow_index;
 use crate::optimizer::subqueries::keep_correlated_subquery;
-use crate::optimizer::{compounds, index_order, join_order, prefer_filter_index};
+use crate::optimizer::{compounds, index_order, join_order, prefer_filter_index, search_queries};
 use crate::workarounds::aggregates::aggregate_arguments;
 use crate::workarounds::queries::{compound_in, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
@@ -27,6 +27,8 @@ pub(super) struct Features {
     pub(super) double_quoted: bool,
     /// A view in FROM.
     pub(super) views: bool,
+    /// A full-text or spatial table in FROM, MATCH, or `rtreecheck`.
+    pub(super) search: bool,
     /// An ON that may name a table further to the right.
     pub(super) forward_reference: bool,
     /// A LEFT, RIGHT or FULL JOIN.
@@ -109,8 +111,9 @@ pub(super) struct Features {
     /// A subquery in an expression.
     pub(super) has_queries: bool,
     is_select: bool,
-    /// The schema is known to have no views, or no indexes on expressions.
+    /// The schema is known to have no views, no virtual tables, or no indexes on expressions.
     lacks_views: bool,
+    lacks_virtual_tables: bool,
     lacks_expression_indexes: bool,
 }
 
@@ -124,6 +127,12 @@ impl Features {
         Self::given(SchemaFeatures::UNKNOWN, stmt, scope)
     }
 
+    /// Adds the constructs that rules have built. Those of the statement as it was written remain.
+    pub(super) fn extended(mut self, stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Self> {
+        visit::statement(stmt, scope, &mut self)?;
+        Ok(self)
+    }
+
     /// Like [`of`](Self::of), without looking for what the schema does not have.
     pub(super) fn given(
         schema_has: SchemaFeatures,
@@ -132,6 +141,7 @@ impl Features {
     ) -> Result<Self> {
         let mut found = Self {
             lacks_views: !schema_has.views,
+            lacks_virtual_tables: !schema_has.virtual_tables,
             lacks_expression_indexes: !schema_has.expression_indexes,
             has_with: matches!(
                 stmt,
@@ -153,6 +163,7 @@ impl Features {
             found.outer_join = properties::has_outer(from);
             found.right_join = properties::has_right(from);
             from_clause::tables(from, &mut |table| {
+                found.search |= search_queries::is_searched(table, scope);
                 found.views |= expand_views::is_view(table, scope.schema)
             });
         }
@@ -163,6 +174,7 @@ impl Features {
     /// Adds an expression other than a column name, a literal or a parameter.
     fn add_operation(&mut self, expr: &Expr) {
         self.fallible_call |= short_circuit::can_fail(expr);
+        self.search |= search_queries::may_apply(expr);
         self.blob_concat |= blob_concat::may_apply(expr);
         self.min_max |= patterns::extreme(expr).is_some();
         self.case_affinity |= patterns::case_converts_base(expr);
@@ -243,6 +255,8 @@ impl Visitor for Features {
             self.outer_join |= properties::has_outer(from);
             self.right_join |= properties::has_right(from);
             from_clause::tables(from, &mut |table| {
+                self.search |=
+                    !self.lacks_virtual_tables && search_queries::is_searched(table, outer);
                 self.views |= !self.lacks_views && expand_views::is_view(table, outer.schema);
                 self.expression_index |= !self.lacks_expression_indexes
                     && crate::workarounds::expression_indexes::is_indexed(table, outer.schema);

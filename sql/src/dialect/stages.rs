@@ -178,6 +178,14 @@ impl Rewrite<'_> {
         (features.limited || features.subqueries || features.compound) && self.optimizes()
     }
 
+    /// Returns whether the statement may have a query on a virtual table that can be planned now.
+    #[inline]
+    pub(super) fn searches(&self) -> bool {
+        self.features.search
+            && !self.outlives_schema()
+            && (!self.is_definition() || self.features.has_query())
+    }
+
     pub(super) fn outlives_schema(&self) -> bool {
         matches!(self.owner, Owner::TemporaryTrigger(_, Validity::AnySchema))
     }

@@ -210,6 +210,7 @@ fn execute_own(
         return last_insert_rowid::execute(connection);
     }
     call(name, arguments)
+        .or_else(|| crate::virtual_tables::functions::execute(name, arguments))
         .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))
 }
 
@@ -217,7 +218,7 @@ fn execute_own(
 fn resolve_own(name: &str, arguments: usize) -> Result<Option<Func>, LimboError> {
     let mut known = FUNCTIONS.iter();
     let Some((name, takes)) = known.find(|(known, _)| known.eq_ignore_ascii_case(name)) else {
-        return Ok(None);
+        return crate::virtual_tables::functions::resolve(name);
     };
     if !takes.contains(&arguments) {
         return Err(wrong_count(name));

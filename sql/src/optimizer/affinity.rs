@@ -148,7 +148,8 @@ impl Tables {
         };
         let name = column.as_str();
         let Some((_, column)) = table.get_column_by_name(name) else {
-            return is_rowid(name);
+            // A virtual table would repeat its full-text query for each lookup.
+            return is_rowid(name) && table.btree().is_some();
         };
         let mut indexes = schema.get_indices(MAIN, table.get_name());
         column.is_rowid_alias()

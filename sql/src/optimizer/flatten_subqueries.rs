@@ -31,6 +31,7 @@ use turso_parser::ast::{
     Operator, ResultColumn, Select, SelectTable, SortedColumn,
 };
 
+use super::search_queries::is_searched;
 use crate::ast::from_clause;
 use crate::ast::properties::{self, Clause, ExprProperties, MAIN};
 use crate::ast::scope::Scope;
@@ -242,6 +243,10 @@ impl Flatten<'_> {
             return Ok(None);
         }
         if is_left && !(from.joins.is_empty() && matches!(&*from.select, SelectTable::Table(..))) {
+            return Ok(None);
+        }
+        // A virtual table would repeat its search for each row of the left side.
+        if is_left && where_clause.is_some() && is_searched(&from.select, &Scope::of(self.schema)) {
             return Ok(None);
         }
         let name = alias.name().as_str();

@@ -25,6 +25,7 @@ pub(crate) mod prefer_filter_index;
 pub(crate) mod push_down_predicates;
 pub(crate) mod push_join_into_union;
 pub(crate) mod qualify_names;
+pub(crate) mod search_queries;
 pub(crate) mod subqueries;
 pub(crate) mod subquery_per_group;
 pub(crate) mod subquery_to_lateral;

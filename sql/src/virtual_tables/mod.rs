@@ -7,6 +7,7 @@
 //! the ID of its [`Hosted`], and [`of`] finds it in any copy of a schema. A session's buffered changes are in its
 //! [`State`].
 
+pub(crate) mod functions;
 pub(crate) mod reading;
 pub(crate) mod request;
 mod scan;

@@ -155,8 +155,10 @@ impl Source {
     }
 
     fn has_rowid(&self) -> bool {
-        let table = self.table().and_then(|table| table.btree());
-        table.is_some_and(|table| tables::has_rowid(&table))
+        self.table().is_some_and(|table| match &**table {
+            Table::BTree(table) => tables::has_rowid(table),
+            other => crate::virtual_tables::of(other).is_some(),
+        })
     }
 
     pub(super) fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
@@ -177,7 +179,7 @@ impl Source {
     }
 
     /// Whether a name that is not among its known columns may still refer to one.
-    pub(super) fn may_have(&self, name: &str) -> bool {
+    pub(crate) fn may_have(&self, name: &str) -> bool {
         match &self.columns {
             Columns::Of(table) => is_rowid(name) && matches!(**table, Table::Virtual(_)),
             // The second column `a` of a subquery is called `a:1`.

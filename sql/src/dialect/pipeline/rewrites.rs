@@ -37,6 +37,7 @@ use crate::optimizer::index_order::{
     scalar_subquery_limit,
 };
 use crate::optimizer::join_order::correlated_joins;
+use crate::optimizer::search_queries::{self, match_spellings};
 use crate::optimizer::subqueries::{
     keep_correlated_exists, keep_correlated_subquery, min_max_seek, prefer_in_subquery,
     subqueries_of_changes,
@@ -243,6 +244,13 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             true => it.visit(double_quoted_strings::WithoutTables),
             false => it.visit(double_quoted_strings::DoubleQuotedStrings),
         },
+    },
+    // Before the rules that reason about equalities.
+    Rule {
+        name: "match_spellings",
+        kind: Compatibility,
+        applies: |it| it.searches(),
+        apply: |it| it.visit(match_spellings::MatchSpellings),
     },
     // A table whose CHECK misuses a row must still load.
     Rule {
@@ -565,6 +573,18 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             it.features.subqueries && subqueries_of_changes::may_apply(it.stmt) && it.optimizes()
         },
         apply: |it| subqueries_of_changes::rewrite(it.stmt, it.scope, it.measured, it.trace),
+    },
+    // After the optimizer, which brings the conditions on a view to its tables. Before the rules for subqueries, which
+    // must see those that it builds.
+    Rule {
+        name: "search_queries",
+        kind: Compatibility,
+        applies: |it| it.searches(),
+        apply: |it| {
+            search_queries::rewrite(it.stmt, it.scope)?;
+            it.features = it.features.extended(it.stmt, it.scope)?;
+            Ok(())
+        },
     },
     // This rule and the next three follow the optimizer, which replaces views with their tables.
     Rule {

@@ -1,0 +1,103 @@
+//! Other spellings of MATCH are replaced with the operator.
+//!
+//! ```sql
+//! SELECT * FROM f WHERE f = 'a' AND match('b', f) AND rank = 'bm25(2)'
+//! SELECT * FROM f WHERE f MATCH 'a' AND f MATCH 'b' AND rank MATCH 'bm25(2)'
+//! ```
+//!
+//! Such an `=` does not compare values, so the optimizer must not reason about it. For `rank`, only a conjunct of WHERE
+//! or ON has this meaning.
+
+use ferrolite_search::{Operator, Role, Support};
+use limbo_core::LimboError;
+use turso_parser::ast::{self, Expr, LikeOperator};
+
+use super::join;
+use crate::ast::scope::Scope;
+use crate::ast::visit::{Descend, Result, Visitor};
+use crate::ast::{chains, properties};
+use crate::virtual_tables;
+
+pub(crate) struct MatchSpellings;
+
+/// Returns the role of a column if only its virtual table can evaluate the operator on it.
+fn role(column: &Expr, operator: Operator, scope: &Scope<'_>) -> Option<Role> {
+    if matches!(column, Expr::Id(name) if scope.means_alias(name.as_str())) {
+        return None;
+    }
+    let column = scope.column(column).filter(|it| it.depth == 0)?;
+    let hosted = virtual_tables::of(column.source.table()?)?;
+    let (target, role) = join::target(&column, &hosted)?;
+    (hosted.table.support(target, operator) == Support::Required).then_some(role)
+}
+
+fn matching(column: &Expr, query: &Expr) -> Expr {
+    Expr::Like {
+        lhs: Box::new(column.clone()),
+        not: false,
+        op: LikeOperator::Match,
+        rhs: properties::bracketed(query.clone()),
+        escape: None,
+    }
+}
+
+fn replace_equality(expr: &mut Expr, wanted: Role, scope: &Scope<'_>) {
+    let mut sides = properties::sides(expr)
+        .into_iter()
+        .flat_map(|(a, b)| [(a, b), (b, a)]);
+    if let Some((column, query)) =
+        sides.find(|it| role(it.0, Operator::Equal, scope) == Some(wanted))
+    {
+        let replacement = matching(column, query);
+        drop(sides);
+        *expr = replacement;
+    }
+}
+
+impl Visitor for MatchSpellings {
+    const ALIASES_IN_ON: bool = true;
+
+    fn filter(&mut self, condition: &mut Expr, scope: &Scope<'_>) -> Result {
+        let mut rest = vec![condition];
+        while let Some(next) = rest.pop() {
+            match next {
+                Expr::Binary(left, ast::Operator::And, right) => rest.extend([&mut **left, right]),
+                Expr::Parenthesized(inner) => rest.extend(inner.iter_mut().map(|it| &mut **it)),
+                term => replace_equality(term, Role::Rank, scope),
+            }
+        }
+        Ok(())
+    }
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let is_handle = |it: &Expr| role(it, Operator::Equal, scope) == Some(Role::Handle);
+        match expr {
+            Expr::FunctionCall { name, args, .. }
+                if name.as_str().eq_ignore_ascii_case("match") =>
+            {
+                if let [query, column] = args.as_slice()
+                    && role(column, Operator::Match, scope).is_some()
+                {
+                    *expr = matching(column, query);
+                }
+            }
+            Expr::InList {
+                lhs,
+                not: false,
+                rhs,
+            } if is_handle(lhs) => {
+                let sides = rhs.iter().map(|query| matching(lhs, query)).collect();
+                let choice = chains::chain(sides, ast::Operator::Or);
+                *expr = *properties::bracketed(choice.unwrap_or_else(properties::nothing));
+            }
+            Expr::InSelect {
+                lhs, not: false, ..
+            } if is_handle(lhs) => {
+                let message = "IN (SELECT …) is not supported for full-text queries; join the subquery and use MATCH";
+                return Err(LimboError::ParseError(message.to_owned()));
+            }
+            _ => replace_equality(expr, Role::Handle, scope),
+        }
+        Ok(Descend::Yes)
+    }
+}
