@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::fts5::{Fts5, Vocab};
 use crate::rtree::{self, CoordinateType};
 use crate::{Definition, Error, Result, Table};
 
@@ -15,6 +16,8 @@ pub type Catalog<'a> = &'a dyn Fn(&str) -> Option<Vec<String>>;
 pub fn connect(definition: &Definition, _catalog: Catalog<'_>) -> Result<Arc<dyn Table>> {
     let module = &definition.module;
     match module.to_ascii_lowercase().as_str() {
+        "fts5" => Fts5::connect(definition),
+        "fts5vocab" => Vocab::connect(definition),
         "rtree" => rtree::connect(definition, CoordinateType::Real),
         "rtree_i32" => rtree::connect(definition, CoordinateType::Integer),
         _ => Err(Error::invalid(format!("no such module: {module}"))),

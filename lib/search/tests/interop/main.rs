@@ -1,6 +1,9 @@
 //! Tests against stock SQLite. They need Python with pip, and install the package `apsw` into the target directory.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+mod fts5_queries;
+#[path = "../search/fts5_session.rs"]
+mod fts5_session;
 mod rtree;
 mod stock;
 mod values;

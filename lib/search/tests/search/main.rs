@@ -2,4 +2,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod definition;
+mod fts5_queries;
+mod fts5_session;
 mod rtree;

@@ -1,0 +1,139 @@
+//! `highlight(table, column, open, close)`, and the markup that it shares with `snippet`.
+
+use std::ops::Range;
+
+use crate::fts5::query::{Instance, column_of, offset_of};
+use crate::fts5::row::Row;
+use crate::{Error, Result, Store, Value, ValueRef};
+
+/// SQLite's limit of the length of a value.
+const MAX_LENGTH: usize = 1_000_000_000;
+
+pub(super) fn highlight(
+    store: &dyn Store,
+    row: &mut Row,
+    arguments: [ValueRef<'_>; 3],
+) -> Result<Value> {
+    let [column, open, close] = arguments;
+    let column = usize::try_from(column.to_integer()).ok();
+    let Some(column) = column.filter(|&it| it < row.table.options.fields.len()) else {
+        return Ok(Value::Text(String::new()));
+    };
+    let instances = row.instances(store)?;
+    let Some(passage) = Passage::read(store, row, column, &instances)? else {
+        return Ok(Value::Null);
+    };
+    let marks = passage.marks(0..i64::MAX);
+    let text = passage.render(store, 0..passage.text.len(), &marks, [open, close])?;
+    Ok(Value::Text(text))
+}
+
+/// An occurrence of a phrase in a passage.
+pub(super) struct Hit {
+    pub phrase: usize,
+    pub tokens: Range<i64>,
+}
+
+/// The text of one column, with its tokens and hits.
+pub(super) struct Passage {
+    pub text: Vec<u8>,
+    /// The byte range of each token.
+    pub tokens: Vec<Range<usize>>,
+    /// The hits, ordered by their first token.
+    pub hits: Vec<Hit>,
+}
+
+impl Passage {
+    /// Returns `None` if the column has no text.
+    pub fn read(
+        store: &dyn Store,
+        row: &mut Row,
+        column: usize,
+        instances: &[Instance],
+    ) -> Result<Option<Self>> {
+        let Some(text) = row.text(store, column)?.map(|text| text.into_owned()) else {
+            return Ok(None);
+        };
+        store.charge(text.len() / 2)?;
+        let mut tokens = Vec::new();
+        row.table
+            .options
+            .tokenizer
+            .tokenize(&text, &mut |_, bytes| {
+                tokens.push(bytes);
+                Ok(())
+            })?;
+        let instances = instances
+            .iter()
+            .filter(|it| column_of(it.position) == column);
+        let hits = instances.filter_map(|&Instance { position, phrase }| {
+            let start = offset_of(position);
+            let tokens = start..start + row.phrases.get(phrase)?.terms.len() as i64;
+            Some(Hit { phrase, tokens })
+        });
+        let hits = hits.collect();
+        Ok(Some(Self { text, tokens, hits }))
+    }
+
+    /// Returns the bytes of a token. It may be missing if external content has changed since it was indexed.
+    pub fn token(&self, offset: i64) -> Option<&Range<usize>> {
+        self.tokens.get(usize::try_from(offset).ok()?)
+    }
+
+    /// Returns the byte ranges to mark in a window of tokens.
+    ///
+    /// Hits that share a token form one run. A run is marked if it starts in the window, and marks that touch are joined.
+    pub fn marks(&self, window: Range<i64>) -> Vec<Range<usize>> {
+        let mut runs: Vec<Range<i64>> = Vec::new();
+        for Hit { tokens, .. } in &self.hits {
+            match runs.last_mut() {
+                Some(run) if tokens.start < run.end => run.end = run.end.max(tokens.end),
+                _ => runs.push(tokens.clone()),
+            }
+        }
+        let mut marks: Vec<Range<usize>> = Vec::new();
+        for run in runs.iter().filter(|run| window.contains(&run.start)) {
+            let Some(first) = self.token(run.start) else {
+                break;
+            };
+            let end = self
+                .token(run.end.min(window.end) - 1)
+                .map_or(first.start, |last| last.end);
+            match marks.last_mut() {
+                Some(mark) if first.start <= mark.end => mark.end = mark.end.max(end),
+                _ => marks.push(first.start..end),
+            }
+        }
+        marks
+    }
+
+    /// Returns a part of the text, with tags around the marks.
+    pub fn render(
+        &self,
+        store: &dyn Store,
+        bytes: Range<usize>,
+        marks: &[Range<usize>],
+        tags: [ValueRef<'_>; 2],
+    ) -> Result<String> {
+        let [open, close] = tags.map(|tag| tag.to_text().unwrap_or_default());
+        let length = marks
+            .len()
+            .saturating_mul(open.len() + close.len())
+            .saturating_add(bytes.len());
+        if length > MAX_LENGTH {
+            return Err(Error::invalid("string or blob too big"));
+        }
+        store.charge(length / 64)?;
+        let mut output = String::with_capacity(length);
+        let mut copied = bytes.start;
+        let boundaries = marks
+            .iter()
+            .flat_map(|mark| [(mark.start, &*open), (mark.end, &*close)]);
+        for (boundary, tag) in boundaries.chain([(bytes.end, "")]) {
+            output += &String::from_utf8_lossy(self.text.get(copied..boundary).unwrap_or_default());
+            output += tag;
+            copied = boundary;
+        }
+        Ok(output)
+    }
+}

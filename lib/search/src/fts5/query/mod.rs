@@ -1,0 +1,109 @@
+//! Full-text queries: the syntax tree, its [`parser`], and the [`matcher`] that evaluates it.
+
+mod matcher;
+mod parser;
+mod pattern;
+mod positions;
+
+use std::sync::Arc;
+
+pub(super) use matcher::Matcher;
+pub(super) use parser::parse;
+pub(super) use pattern::from_pattern;
+pub(super) use positions::{Instance, column_of, offset_of};
+
+use super::truncate_token;
+use crate::Result;
+use crate::tokenize::Tokenizer;
+
+/// A token of a query.
+#[derive(Clone)]
+pub(super) struct Term {
+    pub token: Vec<u8>,
+    pub is_prefix: bool,
+}
+
+impl Term {
+    pub fn matches(&self, token: &[u8]) -> bool {
+        match self.is_prefix {
+            true => token.starts_with(&self.token),
+            false => token == self.token,
+        }
+    }
+}
+
+/// Consecutive terms. A phrase without terms matches nothing.
+#[derive(Clone, Default)]
+pub(super) struct Phrase {
+    pub terms: Vec<Term>,
+    /// Whether the phrase must begin a column (`^`).
+    pub is_anchored: bool,
+    /// The sorted columns that the phrase is restricted to.
+    columns: Option<Arc<[usize]>>,
+}
+
+impl Phrase {
+    pub fn allows(&self, column: usize) -> bool {
+        (self.columns.as_ref()).is_none_or(|columns| columns.binary_search(&column).is_ok())
+    }
+
+    fn append(&mut self, tokenizer: &Tokenizer, text: &str) -> Result {
+        tokenizer.tokenize(text.as_bytes(), &mut |token, _| {
+            self.terms.push(Term {
+                token: truncate_token(token).to_vec(),
+                is_prefix: false,
+            });
+            Ok(())
+        })
+    }
+}
+
+/// A query. The parser limits its depth, so recursion is safe.
+pub(super) enum Expression {
+    /// One phrase, or a NEAR group with its distance.
+    Group(Vec<Arc<Phrase>>, u32),
+    And(Vec<Self>),
+    Or(Vec<Self>),
+    Not(Box<[Self; 2]>),
+}
+
+impl Expression {
+    pub fn phrase(phrase: impl Into<Arc<Phrase>>) -> Self {
+        Self::Group(vec![phrase.into()], 0)
+    }
+
+    /// Returns the conjunction of the operands, or `None` if there are none.
+    pub fn all(mut operands: Vec<Self>) -> Option<Self> {
+        match operands.len() {
+            0 | 1 => operands.pop(),
+            _ => Some(Self::And(operands)),
+        }
+    }
+
+    /// Visits the phrases from left to right, which is how they are numbered.
+    pub fn for_each_phrase(&mut self, visit: &mut dyn FnMut(&mut Arc<Phrase>)) {
+        let operands = match self {
+            Self::Group(phrases, _) => return phrases.iter_mut().for_each(visit),
+            Self::And(operands) | Self::Or(operands) => operands.as_mut_slice(),
+            Self::Not(operands) => operands.as_mut_slice(),
+        };
+        for operand in operands {
+            operand.for_each_phrase(visit);
+        }
+    }
+
+    /// Applies a column filter, in addition to the filters inside the expression.
+    fn restrict(&mut self, columns: &Arc<[usize]>) {
+        self.for_each_phrase(&mut |phrase| {
+            let allowed = match phrase.columns {
+                Some(_) => columns
+                    .iter()
+                    .copied()
+                    .filter(|&it| phrase.allows(it))
+                    .collect(),
+                None => Arc::clone(columns),
+            };
+            Arc::make_mut(phrase).columns = Some(allowed);
+        });
+    }
+}
