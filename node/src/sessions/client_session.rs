@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use ferrolite_sql::{BorrowedThread, Error, Session, WriteLock};
+use ferrolite_sql::{BorrowedThread, Error, Session, Slice, WriteLock};
 use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
@@ -114,6 +114,8 @@ pub(crate) struct Grants {
     pub(super) permit: Option<Permit>,
     /// Is notified when a statement that may take long is admitted.
     pub(super) observer: Option<Arc<crate::metrics::Client>>,
+    /// The point at which a merge of a full-text index continues.
+    pub(super) slice: Option<Slice>,
 }
 
 /// The result of one attempt to run a statement.
@@ -126,6 +128,8 @@ pub(crate) struct Ended<T> {
     /// The offset after the statement.
     pub(super) offset: usize,
     pub(super) ending: Ending,
+    /// Set if only a slice has completed, so that the statement must run again.
+    pub(super) next_slice: Option<Slice>,
 }
 
 impl ClientSession {
@@ -302,6 +306,7 @@ impl ClientSession {
         self.meter.begin(cached.stats(table, &self.database.name));
         let offset = text.after(&cached.statement);
         let control = cached.statement.is_transaction_control();
+        cached.statement.allow_slices(grants.slice);
         let admitted = self.admit(&mut cached, grants, mode);
         let before_snapshot = self.before_snapshot();
         let result = admitted.map(|permit| {
@@ -309,9 +314,13 @@ impl ClientSession {
                 session.run(cached, params, permit, mode, work)
             })
         });
+        let next_slice = cached.statement.next_slice();
         self.statements.put_back(text, cached);
         match result {
-            Ok(result) => self.conclude(result, offset, mode, control, before_snapshot),
+            Ok(result) => Ok(Ended {
+                next_slice,
+                ..self.conclude(result, offset, mode, control, before_snapshot)?
+            }),
             Err(Blocked::SnapshotPassed) => {
                 Ok(self.ended(Err(Error::stale_snapshot()), offset, mode, false))
             }
@@ -387,7 +396,7 @@ impl ClientSession {
         self.record_cost(cached, took, ended && self.is_light(mode, took, begun));
         if params.is_large()
             || std::mem::take(&mut cached.had_large_rows)
-            || self.sql.had_large_values()
+            || self.sql.had_large_values() && cached.statement.next_slice().is_none()
         {
             cached.renew(&self.sql);
         }
@@ -472,6 +481,7 @@ impl ClientSession {
             result,
             offset,
             ending: self.ending(mode, control),
+            next_slice: None,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_sql::{Error, WriteLock};
+use ferrolite_sql::{Error, Slice, WriteLock};
 use ferrolite_wire::ErrorCode;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -25,6 +25,7 @@ pub(super) struct Execution {
     pub(super) params: Arc<Params>,
     pub(super) mode: ExecutionMode,
     pub(super) grants: Grants,
+    slice: Option<Slice>,
     places: Arc<WorkerPermits>,
     database: Arc<LiveDatabase>,
     busy_timeout: Duration,
@@ -51,6 +52,7 @@ impl Execution {
             mode: database.session()?.mode(text, &params),
             params,
             grants: Grants::default(),
+            slice: None,
             places: Arc::clone(&database.handle.places),
             database: Arc::clone(&database.session()?.database),
             busy_timeout: effective_busy_timeout,
@@ -66,6 +68,15 @@ impl Execution {
         if self.mode == ExecutionMode::Blocking {
             self.grants.observer = Some(Arc::clone(&self.client));
         }
+    }
+
+    /// Prepares the next slice of a statement. It queues for the write lock like a new statement.
+    pub(super) fn resume(&mut self, slice: Slice) {
+        self.slice = Some(slice);
+        self.grants.slice = self.slice;
+        self.mode = ExecutionMode::Blocking;
+        self.deadline = Instant::now() + self.busy_timeout;
+        self.observe();
     }
 
     /// Waits for what the next attempt needs.
@@ -97,6 +108,7 @@ impl Execution {
             Blocked::SnapshotPassed => return Err(Error::stale_snapshot().into()),
             Blocked::Refused(failure) => return Err(failure),
         }
+        self.grants.slice = self.slice;
         self.observe();
         Ok(())
     }

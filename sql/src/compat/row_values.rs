@@ -56,7 +56,7 @@ pub(crate) fn split_view_assignments(sets: &mut [Set], schema: &Schema) -> Resul
         tables: 0,
     };
     let mut sets = sets.iter_mut();
-    sets.try_for_each(|set| rows.assignment(set, "in an UPDATE of a view"))
+    sets.try_for_each(|set| rows.assignment(set, "in an UPDATE of a view or virtual table"))
 }
 
 struct RowValues<'s> {

@@ -263,7 +263,7 @@ fn no_trigger(view: &View) -> LimboError {
 }
 
 /// Returns the value that an assignment gives to its `nth` column.
-fn value(set: &Set, nth: usize) -> Result<Expr> {
+pub(crate) fn value(set: &Set, nth: usize) -> Result<Expr> {
     if set.col_names.len() == 1 {
         return Ok((*set.expr).clone());
     }
@@ -278,7 +278,7 @@ fn value(set: &Set, nth: usize) -> Result<Expr> {
 }
 
 /// Rejects an aggregate or a window function in SET, which would be valid in the query for the affected rows.
-fn check_assignments(update: &mut Update, schema: &Schema) -> Result {
+pub(crate) fn check_assignments(update: &mut Update, schema: &Schema) -> Result {
     let values = update.sets.iter_mut().map(|set| &mut *set.expr);
     let found = ExprProperties::at(values, schema)?;
     match update.from.is_none() && !found.queries && (found.aggregates || found.windows) {

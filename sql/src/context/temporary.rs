@@ -157,6 +157,7 @@ pub(crate) fn creates(stmt: &Stmt) -> bool {
             trigger_name: name,
             ..
         } => *temporary || is(name.namespace.as_ref(), "temp"),
+        Stmt::CreateVirtualTable(table) => is(table.tbl_name.namespace.as_ref(), "temp"),
         _ => false,
     }
 }
@@ -207,7 +208,9 @@ pub(crate) fn is_target(own: &Schema, stmt: &Stmt) -> bool {
 /// Whether the temporary schema has a table or view of this name, other than those that the engine adds to every schema.
 pub(crate) fn defines(own: &Schema, name: &str) -> bool {
     let table = own.get_btree_table(ROOT, name);
-    table.is_some_and(|table| table.root_page != 1) || own.get_view(ROOT, name).is_some()
+    table.is_some_and(|table| table.root_page != 1)
+        || own.get_view(ROOT, name).is_some()
+        || crate::virtual_tables::named(own, name).is_some()
 }
 
 /// Builds the visible schema.

@@ -32,6 +32,7 @@ use crate::checks::expansion;
 use crate::context::{SessionContext, temporary};
 use crate::parser::{definition, schema_text};
 use crate::schema::schema_rows::all_rows;
+use crate::virtual_tables::{self, Hosted};
 use editor::Editor;
 
 /// An ALTER TABLE statement. It refers to no schema, so it stays valid while other sessions change theirs.
@@ -119,6 +120,9 @@ impl Alteration {
             });
         }
         match (table, &self.table.namespace) {
+            (Some(table), _) if let Some(hosted) = virtual_tables::of(&table) => {
+                self.check_virtual(&hosted).map(|()| table)
+            }
             (Some(table), _) if table.btree().is_some() && !is_system_table(name) => Ok(table),
             (Some(table), _) => refuse(format!("table {} may not be altered", table.get_name())),
             (None, Some(database)) => {
@@ -126,6 +130,19 @@ impl Alteration {
             }
             (None, None) => refuse(format!("no such table: {name}")),
         }
+    }
+
+    /// A virtual table can only be renamed.
+    fn check_virtual(&self, table: &Hosted) -> Result {
+        let action = match self.change {
+            Change::RenameTable(_) => return table.error().map_or(Ok(()), refuse),
+            Change::AddColumn { .. } => return refuse("virtual tables may not be altered"),
+            Change::DropColumn(_) => "drop column from",
+            Change::RenameColumn { .. } | Change::RedefineColumn { .. } => "rename columns of",
+            _ => "edit constraints of",
+        };
+        let name = &table.definition.name;
+        refuse(format!("cannot {action} virtual table \"{name}\""))
     }
 
     /// Makes the change in the open transaction.

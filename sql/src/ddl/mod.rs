@@ -15,11 +15,12 @@ pub(crate) mod name_case;
 pub(crate) mod new_objects;
 pub(crate) mod statistics;
 mod stored_text;
+pub(crate) mod virtual_tables;
 
 use std::sync::Arc;
 
-use limbo_core::LimboError;
 use limbo_core::schema::Schema;
+use limbo_core::{Connection, LimboError};
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, QualifiedName, Stmt, TableConstraint};
 
 use crate::context::{SessionContext, temporary};
@@ -27,7 +28,7 @@ use crate::dialect;
 use crate::error::Error;
 use crate::parser::schema_text;
 use crate::schema::schema_rows::{
-    Row, begun, has_counters, last_row, nested, put, remove, table_name, temporary_rows,
+    self, Row, begun, has_counters, last_row, nested, put, remove, table_name, temporary_rows,
 };
 use crate::schema::sqlite_sequence;
 use crate::step::Step;
@@ -54,6 +55,7 @@ pub(crate) enum Definition {
         counts: bool,
     },
     Alter(Alteration),
+    VirtualTable(virtual_tables::Change),
     /// DROP VIEW or DROP TRIGGER.
     Drop {
         kind: &'static str,
@@ -102,9 +104,13 @@ impl Definition {
         }
     }
 
-    /// Returns whether the change runs in place of the engine's statement.
+    /// Returns whether the change runs in place of the engine's statement, and may write to the main database.
     pub(crate) fn replaces_statement(&self) -> bool {
-        matches!(self, Self::Alter(_))
+        match self {
+            Self::Alter(_) => true,
+            Self::VirtualTable(change) => !change.is_temporary(),
+            _ => false,
+        }
     }
 
     /// Runs the statement with `act`, and then restores the names and texts. `explain` finds the cause of an error in
@@ -125,6 +131,7 @@ impl Definition {
                 Self::Alter(alteration) => {
                     alteration.run(client).map(|()| Step::Done).map_err(explain)
                 }
+                Self::VirtualTable(change) => change.run(client).map(|()| Step::Done),
                 _ => self.run_within(client, act),
             }?;
             // In a client's transaction more changes may follow, so this is deferred until the next write or the
@@ -251,6 +258,15 @@ impl Definition {
         }
         Ok(())
     }
+}
+
+/// Makes the engine reload the main schema after its rows were edited.
+fn reload_with_views(connection: &Arc<Connection>) -> Result {
+    schema_rows::reload_schema(connection)?;
+    let views = schema_rows::rows(connection, 0)?.into_iter();
+    let views = views.filter(|row| row.kind == "view");
+    let texts = views.filter_map(|row| Some((row.name, row.sql?)));
+    dialect::remember_views(connection, texts)
 }
 
 /// Returns whether a table has AUTOINCREMENT.

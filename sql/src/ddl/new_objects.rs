@@ -22,6 +22,7 @@ use crate::dialect::{Dialect, StatementInfo};
 use crate::engine::instructions::numbered;
 use crate::engine::programs;
 use crate::schema::schema_rows::{self, Row};
+use crate::virtual_tables::module;
 
 /// Returns the address of the `ParseSchema` that ends the program of a CREATE in the main schema.
 pub(crate) fn final_load(program: &PreparedProgram, info: &StatementInfo) -> Option<usize> {
@@ -115,6 +116,10 @@ pub(crate) fn add_rows(
             continue;
         };
         let [kind, name, table] = [kind, name, table].map(|it| it.to_text().unwrap_or_default());
+        if let ("table", Some(0), Some(sql)) = (kind, root.as_int(), sql.to_text()) {
+            module::add_to_copy(schema, sql).or_else(|error| recover(schema, row, error))?;
+            continue;
+        }
         let loaded = schema.handle_schema_row(
             kind,
             name,

@@ -32,6 +32,7 @@ mod temporary_reload;
 mod temporary_schema;
 mod temporary_triggers;
 mod trigger_bodies;
+mod virtual_tables;
 
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::{BTreeTable, Schema};
@@ -46,6 +47,7 @@ use crate::optimizer::access_paths::statistics;
 use crate::parser::{balance_and_or, schema_text};
 use crate::pragma::schema_functions;
 use crate::schema::{autoincrement, create_table_text, without_rowid};
+use crate::virtual_tables::dml::flushing;
 use crate::workarounds::triggers;
 use crate::{context, functions};
 
@@ -144,6 +146,10 @@ pub(crate) fn finish<S: Handle>(
     // Last of the edits that reach subprograms. It may compile further ones, which need the same edits.
     let further = |statement| adjust(client, statement, &StatementInfo::default());
     let statement = triggers::apply(client, statement, &info.edits, &further)?;
+    let statement = match info.has_virtual_tables {
+        true => flushing::add(statement)?,
+        false => statement,
+    };
     temporary_reload::undoable(statement)
 }
 
@@ -180,7 +186,8 @@ impl limbo_core::Dialect for Dialect {
         }
         let Some(client) = context::client(sql) else {
             crate::ddl::statistics::check_not_skipped()?;
-            if let Some(query) = statistics::adjusted_query(sql) {
+            let query = statistics::adjusted_query(sql);
+            if let Some(query) = query.or_else(|| virtual_tables::schema_query(sql)) {
                 return Ok((stages::parse(&query, None)?.0, sql.len()));
             }
             let mut parsed = stages::parse(sql, None)?;
@@ -237,10 +244,14 @@ impl limbo_core::Dialect for Dialect {
         &self,
         options: limbo_core::OpenOptions,
     ) -> limbo_core::OpenOptions {
+        let options = crate::virtual_tables::module::register(options);
         functions::application::register(functions::percentile::register(options))
     }
 
     fn resolve_function(&self, name: &str, arguments: usize) -> Result<Option<Func>> {
+        if name == virtual_tables::CONNECT {
+            return virtual_tables::connect_function().map(Some);
+        }
         functions::resolve(name, arguments)
     }
 

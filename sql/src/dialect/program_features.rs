@@ -7,6 +7,7 @@ use limbo_core::vdbe::insn::Insn;
 use crate::ast::tables::has_rowid;
 use crate::engine::instructions::index_of;
 use crate::engine::programs;
+use crate::virtual_tables::dml::rows::opens_stand_in;
 
 /// What a program, or one that it calls, may contain. Only `false` is conclusive.
 #[derive(Debug, Default, Clone, Copy)]
@@ -35,6 +36,8 @@ pub(super) struct ProgramFeatures {
     pub(super) subroutines: bool,
     /// A sorter.
     pub(super) sorter: bool,
+    /// An access to the stand-in of a virtual table.
+    pub(super) stand_in: bool,
 }
 
 impl ProgramFeatures {
@@ -51,6 +54,7 @@ impl ProgramFeatures {
         distinct: true,
         subroutines: true,
         sorter: true,
+        stand_in: true,
     };
 
     pub(super) fn of(program: &PreparedProgram) -> Self {
@@ -71,7 +75,7 @@ impl ProgramFeatures {
                 Insn::HashDistinct { .. } => found.distinct = true,
                 Insn::BeginSubrtn { .. } | Insn::InitCoroutine { .. } => found.subroutines = true,
                 Insn::SorterOpen { .. } => found.sorter = true,
-                _ => {}
+                other => found.stand_in |= opens_stand_in(other),
             }
         }
         for (_, cursor) in &program.cursor_ref {

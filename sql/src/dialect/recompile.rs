@@ -22,6 +22,7 @@ use turso_parser::ast::Cmd;
 use super::StatementInfo;
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
+use crate::ddl::Definition;
 use crate::{budget, transaction};
 
 /// The engine's own limit on recompilations in one step.
@@ -94,6 +95,10 @@ pub(crate) fn step(
         });
         if let Some(found) = recompiled? {
             *info = found;
+        }
+        // The target of a DROP TABLE has become a virtual table. The next run does not step the placeholder.
+        if let Some(Definition::VirtualTable(_)) = info.definition.as_deref() {
+            return Ok(StepResult::Busy);
         }
         // The session decides whether the new program may run on this thread.
         if client

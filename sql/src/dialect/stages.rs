@@ -22,7 +22,7 @@ use super::schema_features::SchemaFeatures;
 use super::statement_info::{self, StatementInfo};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
-use crate::ast::{triggers, work_limit};
+use crate::ast::{patterns, triggers, work_limit};
 use crate::checks::expansion::{self, Measured};
 use crate::context::SessionContext;
 use crate::context::temporary::{self, Schemas};
@@ -354,6 +354,8 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
     };
     let scope = Scope::of(schemas.visible());
     work_limit::interruptible(|| rewrite(owner, stmt, &scope, &mut info, trace))?;
+    info.has_virtual_tables = schema_has.virtual_tables
+        && (patterns::is_dml(stmt) || matches!(stmt, Stmt::DropTable { .. }));
     info.is_optimized = session.optimizes();
     statement_info::report(info);
     Ok((cmd, end))

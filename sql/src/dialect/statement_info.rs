@@ -39,6 +39,10 @@ pub(crate) struct StatementInfo {
     /// The AUTOINCREMENT counter that the statement updates, if
     /// [its name must be corrected](crate::schema::sqlite_sequence).
     pub(crate) counter: Option<Counter>,
+    /// The statement changes or reads rows, and the schema may have virtual tables.
+    pub(crate) has_virtual_tables: bool,
+    /// The statement's target is a virtual table.
+    pub(crate) table_write: Option<crate::virtual_tables::dml::statements::Write>,
     /// The statement writes to `sqlite_sequence` directly.
     pub(crate) changes_counters: bool,
     /// The temporary triggers that a DROP TABLE must keep, because they are on a permanent table of the same name.

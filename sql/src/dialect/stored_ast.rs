@@ -28,6 +28,7 @@ use crate::compat::double_quoted_strings::DoubleQuotedStrings;
 use crate::context::SessionContext;
 use crate::foreign_keys::{defer_pragma, parent_affinity};
 use crate::rule::Trace;
+use crate::virtual_tables::{self, stand_in};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -86,7 +87,9 @@ pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
 /// Rewrites the schema through the first connection of a database. Returns whether later connections get a changed
 /// schema.
 pub(crate) fn on_open(connection: &Arc<Connection>) -> Result<bool> {
-    let is_exchanged = exchange(connection, &Affected::ALL, None)?;
+    let is_reloaded = super::virtual_tables::replace_placeholders(connection)?;
+    stand_in::install(connection)?;
+    let is_exchanged = exchange(connection, &Affected::ALL, None)? || is_reloaded;
     let tables = table_stage::corrected(&connection.current_schema(), None)?;
     let is_corrected = !tables.is_empty();
     defer_pragma::put_back(connection, tables)?;
@@ -108,6 +111,7 @@ pub(crate) fn after_change(client: &SessionContext) -> Result {
     let affected = Affected::take(client);
     client.clear_schema_caches();
     correct_tables(client)?;
+    stand_in::install(&client.connection)?;
     exchange(&client.connection, &affected, client.trace.get())?;
     parent_affinity::install(&client.connection)?;
     client.mark_rewritten(&client.connection.current_schema());
@@ -125,6 +129,7 @@ pub(crate) fn before(client: &SessionContext, stmt: &Stmt) -> Result {
     match stmt {
         Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. } => after_change(client),
         // It runs the actions of foreign keys.
+        Stmt::DropTable { .. } if virtual_tables::exist(&client.connection) => after_change(client),
         Stmt::DropTable { .. } => correct_tables(client),
         Stmt::CreateTrigger { .. } | Stmt::DropTrigger { .. } | Stmt::DropView { .. }
             if has_uppercase_trigger(client) =>

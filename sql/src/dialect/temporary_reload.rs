@@ -17,6 +17,7 @@ use crate::budget;
 use crate::context::temporary::ROOT;
 use crate::engine::programs::{self, Handle};
 use crate::transaction::Nested;
+use crate::virtual_tables::{Hosted, module, stand_in};
 
 thread_local! {
     /// The tables of the [`Reload`] that is running.
@@ -68,6 +69,15 @@ impl Reload {
         self.rows
             .push(row("table", name, name, table.root_page, Some(name)));
         self.tables.push(table);
+    }
+
+    /// Loads a virtual table of the session's copy, and replaces its stand-in.
+    pub(crate) fn virtual_table(&mut self, table: &Hosted) -> Result {
+        let (name, text) = (&table.definition.name, module::reference(table));
+        self.rows.push(row("table", name, name, 0, Some(&text)));
+        self.forget_table(&stand_in::name(name));
+        self.table(stand_in::table(table)?);
+        Ok(())
     }
 
     pub(crate) fn index(&mut self, name: &str, table: &str, root_page: i64, sql: Option<&str>) {

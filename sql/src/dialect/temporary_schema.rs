@@ -28,6 +28,7 @@ use crate::foreign_keys::{defer_pragma, mismatch, parent_affinity};
 use crate::parser::unresolved_view;
 use crate::rule::Trace;
 use crate::transaction::Nested;
+use crate::virtual_tables::{self, State, stand_in};
 use crate::workarounds::triggers::carriers;
 
 /// Runs before a client's statement is compiled.
@@ -277,11 +278,14 @@ impl Corrections {
         trace: Option<&Trace>,
     ) -> Result<Reload> {
         let mut reload = Reload::default();
+        for name in views {
+            reload.forget_table(name);
+            reload.forget_table(&stand_in::name(name));
+        }
         let Some(own) = schemas.temporary() else {
             return Ok(reload);
         };
         let mut schema = self.with_keys(own)?;
-        views.iter().for_each(|name| reload.forget_table(name));
         // A trigger is on a permanent table unless a temporary one of that name existed before it.
         let mut older = Vec::new();
         for row in rows {
@@ -295,6 +299,9 @@ impl Corrections {
                 instead_of_triggers::stand_ins(table).for_each(|it| reload.forget_table(&it));
             }
             match (kind, sql.to_text()) {
+                ("table", _) if let Some(hosted) = virtual_tables::named(own, name) => {
+                    reload.virtual_table(&hosted)?;
+                }
                 ("table", _) => {
                     older.push(name);
                     reload.table(
@@ -459,6 +466,10 @@ impl Temporary {
                 own: own.map(Arc::new),
                 ..Cache::default()
             };
+            State::of(connection)?
+                .temporary
+                .lock()
+                .clone_from(&cache.own);
         }
         cache.context = context;
         Ok(())

@@ -3,7 +3,7 @@
 //! The engine keeps the AST of a temporary trigger across schema changes, so the rules leave the views in it alone. If
 //! the engine expanded them itself, no rule would reach their queries, and their compilation could not be interrupted.
 //! Before each write, a trigger that names a view is therefore [loaded](super::temporary_schema) with its views
-//! expanded. So is one whose WHEN may name a [hidden table](when_tables).
+//! expanded. So is one that names a virtual table, or whose WHEN may name a [hidden table](when_tables).
 
 use std::sync::Arc;
 
@@ -63,10 +63,10 @@ fn depends_on_schema(trigger: &Trigger, schemas: &Schemas) -> bool {
     let candidates = [schemas.visible(), schemas.main()];
     Scanner::new(&trigger.sql).any(|word| {
         let name = word.value();
-        candidates
-            .iter()
-            .any(|schema| schema.get_view(ROOT, &name).is_some())
-            || trigger.when_clause.is_some() && when_tables::is_hidden(schemas, &name)
+        candidates.iter().any(|schema| {
+            schema.get_view(ROOT, &name).is_some()
+                || crate::virtual_tables::named(schema, &name).is_some()
+        }) || trigger.when_clause.is_some() && when_tables::is_hidden(schemas, &name)
     })
 }
 

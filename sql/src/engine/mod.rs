@@ -5,6 +5,7 @@ pub(crate) mod environment;
 pub(crate) mod first_page;
 pub(crate) mod instructions;
 pub(crate) mod io;
+pub(crate) mod native;
 pub(crate) mod operands;
 pub(crate) mod packed;
 pub(crate) mod page_caches;

@@ -32,6 +32,7 @@ const RULES: &[(&str, &str)] = &[
         "table sqlite_schema may not be {}",
         "table sqlite_master may not be {1}",
     ),
+    ("table sqlite_stand_in_{} has {}", "table {1} has {2}"),
     (
         "table {} has {} columns but {} column names were provided",
         "table {1} has {2} values for {3} columns",

@@ -3,6 +3,7 @@
 use std::num::NonZero;
 use std::sync::Arc;
 
+use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::{Connection, NamespaceId, Numeric, Value};
 
 use crate::ast::visit::Result;
@@ -36,6 +37,11 @@ impl Row {
             true => name.to_owned(),
             false => client.spelled(name),
         }
+    }
+
+    pub(crate) fn is_virtual_table(&self) -> bool {
+        let second = self.sql.as_deref().and_then(|sql| Scanner::new(sql).nth(1));
+        second.is_some_and(|word| word.is("virtual"))
     }
 
     /// Whether the text contains this name or word.

@@ -22,7 +22,9 @@ pub(crate) fn temporary_table(
 /// The session's temporary tables.
 pub(crate) fn temporary_tables(connection: &Arc<Connection>) -> Result<Vec<BTreeTable>> {
     let rows = temporary_rows(connection, 0)?;
-    let tables = rows.iter().filter(|row| row.kind == "table");
+    let tables = rows
+        .iter()
+        .filter(|row| row.kind == "table" && !row.is_virtual_table());
     let dialect = connection.dialect();
     let texts = tables.filter_map(|row| row.sql.as_deref());
     texts.map(|sql| dialect.parse_table_sql(sql, 0)).collect()

@@ -19,6 +19,7 @@ use crate::dialect;
 use crate::engine::programs;
 use crate::error::Error;
 use crate::guard::Kind;
+use crate::virtual_tables::dml::flushing;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -159,10 +160,10 @@ impl Session {
                 self.before_emptying(table)?;
                 "main"
             };
-            run(&format!(
-                "DELETE FROM {database}.{}",
-                literal::identifier(table)
-            ))?;
+            let delete = format!("DELETE FROM {database}.{}", literal::identifier(table));
+            let delete = flushing::prepare_internal(&self.connection, &delete);
+            let deleted = delete.and_then(|mut it| it.run_ignore_rows());
+            deleted.map_err(|error| self.explain_write(error))?;
             match statement.findings.definition {
                 Some(_) => self.uncounted(|| self.run(statement)),
                 None => self.advance(statement),
@@ -174,7 +175,7 @@ impl Session {
             Err(error) => dropped.and(Err(error.into())),
         };
         if dropped.is_err() && !self.connection.get_auto_commit() {
-            run("ROLLBACK TO ferrolite_drop")?;
+            self.roll_back_to("ferrolite_drop")?;
         }
         if !self.connection.get_auto_commit()
             && let Err(error) = run("RELEASE ferrolite_drop")
@@ -226,7 +227,7 @@ fn counts_violations(connection: &Arc<Connection>) -> Result<bool, LimboError> {
 }
 
 /// If the statement is a DROP TABLE, returns the table and whether it is temporary.
-fn dropped(sql: &str, client: &dialect::SessionContext) -> Option<(String, bool)> {
+pub(super) fn dropped(sql: &str, client: &dialect::SessionContext) -> Option<(String, bool)> {
     let mut tokens = Scanner::new(sql);
     if !tokens.next()?.is("drop") || !tokens.next()?.is("table") {
         return None;

@@ -23,6 +23,7 @@ mod statement_rollback;
 mod statistics;
 mod transaction_end;
 mod vacuum;
+mod virtual_tables;
 
 use std::fmt;
 use std::sync::Arc;
@@ -46,6 +47,7 @@ use settings::Versions;
 
 pub use crate::step::Step;
 pub use statement::{Columns, Statement};
+pub use virtual_tables::Slice;
 
 /// A client's session with a database. Dropping it rolls back its transaction and releases its write lock.
 pub struct Session {
@@ -187,6 +189,8 @@ impl Session {
                 counters: limits::Counters::default(),
                 largest_parameter_bytes: 0,
                 columns: None,
+                slicing: None,
+                next_slice: None,
             })),
             Ok(None) => Ok(None),
             Err(error) => Err(self.refine_error(sql, self.database.explain(error))),
@@ -296,6 +300,13 @@ impl Session {
             })?;
             self.begin_run(statement, was_open)?;
         }
+        let is_query =
+            statement.kind == Kind::Query && !needs_lock && !statement.writes_temporary();
+        if is_first && let Err(error) = self.begin_table_writes(statement, is_query, was_open) {
+            return Err(budget::unstoppable(|| {
+                self.fail(statement, error, was_open)
+            }));
+        }
         // Only transaction control statements read or create savepoints.
         if !was_open && statement.is_transaction_control() {
             self.savepoints.forget();
@@ -305,8 +316,6 @@ impl Session {
         }
         let keeps_rowid = statement.findings.keeps_rowid || statement.may_change_schema();
         let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
-        let is_query =
-            statement.kind == Kind::Query && !needs_lock && !statement.writes_temporary();
         let result = if is_query {
             let _nested = was_open.then(|| Nested::query(&self.connection));
             self.advance(statement)
@@ -335,6 +344,8 @@ impl Session {
                 self.transaction.ran(statement.kind, began);
                 if statement.kind == Kind::Control {
                     self.savepoints.ran(statement.inner.get_sql(), was_open);
+                } else if statement.kind == Kind::Rollback {
+                    self.discard_table_writes();
                 }
                 Ok(step)
             }
@@ -350,6 +361,7 @@ impl Session {
         self.discard_unloaded_schema();
         self.database.counters.note();
         self.undo_remains(statement, was_open);
+        self.recover_table_writes();
         self.count_failed(statement, &error);
         let error = self.stop().unwrap_or(error);
         let program = statement.inner.get_program().prepared();
@@ -470,24 +482,29 @@ impl Session {
     }
 
     fn advance_engine(&self, statement: &mut Statement) -> Result<Step, Error> {
-        loop {
+        let error = loop {
             match self.step_engine(statement) {
                 Ok(StepResult::Row) => return Ok(Step::Row),
-                Ok(StepResult::Done) => return Ok(Step::Done),
-                Ok(StepResult::Interrupt) => return Err(self.explain_write(LimboError::Interrupt)),
-                Ok(StepResult::Busy) => return Err(self.explain_write(LimboError::Busy)),
+                Ok(StepResult::Done) => {
+                    self.count_table_writes(statement);
+                    return Ok(Step::Done);
+                }
+                Ok(StepResult::Interrupt) => break LimboError::Interrupt,
+                Ok(StepResult::Busy) => break LimboError::Busy,
                 Ok(StepResult::Yield) if self.needs_blocking_thread(statement) => {
                     return Err(Error::AllowanceExceeded);
                 }
                 // Ferrolite's I/O is synchronous, so these results are only the engine's own pauses.
                 Ok(StepResult::IO | StepResult::Yield | StepResult::Sleep { .. }) => {
                     if let Err(error) = statement.inner._io().step() {
-                        return Err(self.explain_write(error));
+                        break error;
                     }
                 }
-                Err(error) => return Err(self.explain_write(error)),
+                Err(error) => break error,
             }
-        }
+        };
+        let followed = self.fail_table_writes(statement, &error);
+        Err(self.explain_write(followed.err().unwrap_or(error)))
     }
 
     fn step_engine(&self, statement: &mut Statement) -> Result<StepResult, LimboError> {

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use super::drop_table::dropped;
 use super::{Session, Statement, Step};
 use crate::compat::instead_of_ddl::Change;
 use crate::context::settings;
@@ -11,24 +12,40 @@ use crate::ddl::Definition;
 use crate::dialect::{self, changed_objects};
 use crate::error::Error;
 use crate::schema::schema_rows::begun;
+use crate::virtual_tables;
 
 impl Session {
-    /// Compiles a DROP VIEW again. How it runs depends on the triggers that the view has now, and is decided before the
-    /// engine could notice a new schema.
-    pub(super) fn recompile_drop_view(&self, statement: &mut Statement) -> Result<(), Error> {
+    /// Compiles a DROP again. How it runs depends on the triggers that a view has now, or on whether a table is virtual
+    /// now, and is decided before the engine could notice a new schema.
+    pub(super) fn recompile_drop(&self, statement: &mut Statement) -> Result<(), Error> {
         let findings = &statement.findings;
         let change = findings.triggers.as_ref().map(|it| &it.change);
         let definition = findings.definition.as_deref();
         let drops_view = matches!(change, Some(Change::Drop { .. }))
             || matches!(definition, Some(Definition::Drop { kind: "view", .. }));
-        if drops_view
+        if (drops_view || self.may_drop_virtual_table(statement))
             && let Some(renewed) =
                 self.compile(statement.inner.get_sql(), statement.kind, statement.marks)?
         {
             statement.inner = renewed.inner;
             statement.findings = renewed.findings;
+            if self.lacks_write_lock(statement) {
+                return Err(Error::Busy);
+            }
         }
         Ok(())
+    }
+
+    fn may_drop_virtual_table(&self, statement: &Statement) -> bool {
+        if !statement.may_change_schema()
+            || dropped(statement.inner.get_sql(), &self.client).is_none()
+        {
+            return false;
+        }
+        self.connection.maybe_update_schema();
+        let definition = statement.findings.definition.as_deref();
+        matches!(definition, Some(Definition::VirtualTable(_)))
+            || virtual_tables::exist(&self.connection)
     }
 
     /// Between the commit of a schema change and its publication, other sessions load the schema themselves. If the

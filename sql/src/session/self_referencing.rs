@@ -56,7 +56,7 @@ impl Session {
         }
         let keeps_changes = matches!(left, Ok(Orphans::None));
         if !keeps_changes {
-            run("ROLLBACK TO ferrolite_tree")?;
+            self.roll_back_to("ferrolite_tree")?;
             if let Ok(Orphans::Left(now)) = left
                 && tree
                     .count_orphans(&self.client)

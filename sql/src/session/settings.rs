@@ -160,7 +160,7 @@ impl Session {
                 statement.findings = renewed.findings;
             }
         }
-        self.recompile_drop_view(statement)
+        self.recompile_drop(statement)
     }
 
     /// Cleans up after a run of `statement` has ended.

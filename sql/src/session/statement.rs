@@ -17,6 +17,8 @@ use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
 use crate::transaction;
 use crate::value::ValueRef;
+use crate::virtual_tables::dml::statements::Write;
+use crate::virtual_tables::stand_in;
 
 /// A prepared statement of a [`Session`](super::Session).
 pub struct Statement {
@@ -32,6 +34,8 @@ pub struct Statement {
     pub(super) counters: Counters,
     pub(super) largest_parameter_bytes: usize,
     pub(super) columns: Option<(Arc<PreparedProgram>, Arc<Columns>)>,
+    pub(super) slicing: Option<ferrolite_search::Slicing>,
+    pub(super) next_slice: Option<super::Slice>,
 }
 
 /// What the bytecode of a statement does and requires. A statement that is compiled again has another program, and another shape.
@@ -43,6 +47,8 @@ pub(super) struct Shape {
     may_recurse: bool,
     needs_journal: bool,
     pub(super) scans: bool,
+    /// It writes to a virtual table, whose work has no bound even for one row.
+    pub(super) writes_virtual: bool,
     depends_on_session: OnceLock<bool>,
     may_block: OnceLock<bool>,
 }
@@ -82,6 +88,7 @@ impl Statement {
             // A client that does not accept all rows of RETURNING stops the statement after its changes.
             needs_journal: self.marks.returning || transaction::needs_journal(program),
             scans: scans::has_full_scan(program),
+            writes_virtual: self.findings.has_virtual_tables && stand_in::is_used(program),
             depends_on_session: OnceLock::new(),
             may_block: OnceLock::new(),
             program: Arc::clone(program),
@@ -90,7 +97,8 @@ impl Statement {
 
     /// Whether the number of instructions depends on the data.
     pub(super) fn repeats(&mut self) -> bool {
-        self.shape().repeats
+        let shape = self.shape();
+        shape.repeats || shape.writes_virtual
     }
 
     pub(super) fn may_recurse(&mut self) -> bool {
@@ -180,7 +188,9 @@ impl Statement {
     /// with other statements.
     #[must_use]
     pub fn is_shareable(&self) -> bool {
-        matches!(self.kind, Kind::Insert | Kind::Change) && self.marks == Marks::default()
+        matches!(self.kind, Kind::Insert | Kind::Change)
+            && self.marks == Marks::default()
+            && self.findings.table_write != Some(Write::Command)
     }
 
     /// Returns whether the statement is a query whose result is the same in every session that has the default settings

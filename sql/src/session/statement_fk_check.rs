@@ -175,7 +175,7 @@ impl Session {
             let left = orphans()?;
             if left > 0 {
                 // The orphans may date from a time when keys were not enforced.
-                run("ROLLBACK TO ferrolite_mend")?;
+                self.roll_back_to("ferrolite_mend")?;
                 if left > orphans()? {
                     return Err(error);
                 }
@@ -192,7 +192,7 @@ impl Session {
         }
         if checked.is_err() {
             statement.inner.reset_best_effort();
-            run("ROLLBACK TO ferrolite_mend")?;
+            self.roll_back_to("ferrolite_mend")?;
         }
         run("RELEASE ferrolite_mend")?;
         self.connection.set_changes(changes);

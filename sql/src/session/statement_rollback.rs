@@ -5,6 +5,7 @@
 //!   that have violated a foreign key, which SQLite undoes, under a constraint's own FAIL too.
 //! - With actions of a deferred foreign key, the engine [miscounts children](crate::dialect) and commits a statement
 //!   that leaves orphans.
+//! - After FAIL the engine commits at once, before the changes to virtual tables can be flushed.
 //!
 //! Such a statement therefore runs inside a savepoint. If it returns rows, it runs once as a trial and then again, so
 //! that the client receives rows only if it succeeds.
@@ -14,6 +15,7 @@ use turso_parser::ast::ResolveType;
 use super::{Session, Statement, Step};
 use crate::error::{Error, code};
 use crate::foreign_keys::orphan_queries;
+use crate::virtual_tables::dml::flushing;
 use crate::{dialect, transaction};
 
 impl Session {
@@ -25,6 +27,7 @@ impl Session {
             return self.advance(statement);
         }
         let gives_rows = statement.inner.num_columns() > 0;
+        let writes_virtual = statement.shape().writes_virtual;
         let program = statement.inner.get_program().prepared();
         let may_mismatch = transaction::converts(program);
         let is_fail = program.resolve_type == ResolveType::Fail;
@@ -34,6 +37,10 @@ impl Session {
             false => None,
         };
         let may_keep = violable.is_some()
+            || writes_virtual
+                && (is_autocommit || is_fail)
+                && !gives_rows
+                && flushing::may_keep_changes(program)
             || is_fail
                 && (may_mismatch
                     // The engine handles these cases itself.
@@ -69,7 +76,7 @@ impl Session {
             }
         };
         if !keeps_changes {
-            run("ROLLBACK TO ferrolite_whole")?;
+            self.roll_back_to("ferrolite_whole")?;
         } else if let (Err(_), Some(tables)) = (&done, &violable) {
             done = self.undo_if_orphaned(statement, done, tables)?;
         }
@@ -105,8 +112,7 @@ impl Session {
         if left == 0 {
             return Ok(failed);
         }
-        let undone = self.connection.execute("ROLLBACK TO ferrolite_whole");
-        undone.map_err(|error| self.explain_write(error))?;
+        self.roll_back_to("ferrolite_whole")?;
         if left > orphans()? {
             return Ok(Err(Error::statement(
                 code::CONSTRAINT_FOREIGNKEY,

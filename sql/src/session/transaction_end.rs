@@ -62,6 +62,7 @@ impl Session {
     }
 
     pub(super) fn end_in_engine(&self) {
+        self.discard_table_writes();
         self.database.counters.note();
         if !self.connection.get_auto_commit()
             && let Err(error) = self.connection.execute("ROLLBACK")
@@ -76,6 +77,10 @@ impl Session {
 
     /// Must be called whenever a statement has ended, successfully or not. If no transaction is open any more, passes
     /// the pages of the last one to `submit`, if it changed any, and releases the write lock.
+    ///
+    /// # Panics
+    /// Panics, and submits nothing, if the engine has committed without the buffered changes of a virtual table. That
+    /// is a bug, which would otherwise corrupt the index on all nodes.
     pub fn settle(&mut self, submit: impl FnOnce(TakenTransaction)) {
         self.budget.end_run();
         if self.transaction.is_lost() {
@@ -86,6 +91,10 @@ impl Session {
             self.cache.fit(&self.connection, self.has_write_lock());
             return;
         }
+        assert!(
+            !self.has_buffered_changes(),
+            "a transaction has ended before its virtual tables were flushed"
+        );
         if let Some(lock) = self.lock.take() {
             if let Some(transaction) = self.database.view().take() {
                 submit(transaction);

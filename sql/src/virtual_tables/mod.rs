@@ -7,10 +7,13 @@
 //! the ID of its [`Hosted`], and [`of`] finds it in any copy of a schema. A session's buffered changes are in its
 //! [`State`].
 
+pub(crate) mod dml;
 pub(crate) mod functions;
+pub(crate) mod module;
 pub(crate) mod reading;
 pub(crate) mod request;
 mod scan;
+pub(crate) mod stand_in;
 pub(crate) mod state;
 pub(crate) mod statements;
 pub(crate) mod store;
@@ -94,11 +97,13 @@ pub(crate) fn of(table: &Table) -> Option<Arc<Hosted>> {
     };
     let column = table.columns().last()?;
     match (column.name.as_deref()?, column.default.as_deref()?) {
-        (ID_COLUMN, Expr::Literal(Literal::Numeric(id))) => {
-            TABLES.read().get(&id.parse().ok()?)?.upgrade()
-        }
+        (ID_COLUMN, Expr::Literal(Literal::Numeric(id))) => with_id(id),
         _ => None,
     }
+}
+
+fn with_id(id: &str) -> Option<Arc<Hosted>> {
+    TABLES.read().get(&id.parse().ok()?)?.upgrade()
 }
 
 /// Returns the virtual table with this unqualified name.
@@ -109,6 +114,15 @@ pub(crate) fn named(schema: &Schema, name: &str) -> Option<Arc<Hosted>> {
 /// Returns the virtual tables of a schema, in no particular order.
 pub(crate) fn all(schema: &Schema) -> impl Iterator<Item = Arc<Hosted>> {
     schema.tables(ROOT).filter_map(|table| of(table))
+}
+
+/// Returns whether the main or the temporary schema of a connection has a virtual table.
+pub(crate) fn exist(connection: &Connection) -> bool {
+    let temporary = State::of(connection)
+        .ok()
+        .and_then(|it| it.temporary.lock().clone());
+    let mut schemas = [connection.current_schema()].into_iter().chain(temporary);
+    schemas.any(|schema| all(&schema).next().is_some())
 }
 
 /// Returns a virtual table of the database `main` or `temp` of a connection.

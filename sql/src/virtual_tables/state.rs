@@ -2,15 +2,16 @@
 //! and functions can reach it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use ferrolite_search::Store;
+use ferrolite_search::{Slicing, Store};
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, LimboError};
 use parking_lot::Mutex;
 
 use super::Hosted;
 use super::statements::Statements;
+use super::store::{SessionStore, engine_error};
 use super::writers::Writers;
 
 #[derive(Default)]
@@ -20,6 +21,30 @@ pub(crate) struct State {
     /// The session's copy of its temporary schema.
     pub(crate) temporary: Mutex<Option<Arc<Schema>>>,
     generation: AtomicUsize,
+    /// The table that the engine is about to load into a schema.
+    pub(crate) loading: Mutex<Option<Arc<Hosted>>>,
+    pub(crate) run: Mutex<Run>,
+    is_flush_deferred: AtomicBool,
+}
+
+/// The state of a statement that writes to virtual tables.
+#[derive(Default, Clone, Copy)]
+pub(crate) struct Run {
+    /// The changed rows that `changes()` does not include yet.
+    pub(crate) rows: i64,
+    pub(crate) flushes_each_row: bool,
+    /// Set if the statement is a command that may be split.
+    pub(crate) slicing: Option<Slicing>,
+    pub(crate) next_slice: Option<i64>,
+}
+
+/// [Flushes and closes](Writers::close) the writers of a connection.
+pub(crate) fn close_writers(connection: &Arc<Connection>) -> Result<(), LimboError> {
+    let store = SessionStore::new(connection)?;
+    State::of(connection)?
+        .writers
+        .close(&store)
+        .map_err(engine_error)
 }
 
 impl State {
@@ -27,6 +52,15 @@ impl State {
     pub(crate) fn of(connection: &Connection) -> Result<&Self, LimboError> {
         let missing = || LimboError::InternalError("a connection has no context".to_owned());
         connection.context().ok_or_else(missing)
+    }
+
+    /// Sets whether the next statement may leave its changes buffered.
+    pub(crate) fn defer_flush(&self, defers: bool) {
+        self.is_flush_deferred.store(defers, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_flush_deferred(&self) -> bool {
+        self.is_flush_deferred.load(Ordering::Relaxed)
     }
 
     /// See [`Store::generation`].

@@ -207,6 +207,10 @@ impl Statements {
             Some(compile) => compile(connection, sql),
             None => connection.prepare(sql),
         })?;
+        if super::stand_in::is_used(statement.get_program()) {
+            let message = "a trigger on a shadow table cannot write to a virtual table";
+            return Err(LimboError::ExtensionError(message.to_owned()));
+        }
         // The statement journal, the count of changes and the last rowid belong to the outer statement.
         programs::with_program(Box::new(statement), |mut shared| {
             let program = Arc::make_mut(&mut shared);

@@ -20,6 +20,7 @@ const LAYERS: &[&[&str]] = &[
     &["foreign_keys"],
     &["workarounds"],
     &["optimizer"],
+    &["virtual_tables::dml"],
     &["pragma"],
     // These look at the statement and the schema to improve a message.
     &[

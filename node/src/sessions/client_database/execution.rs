@@ -42,6 +42,11 @@ impl ClientDatabase {
                 }
             };
             let ended = match ran {
+                Ok(ended) if let Some(slice) = ended.next_slice => {
+                    Box::pin(self.release(ended)).await?;
+                    work.resume(slice);
+                    continue;
+                }
                 Ok(ended) => ended,
                 Err(blocked) => {
                     Box::pin(work.wait(blocked)).await?;
@@ -84,6 +89,11 @@ impl ClientDatabase {
                 }
             };
             let ended = match ran {
+                Ok(ended) if let Some(slice) = ended.next_slice => {
+                    Box::pin(self.release(ended)).await?;
+                    work.resume(slice);
+                    continue;
+                }
                 Ok(ended) => ended,
                 Err(blocked) => {
                     Box::pin(work.wait(blocked)).await?;

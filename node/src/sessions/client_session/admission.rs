@@ -73,6 +73,7 @@ impl ClientSession {
             lock,
             permit,
             observer,
+            ..
         }: Grants,
         mode: ExecutionMode,
     ) -> Result<Option<Permit>, Blocked> {

@@ -14,9 +14,10 @@ use crate::compat::instead_of_ddl;
 use crate::context::SessionContext;
 use crate::dialect::{self, Dialect};
 use crate::schema::create_table_text::{self, TableText};
-use crate::schema::schema_rows::{self, Row, all_rows, put, reload_schema};
+use crate::schema::schema_rows::{self, Row, all_rows, put};
 use crate::schema::temporary_tables::find_table;
 use crate::transaction::Nested;
+use crate::virtual_tables::{self, Hosted, stand_in};
 
 /// A table that is being altered, in a transaction that may write to its schema.
 pub(super) struct Editor<'a> {
@@ -25,8 +26,9 @@ pub(super) struct Editor<'a> {
     pub(super) rows: Vec<Row>,
     /// The table's row before the change.
     pub(super) target: Row,
-    /// The table before the change.
+    /// The table before the change, or the stand-in of `virtual_table`.
     pub(super) table: Arc<BTreeTable>,
+    pub(super) virtual_table: Option<Arc<Hosted>>,
 }
 
 /// The schemas in which stored definitions resolve their names.
@@ -73,7 +75,9 @@ impl<'a> Editor<'a> {
         let table = alteration.find_table(&Schemas::of(client)?.visible)?;
         let name = &alteration.table;
         let target = find_table(&rows, name.namespace.as_ref(), &name.name);
-        let (Some(table), Some(target)) = (table.btree(), target.cloned()) else {
+        let virtual_table = virtual_tables::of(&table);
+        let stand_in = virtual_table.as_deref().map(stand_in::table).transpose()?;
+        let (Some(table), Some(target)) = (table.btree().or(stand_in), target.cloned()) else {
             return Err(unreadable(name.name.as_str()));
         };
         rows.retain(|row| row.is_temporary || !target.is_temporary);
@@ -88,6 +92,7 @@ impl<'a> Editor<'a> {
             rows,
             target,
             table,
+            virtual_table,
         })
     }
 
@@ -174,11 +179,7 @@ impl<'a> Editor<'a> {
             )?;
         }
         if !self.target.is_temporary {
-            reload_schema(connection)?;
-            let views = schema_rows::rows(connection, 0)?.into_iter();
-            let views = views.filter(|row| row.kind == "view");
-            let texts = views.filter_map(|row| Some((row.name, row.sql?)));
-            dialect::remember_views(connection, texts)?;
+            crate::ddl::reload_with_views(connection)?;
         }
         let temporary = self.rows.iter().filter(|row| row.is_temporary);
         if temporary.clone().next().is_none() {

@@ -96,6 +96,9 @@ pub(super) fn resolve(
             resolver.key(columns, &root, is_owned)?;
             resolver.condition(where_clause, &root)?;
         }
+        Stmt::CreateVirtualTable(table) => {
+            resolver.note(&table.tbl_name.name, is_owned, Role::Owner)
+        }
         Stmt::CreateView { select, .. } => visit::select(select, &root, &mut resolver)?,
         Stmt::CreateTrigger {
             tbl_name,
@@ -338,9 +341,13 @@ impl Resolver<'_> {
                     self.has_derived_tables |= alias.take().is_some();
                     has_target |= self.from(inner, scope);
                 }
-                SelectTable::Select { .. } | SelectTable::TableCall(..) => {
+                SelectTable::TableCall(name, _, alias) => {
+                    let is_target = self.is_target(scope.table(name).as_ref());
+                    self.note(&name.name, is_target, Role::Table);
+                    has_target |= is_target && alias.is_none();
                     self.has_derived_tables = true;
                 }
+                SelectTable::Select { .. } => self.has_derived_tables = true,
             }
         }
         self.using(from, scope);

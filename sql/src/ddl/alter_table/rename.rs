@@ -10,13 +10,15 @@ use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::Name;
 
 use super::dependents::{self, Dependents, RENAME};
-use super::editor::{Editor, Schemas};
+use super::editor::{Editor, Schemas, qualified};
 use super::references::{self, Names, Role};
-use super::{Result, refuse};
+use super::{Alteration, Change, Result, refuse};
 use crate::context::settings;
+use crate::ddl::virtual_tables::existing_shadows;
 use crate::ddl::{automatic_name, stored_text};
 use crate::schema::schema_rows::{Row, has_counters, nested, text_value};
 use crate::schema::sqlite_sequence;
+use crate::virtual_tables::{self, Hosted, loadable_text};
 
 /// The prefix of the names that mark tokens while they are [located](Renamer::locate).
 const TAG: &str = "ferrolite_token_";
@@ -38,6 +40,9 @@ pub(super) fn table(editor: &Editor<'_>, new: &Name) -> Result {
         },
     };
     renamer.run(&editor.rows)?;
+    if let Some(table) = &editor.virtual_table {
+        return shadow_tables(editor, table, new.as_str());
+    }
     if has_counters(connection, target.is_temporary)? {
         // The engine's own counter table would keep the old name.
         sqlite_sequence::drop_counters(connection)?;
@@ -55,6 +60,27 @@ pub(super) fn table(editor: &Editor<'_>, new: &Name) -> Result {
     Ok(())
 }
 
+/// Renames the shadow tables of a virtual table that has been renamed to `new`.
+fn shadow_tables(editor: &Editor<'_>, table: &Hosted, new: &str) -> Result {
+    let database = editor.target.database();
+    // A full-text table cannot have the name of one of its columns.
+    let renamed = virtual_tables::find(editor.connection(), database, new);
+    renamed
+        .ok_or_else(|| editor.unreadable())?
+        .error()
+        .map_or(Ok(()), refuse)?;
+    for shadow in existing_shadows(table, &editor.rows) {
+        let suffix = shadow.name.rsplit('_').next().unwrap_or_default();
+        let name = Name::exact(format!("{new}_{suffix}"));
+        let alteration = Alteration {
+            table: qualified(database, &shadow.name),
+            change: Change::RenameTable(name),
+        };
+        alteration.apply(&Editor::open(editor.client, &alteration)?)?;
+    }
+    Ok(())
+}
+
 fn check_free(editor: &Editor<'_>, name: &str) -> Result {
     let is_taken = editor.rows.iter().any(|row| {
         row.is_temporary == editor.target.is_temporary
@@ -63,7 +89,10 @@ fn check_free(editor: &Editor<'_>, name: &str) -> Result {
     });
     let schema = editor.connection().current_schema();
     let built_in = schema.get_table(NamespaceId::ROOT, name);
-    if is_taken || built_in.is_some_and(|table| table.btree().is_none()) {
+    if is_taken
+        || built_in
+            .is_some_and(|table| table.btree().is_none() && virtual_tables::of(&table).is_none())
+    {
         return refuse(format!(
             "there is already another table or index with this name: {name}"
         ));
@@ -150,6 +179,9 @@ impl Renamer<'_> {
             Some(_) => false,
         };
         if is_owned && self.renames_table() {
+            if row.is_virtual_table() {
+                renamed.sql = renamed.sql.as_deref().map(loadable_text).transpose()?;
+            }
             renamed.table = row.spelled(editor.client, self.new.as_str());
             match (row.kind.as_str(), &row.sql) {
                 ("table", _) => renamed.name.clone_from(&renamed.table),

@@ -8,7 +8,7 @@ use crate::ast::patterns;
 use crate::checks::definitions;
 use crate::compat::instead_of_ddl;
 use crate::context::temporary;
-use crate::ddl::{Definition, alter_table};
+use crate::ddl::{Definition, alter_table, virtual_tables};
 use crate::dialect::stages::{Analysis, Validity};
 use crate::dialect::{changed_objects, stages, temporary_schema};
 use crate::foreign_keys::{replace_reinsert, self_referencing};
@@ -112,6 +112,20 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         apply: |it| {
             let definition = Definition::of(it.stmt, it.parsed, it.target);
             it.info.definition = definition.map(Arc::new);
+            Ok(())
+        },
+    },
+    // Replaces the statement with a placeholder. After `schema_text`, which would reset the definition, and before
+    // `changed_objects`, because the whole schema is reloaded.
+    Rule {
+        name: "virtual_table_ddl",
+        kind: Compatibility,
+        applies: |it| !patterns::is_dml(it.stmt),
+        apply: |it| {
+            let change = virtual_tables::Change::take(it.stmt, it.sent, it.schemas.visible())?;
+            if let Some(change) = change.filter(|_| it.is_run) {
+                it.info.definition = Some(Arc::new(Definition::VirtualTable(change)));
+            }
             Ok(())
         },
     },

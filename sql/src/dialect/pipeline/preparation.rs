@@ -50,6 +50,12 @@ pub(in crate::dialect) const PREPARATION: &[Rule<Preparation<'static>>] = &[
             Ok(())
         },
     },
+    Rule {
+        name: "virtual_table_target",
+        kind: Check,
+        applies: |it| !patterns::is_dml(it.stmt),
+        apply: |it| crate::ddl::virtual_tables::check_target(it.session, it.stmt),
+    },
     // A first time before `stored_asts`, which adds internal triggers for the keys that the client has deferred.
     Rule {
         name: "defer_foreign_keys",

@@ -21,6 +21,7 @@ use crate::optimizer::top_n_sort;
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::{null_rowid_alias, without_rowid};
+use crate::virtual_tables::dml;
 use crate::workarounds::conflicts::{
     deleted_own_row, do_update_aborts, ignored_upsert, resolution_program,
 };
@@ -389,7 +390,7 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
         },
         apply: |it| it.edit(defer_subqueries::edit),
     },
-    // These two come last: other rules do not know the control flow that they add.
+    // These come last: other rules do not know the control flow that they add.
     Rule {
         name: "window_queues",
         kind: Optimization,
@@ -405,5 +406,11 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             it.features.ephemeral && it.info.is_optimized && it.any(recursive_queue::applies)
         },
         apply: |it| it.edit(recursive_queue::edit),
+    },
+    Rule {
+        name: "virtual_table_rows",
+        kind: Compatibility,
+        applies: |it| it.features.stand_in && it.any(dml::rows::applies),
+        apply: |it| dml::rows::edit(&mut it.program, it.connection),
     },
 ];

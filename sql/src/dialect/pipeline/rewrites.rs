@@ -46,6 +46,7 @@ use crate::optimizer::{interrupt_points, prefer_filter_index, subquery_per_group
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
 use crate::schema::{autoincrement, without_rowid};
+use crate::virtual_tables::dml;
 use crate::workarounds::aggregates::{
     aggregate_arguments, grouped_subquery, inner_aggregates, repeated_group_term,
     ungrouped_bare_columns, window_collation, window_subquery,
@@ -80,6 +81,16 @@ pub(in crate::dialect) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
             };
             it.info.edits.returns_view_rows =
                 view_dml::rewrite(it.stmt, it.target, temporary, it.scope)?;
+            Ok(())
+        },
+    },
+    // Likewise.
+    Rule {
+        name: "virtual_table_dml",
+        kind: Compatibility,
+        applies: |it| it.schema_has.virtual_tables && !it.outlives_schema(),
+        apply: |it| {
+            it.info.table_write = dml::statements::rewrite(it.stmt, it.scope)?;
             Ok(())
         },
     },

@@ -17,7 +17,7 @@ use crate::engine::programs::{allocate, at};
 
 /// The number is the cursor of a queue, or for a removal the address that it replaces. The `bool` selects a sorter.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Label {
+pub(crate) enum Label {
     Push(usize),
     PushLater(usize),
     Write(usize, bool),
@@ -27,10 +27,10 @@ pub(super) enum Label {
     Sort(usize, bool),
 }
 
-pub(super) type Code = Assembler<Label>;
+pub(crate) type Code = Assembler<Label>;
 
 /// The cursors and registers of a queue.
-pub(super) struct Queue {
+pub(crate) struct Queue {
     /// A pseudo cursor on `current`.
     cursor: usize,
     columns: usize,
@@ -51,7 +51,7 @@ pub(super) struct Queue {
 
 impl Queue {
     /// Creates a queue, and makes a B-tree's cursor read the row that was last removed from it.
-    pub(super) fn replacing(program: &mut PreparedProgram, cursor: usize, columns: usize) -> Self {
+    pub(crate) fn replacing(program: &mut PreparedProgram, cursor: usize, columns: usize) -> Self {
         if let Some((_, kind)) = program.cursor_ref.get_mut(cursor) {
             *kind = CursorType::Pseudo(PseudoCursorType {
                 column_count: columns,
@@ -72,7 +72,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn open(&self, code: &mut Code) {
+    pub(crate) fn open(&self, code: &mut Code) {
         code.push(Insn::OpenPseudo {
             cursor_id: self.cursor,
             content_reg: self.current,
@@ -81,7 +81,7 @@ impl Queue {
         self.clear(code);
     }
 
-    pub(super) fn clear(&self, code: &mut Code) {
+    pub(crate) fn clear(&self, code: &mut Code) {
         for flag in [self.has_first, self.has_rest, self.is_reading] {
             code.set(flag, false);
         }
@@ -92,7 +92,7 @@ impl Queue {
 
     /// Returns the instructions that add the row in the registers from `values` on. They call the
     /// [subroutine](Self::define_push).
-    pub(super) fn push(&self, code: &Code, values: usize) -> [Insn; 2] {
+    pub(crate) fn push(&self, code: &Code, values: usize) -> [Insn; 2] {
         let call = Insn::Gosub {
             target_pc: code.to(Label::Push(self.cursor)),
             return_reg: self.return_address,
@@ -109,7 +109,7 @@ impl Queue {
         [record, call]
     }
 
-    pub(super) fn define_push(&self, code: &mut Code) {
+    pub(crate) fn define_push(&self, code: &mut Code) {
         let queue = self.cursor;
         let done = || Insn::Return {
             return_reg: self.return_address,
@@ -137,7 +137,7 @@ impl Queue {
     }
 
     /// Replaces the instruction at an address with the removal of the oldest row.
-    pub(super) fn pop(
+    pub(crate) fn pop(
         &self,
         code: &mut Code,
         address: usize,
@@ -194,7 +194,7 @@ fn open_sorter(cursor_id: usize) -> Insn {
 }
 
 /// Returns the first register of the row whose record the instruction at an address makes, if it converts no value.
-pub(super) fn recorded_row(program: &PreparedProgram, address: usize) -> Option<usize> {
+pub(crate) fn recorded_row(program: &PreparedProgram, address: usize) -> Option<usize> {
     match *at(program, address)? {
         Insn::MakeRecord {
             start_reg,

@@ -1,0 +1,135 @@
+//! The flushes within a client's statement.
+//!
+//! The engine calls nothing before an autocommit, so a program that writes to a virtual table flushes before it halts,
+//! unless its session has [deferred](State::defer_flush) that. A program that uses a shadow table directly also flushes
+//! at its start and after each row. As part of the program, these flushes are covered by its statement journal and its
+//! budget, and follow each recompilation.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use limbo_core::vdbe::builder::CursorType;
+use limbo_core::vdbe::insn::Insn;
+use limbo_core::{
+    Connection, LimboError, PreparedProgram, QueryMode, Statement, TEMP_DB_ID, Value,
+};
+use turso_parser::ast::ResolveType;
+
+use super::{calls, rows};
+use crate::context::Result;
+use crate::engine::instructions::numbered;
+use crate::engine::programs::{self, Handle};
+use crate::virtual_tables::{self, State, stand_in, state};
+use crate::{budget, transaction};
+
+/// Adds the flushes to a statement whose triggers are complete.
+pub(crate) fn add<S: Handle>(statement: S) -> Result<S> {
+    let program = statement.get().get_program();
+    let writes = stand_in::is_used(program.prepared());
+    let connection = &Arc::clone(&program.connection);
+    let uses_shadow = programs::any(program.prepared(), &|it| uses_shadow_table(it, connection));
+    if !(writes || uses_shadow) || statement.get().get_query_mode() != QueryMode::Normal {
+        return Ok(statement);
+    }
+    programs::with_program(statement, |mut shared| {
+        let program = Arc::make_mut(&mut shared);
+        add_start(program, connection, writes, uses_shadow)?;
+        if writes {
+            add_ends(program, connection)?;
+        }
+        Ok(shared)
+    })
+}
+
+/// Prepares a statement that bypasses the rules, but whose triggers may write to virtual tables.
+pub(crate) fn prepare_internal(connection: &Arc<Connection>, sql: &str) -> Result<Statement> {
+    add(programs::with_program(
+        connection.prepare(sql)?,
+        |mut program| {
+            rows::edit(&mut program, connection)?;
+            Ok(program)
+        },
+    )?)
+}
+
+/// Returns whether an error may end a program and keep its changes so far.
+pub(crate) fn may_keep_changes(program: &PreparedProgram) -> bool {
+    programs::any(program, &|it| {
+        it.resolve_type == ResolveType::Fail || transaction::has_fail_clause(it)
+    })
+}
+
+pub(super) fn uses_shadow_table(program: &PreparedProgram, connection: &Connection) -> bool {
+    let is_shadow = |name: &str| {
+        name.rsplit_once('_').is_some_and(|(owner, _)| {
+            let owners = ["main", "temp"].into_iter();
+            let mut owners = owners.filter_map(|it| virtual_tables::find(connection, it, owner));
+            owners.any(|owner| owner.shadow_names().any(|it| it.eq_ignore_ascii_case(name)))
+        })
+    };
+    let has_cursor = program.cursor_ref.iter().any(|(_, cursor)| match cursor {
+        CursorType::BTreeTable(table) => is_shadow(&table.name),
+        CursorType::BTreeIndex(index) => is_shadow(&index.table_name),
+        _ => false,
+    });
+    let is_shadow_root = |root| {
+        connection
+            .current_schema()
+            .table_name_for_root_page(root)
+            .is_some_and(is_shadow)
+    };
+    has_cursor
+        || programs::instructions(program)
+            .any(|it| matches!(it, Insn::ClearBtree { root, .. } if is_shadow_root(*root)))
+}
+
+fn add_start(
+    program: &mut PreparedProgram,
+    connection: &Arc<Connection>,
+    writes: bool,
+    uses_shadow: bool,
+) -> Result {
+    let may_keep_changes = may_keep_changes(program);
+    let unused = programs::allocate(program, 1);
+    let start = calls::instruction(connection, (unused, 0), unused, move |connection, _| {
+        if writes {
+            let mut run = State::of(connection)?.run.lock();
+            (run.rows, run.next_slice) = (0, None);
+            // After FAIL the engine commits at once. The session avoids this case with a savepoint where it can.
+            run.flushes_each_row = uses_shadow || may_keep_changes && connection.get_auto_commit();
+        }
+        if uses_shadow {
+            budget::unstoppable(|| state::close_writers(connection))?;
+        }
+        Ok(Value::Null)
+    })?;
+    // A program first jumps to its end, where it begins its transactions, and then back to its second instruction.
+    let jump = numbered(program)
+        .skip_while(|(_, it)| !matches!(it, Insn::Transaction { .. }))
+        .find(|(_, it)| matches!(it, Insn::Goto { target_pc } if programs::address(*target_pc) == Some(1)));
+    let missing = || LimboError::InternalError("a program begins no transaction".to_owned());
+    let (address, _) = jump.ok_or_else(missing)?;
+    programs::insert_before(program, address, [start])
+}
+
+/// All changes precede the first row of RETURNING, after which the client may reset the statement.
+fn add_ends(program: &mut PreparedProgram, connection: &Arc<Connection>) -> Result {
+    program
+        .needs_stmt_subtransactions
+        .store(true, Ordering::Relaxed);
+    // The journal of a later statement need not cover the temporary database.
+    let may_defer = !program.write_databases.get(TEMP_DB_ID);
+    let unused = programs::allocate(program, 1);
+    let end = calls::instruction(connection, (unused, 0), unused, move |connection, _| {
+        if !(may_defer && State::of(connection)?.is_flush_deferred()) {
+            state::close_writers(connection)?;
+        }
+        Ok(Value::Null)
+    })?;
+    let is_end = |it: &Insn| matches!(it, Insn::Halt { err_code: 0, .. } | Insn::ResultRow { .. });
+    let ends: Vec<_> = numbered(program)
+        .filter_map(|(address, it)| is_end(it).then_some(address))
+        .collect();
+    ends.into_iter()
+        .try_for_each(|address| programs::insert_before(program, address, [end.clone()]))
+}

@@ -1,0 +1,147 @@
+//! The modules through which the engine puts virtual tables into its schemas.
+//!
+//! A module of the engine receives neither the name of its table nor the arguments as they were written. The engine is
+//! therefore given a [reference](reference()) to a table that is connected already. Only when it opens a database does
+//! it read the stored text, and then gets a placeholder.
+
+use std::sync::Arc;
+
+use ferrolite_search::{Definition, MODULES};
+use limbo_core::native_ext::{VTabKind, VirtualTableModule};
+use limbo_core::schema::{Schema, Table};
+use limbo_core::{
+    Connection, InternalVirtualTable, InternalVirtualTableCursor, LimboError, OpenOptions, Value,
+    VirtualTable,
+};
+use parking_lot::RwLock;
+use turso_ext::{ConstraintInfo, IndexInfo, OrderByInfo, ResultCode};
+
+use super::reading::{self, Reader};
+use super::{Hosted, ID_COLUMN, stand_in};
+use crate::context::Result;
+use crate::context::temporary::{ROOT, database_of};
+
+const MODULE: &str = "ferrolite_hosted";
+
+pub(crate) fn register(options: OpenOptions) -> OpenOptions {
+    let options = options.native_module(MODULE, VTabKind::VirtualTable, Referenced);
+    MODULES.iter().fold(options, |options, name| {
+        options.native_module(name, VTabKind::VirtualTable, Placeholder)
+    })
+}
+
+/// Returns the text from which the engine loads `table`, which must be kept alive until then.
+pub(crate) fn reference(table: &Hosted) -> String {
+    format!("CREATE VIRTUAL TABLE x USING {MODULE}({})", table.id)
+}
+
+/// Returns whether a schema has a table of one of these modules.
+pub(crate) fn is_used(schema: &Schema) -> bool {
+    schema.tables(ROOT).any(|table| {
+        matches!(**table, Table::Virtual(_)) && table.get_column_by_name(ID_COLUMN).is_some()
+    })
+}
+
+/// Returns the names of the columns of `SELECT *` from a table or view.
+pub(crate) fn column_names(schema: &Schema, name: &str) -> Option<Vec<String>> {
+    let columns = match schema.get_table(ROOT, name) {
+        Some(table) => table.columns().to_vec(),
+        None => schema.get_view(ROOT, name)?.columns.to_vec(),
+    };
+    let visible = columns.into_iter().filter(|column| !column.hidden());
+    visible.map(|column| column.name).collect()
+}
+
+/// Adds a table to a schema that only rules read, such as the session's copy of its temporary schema.
+pub(crate) fn add_to_copy(schema: &mut Schema, sql: &str) -> Result {
+    let invalid = || LimboError::Corrupt(format!("not a CREATE VIRTUAL TABLE statement: {sql}"));
+    let definition = Definition::parse(database_of(schema), sql).ok_or_else(invalid)?;
+    let hosted = Hosted::connect(definition, &|name| column_names(schema, name));
+    stand_in::add(schema, &hosted)?;
+    let table = Described(hosted);
+    let (name, sql) = (table.name(), table.sql());
+    let table = Arc::new(RwLock::new(table));
+    let table = VirtualTable::new_internal(name, sql, VTabKind::VirtualTable, table)?;
+    schema.add_virtual_table(ROOT, Arc::new(table))
+}
+
+fn declaration(table: &Hosted) -> String {
+    let (columns, id) = (reading::columns(table).join(", "), table.id);
+    format!("CREATE TABLE x({columns}, {ID_COLUMN} HIDDEN DEFAULT {id})")
+}
+
+#[derive(Debug)]
+struct Referenced;
+
+impl Referenced {
+    fn find(arguments: &[Value]) -> Result<Arc<Hosted>> {
+        let id = arguments.first().and_then(Value::to_text);
+        let missing = || LimboError::ParseError(format!("no such module: {MODULE}"));
+        id.and_then(super::with_id).ok_or_else(missing)
+    }
+}
+
+impl VirtualTableModule for Referenced {
+    type Table = Reader;
+
+    fn schema(&self, arguments: &[Value]) -> Result<String> {
+        Ok(declaration(&*Self::find(arguments)?))
+    }
+
+    fn create(&self, arguments: &[Value]) -> Result<Reader> {
+        Self::find(arguments).map(Reader::new)
+    }
+
+    fn innocuous(&self) -> bool {
+        true
+    }
+}
+
+#[derive(Debug)]
+struct Placeholder;
+
+impl VirtualTableModule for Placeholder {
+    type Table = Reader;
+
+    fn schema(&self, _: &[Value]) -> Result<String> {
+        Ok(format!("CREATE TABLE x({ID_COLUMN})"))
+    }
+
+    fn create(&self, _: &[Value]) -> Result<Reader> {
+        let definition = Definition {
+            schema: "main".to_owned(),
+            name: String::new(),
+            module: MODULE.to_owned(),
+            arguments: Vec::new(),
+        };
+        Ok(Reader::new(Hosted::connect(definition, &|_| None)))
+    }
+}
+
+/// A table that has columns, but that no program reads.
+#[derive(Debug)]
+struct Described(Arc<Hosted>);
+
+impl InternalVirtualTable for Described {
+    fn name(&self) -> String {
+        self.0.definition.name.clone()
+    }
+
+    fn sql(&self) -> String {
+        declaration(&self.0)
+    }
+
+    fn open(&self, _: Arc<Connection>) -> Result<Arc<RwLock<dyn InternalVirtualTableCursor>>> {
+        Err(LimboError::InternalError(
+            "a program reads a copy of a schema".to_owned(),
+        ))
+    }
+
+    fn best_index(
+        &self,
+        _: &[ConstraintInfo],
+        _: &[OrderByInfo],
+    ) -> std::result::Result<IndexInfo, ResultCode> {
+        Err(ResultCode::Error)
+    }
+}
