@@ -13,6 +13,7 @@
 mod content;
 mod definition;
 mod error;
+mod fts3;
 mod fts5;
 pub mod memory;
 mod modules;

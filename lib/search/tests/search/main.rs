@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod definition;
+mod fts3;
+mod fts3_session;
 mod fts5_queries;
 mod fts5_session;
 mod rtree;

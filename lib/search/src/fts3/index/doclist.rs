@@ -1,0 +1,332 @@
+//! Doclists: the rows and positions of one term.
+//!
+//! ```text
+//! doclist   = docid positions 0 (distance positions 0)*
+//! positions = offsets (1 column offsets)*      the first offsets belong to column 0
+//! offsets   = (2 + distance to the previous offset)*
+//! ```
+//!
+//! An entry without positions is a *tombstone*, which hides the entries of older segments. Code here orders entries by
+//! a *key* that ascends in both directions.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+
+use crate::fts3::varint;
+use crate::{Direction, Error, Result, Store};
+
+/// Converts a docid to its key, or a key to its docid.
+pub fn orient(number: i64, direction: Direction) -> i64 {
+    match direction {
+        Direction::Ascending => number,
+        Direction::Descending => !number,
+    }
+}
+
+/// The place of a token in a row.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Position {
+    pub column: u32,
+    pub offset: u32,
+}
+
+impl Position {
+    /// Returns the position that lies `distance` tokens later.
+    pub fn after(self, distance: u32) -> Self {
+        Self {
+            offset: self.offset.saturating_add(distance),
+            ..self
+        }
+    }
+}
+
+/// Replaces the content of `out` with the positions of an entry, which are sorted.
+pub fn decode_positions(bytes: &[u8], out: &mut Vec<Position>) -> Result {
+    const LIMIT: u32 = 1 << 31;
+    let read = |at: &mut usize| u32::try_from(varint::read(bytes, at)?).map_err(|_| Error::Corrupt);
+    out.clear();
+    let (mut at, mut position) = (0, Position::default());
+    while at < bytes.len() {
+        if let Some(distance) = read(&mut at)?.checked_sub(2) {
+            position = position.after(distance);
+            if position.offset >= LIMIT {
+                return Err(Error::Corrupt);
+            }
+            out.push(position);
+        } else {
+            let column = read(&mut at)?;
+            if column <= position.column {
+                return Err(Error::Corrupt);
+            }
+            position = Position { column, offset: 0 };
+        }
+    }
+    Ok(())
+}
+
+/// Encodes entries whose keys ascend.
+pub struct Builder {
+    pub bytes: Vec<u8>,
+    direction: Direction,
+    last_key: i64,
+}
+
+impl Builder {
+    pub fn new(direction: Direction) -> Self {
+        Self {
+            bytes: Vec::new(),
+            direction,
+            last_key: 0,
+        }
+    }
+
+    fn push_key(&mut self, key: i64) {
+        let number = match self.bytes.is_empty() {
+            true => orient(key, self.direction),
+            false => key.wrapping_sub(self.last_key),
+        };
+        varint::write(&mut self.bytes, number.cast_unsigned());
+        self.last_key = key;
+    }
+
+    pub fn push_encoded(&mut self, key: i64, positions: &[u8]) {
+        self.push_key(key);
+        self.bytes.extend_from_slice(positions);
+        self.bytes.push(0);
+    }
+
+    pub fn push(&mut self, key: i64, positions: impl IntoIterator<Item = Position>) {
+        self.push_key(key);
+        let mut previous = Position::default();
+        for position in positions {
+            if position.column != previous.column {
+                self.bytes.push(1);
+                varint::write(&mut self.bytes, position.column.into());
+                previous.offset = 0;
+            }
+            varint::write(
+                &mut self.bytes,
+                u64::from(position.offset - previous.offset) + 2,
+            );
+            previous = position;
+        }
+        self.bytes.push(0);
+    }
+}
+
+/// The current entry of one doclist.
+#[derive(Clone)]
+struct Source<B> {
+    bytes: B,
+    key: i64,
+    positions: Range<usize>,
+    /// Greater for newer segments.
+    recency: usize,
+}
+
+/// Returns the extent of the positions that begin at `start`. None of their bytes can be zero.
+#[inline]
+fn positions_at(bytes: &[u8], start: usize) -> Result<Range<usize>> {
+    match bytes
+        .get(start..)
+        .and_then(|rest| rest.iter().position(|&byte| byte == 0))
+    {
+        Some(length) => Ok(start..start + length),
+        None => Err(Error::Corrupt),
+    }
+}
+
+impl<B: AsRef<[u8]>> Source<B> {
+    fn priority(&self) -> (Reverse<i64>, usize) {
+        (Reverse(self.key), self.recency)
+    }
+
+    /// Advances to the first key that is at least `target`, and returns whether there is one.
+    #[inline]
+    fn seek(&mut self, target: i64) -> Result<bool> {
+        let bytes = self.bytes.as_ref();
+        while self.key < target {
+            let mut at = self.positions.end + 1;
+            if at == bytes.len() {
+                return Ok(false);
+            }
+            let key = self
+                .key
+                .wrapping_add_unsigned(varint::read(bytes, &mut at)?);
+            if key <= self.key {
+                return Err(Error::Corrupt);
+            }
+            (self.key, self.positions) = (key, positions_at(bytes, at)?);
+        }
+        Ok(true)
+    }
+}
+
+/// Reads the doclists of a term in several segments as one. The newest entry for a key applies.
+#[derive(Clone)]
+pub struct Reader<B> {
+    /// Sorted by priority, so the last one has the current entry.
+    sources: Vec<Source<B>>,
+}
+
+impl<B: AsRef<[u8]>> Reader<B> {
+    /// Opens doclists, which are ordered from oldest to newest, at their first entry.
+    pub fn new(doclists: impl IntoIterator<Item = B>, direction: Direction) -> Result<Self> {
+        let doclists = doclists.into_iter();
+        let mut sources = Vec::with_capacity(doclists.size_hint().0);
+        for (recency, bytes) in doclists.filter(|it| !it.as_ref().is_empty()).enumerate() {
+            let mut at = 0;
+            let key = orient(
+                varint::read(bytes.as_ref(), &mut at)?.cast_signed(),
+                direction,
+            );
+            let positions = positions_at(bytes.as_ref(), at)?;
+            sources.push(Source {
+                bytes,
+                key,
+                positions,
+                recency,
+            });
+        }
+        sources.sort_unstable_by_key(Source::priority);
+        Ok(Self { sources })
+    }
+
+    /// Returns the key and the encoded positions of the current entry.
+    #[inline]
+    pub fn entry(&self) -> Option<(i64, &[u8])> {
+        let source = self.sources.last()?;
+        Some((
+            source.key,
+            source.bytes.as_ref().get(source.positions.clone())?,
+        ))
+    }
+
+    #[inline]
+    fn skip_to(&mut self, target: i64) -> Result {
+        while let Some((source, others)) = self.sources.split_last_mut()
+            && source.key < target
+        {
+            if !source.seek(target)? {
+                self.sources.pop();
+            } else if others.last().is_some_and(|next| next.key <= source.key) {
+                let place = others.partition_point(|it| it.priority() < source.priority());
+                self.sources.split_at_mut(place).1.rotate_right(1);
+            }
+        }
+        Ok(())
+    }
+
+    /// Moves to the next entry, which may be a tombstone.
+    #[inline]
+    pub fn advance(&mut self) -> Result {
+        match self.sources.last().and_then(|it| it.key.checked_add(1)) {
+            Some(next) => self.skip_to(next)?,
+            None => self.sources.clear(),
+        }
+        Ok(())
+    }
+
+    /// Advances to the first key that is at least `target` and is not deleted.
+    #[inline]
+    pub fn seek(&mut self, target: i64) -> Result<Option<i64>> {
+        self.skip_to(target)?;
+        while self
+            .sources
+            .last()
+            .is_some_and(|it| it.positions.is_empty())
+        {
+            self.advance()?;
+        }
+        Ok(self.sources.last().map(|it| it.key))
+    }
+
+    /// Appends the remaining entries to `out`.
+    pub fn copy_to(mut self, out: &mut Builder, keep_tombstones: bool) -> Result {
+        while let Some((key, positions)) = self.entry() {
+            if keep_tombstones || !positions.is_empty() {
+                out.push_encoded(key, positions);
+            }
+            self.advance()?;
+        }
+        Ok(())
+    }
+}
+
+/// Encodes a doclist for the opposite direction.
+pub fn reverse(bytes: &[u8], from: Direction, to: Direction) -> Result<Vec<u8>> {
+    let mut reader = Reader::new([bytes], from)?;
+    let mut entries = Vec::new();
+    while let Some(source) = reader.sources.last() {
+        entries.push((source.key, source.positions.clone()));
+        reader.advance()?;
+    }
+    let mut out = Builder::new(to);
+    for (key, positions) in entries.into_iter().rev() {
+        out.push_encoded(!key, bytes.get(positions).unwrap_or_default());
+    }
+    Ok(out.bytes)
+}
+
+/// Combines the doclists of different terms. Like a merge sort, it combines doclists of similar size.
+pub struct Union {
+    direction: Direction,
+    runs: Vec<Vec<u8>>,
+}
+
+impl Union {
+    pub fn new(direction: Direction) -> Self {
+        Self {
+            direction,
+            runs: Vec::new(),
+        }
+    }
+
+    pub fn add(&mut self, store: &dyn Store, term: Reader<&[u8]>) -> Result {
+        let mut builder = Builder::new(self.direction);
+        term.copy_to(&mut builder, false)?;
+        let mut run = builder.bytes;
+        while let Some(other) = self.runs.pop_if(|it| it.len() / 2 <= run.len()) {
+            run = self.combine(store, &run, &other)?;
+        }
+        self.runs.push(run);
+        Ok(())
+    }
+
+    pub fn finish(mut self, store: &dyn Store) -> Result<Vec<u8>> {
+        let last = self.runs.pop().unwrap_or_default();
+        self.runs
+            .iter()
+            .try_rfold(last, |all, run| self.combine(store, &all, run))
+    }
+
+    fn combine(&self, store: &dyn Store, left: &[u8], right: &[u8]) -> Result<Vec<u8>> {
+        store.charge((left.len() + right.len()) / 4)?;
+        let mut out = Builder::new(self.direction);
+        out.bytes.reserve(left.len() + right.len());
+        let mut left = Reader::new([left], self.direction)?;
+        let mut right = Reader::new([right], self.direction)?;
+        let (mut positions, mut more) = (Vec::new(), Vec::new());
+        while let (Some((left_key, a)), Some((right_key, b))) = (left.entry(), right.entry()) {
+            if left_key < right_key {
+                out.push_encoded(left_key, a);
+                left.advance()?;
+            } else if right_key < left_key {
+                out.push_encoded(right_key, b);
+                right.advance()?;
+            } else {
+                decode_positions(a, &mut positions)?;
+                decode_positions(b, &mut more)?;
+                positions.append(&mut more);
+                positions.sort();
+                positions.dedup();
+                out.push(left_key, positions.iter().copied());
+                left.advance()?;
+                right.advance()?;
+            }
+        }
+        left.copy_to(&mut out, false)?;
+        right.copy_to(&mut out, false)?;
+        Ok(out.bytes)
+    }
+}

@@ -1,0 +1,188 @@
+//! The inverted indexes of a table: number 0 for whole terms, and one more for each length of the `prefix` option.
+//!
+//! An index is a list of segments. Each flush adds one, and merging keeps their number logarithmic. The nodes of all
+//! segments are rows of `%_segments`, except for the roots, which are in `%_segdir`.
+
+mod builder;
+mod directory;
+pub mod doclist;
+mod merge;
+mod node;
+mod reader;
+
+use std::sync::Arc;
+
+use self::builder::SegmentBuilder;
+pub use self::directory::Directory;
+use self::doclist::{Position, Union, orient};
+pub use self::merge::{Merger, Progress};
+use self::node::Node;
+use self::reader::SegmentReader;
+pub use self::reader::Terms;
+use crate::pending::Pending;
+use crate::{Direction, Error, KeyRange, Relation, Result, Store, Value, ValueRef};
+
+/// The merge budget of a flush is this constant plus a multiple of the bytes that it writes. If merging falls behind,
+/// each merge gets more inputs, which reduces the total work.
+const MERGE_BUDGET: usize = 128 << 10;
+const MERGE_FACTOR: usize = 2;
+
+/// The shadow tables of the indexes.
+#[derive(Debug)]
+pub struct Storage {
+    directory: Arc<Relation>,
+    blocks: Arc<Relation>,
+    block_ids: Arc<Relation>,
+    /// The order of docids in doclists.
+    pub direction: Direction,
+}
+
+impl Storage {
+    pub fn new(schema: &str, table: &str, direction: Direction) -> Self {
+        let blocks = format!("{table}_segments");
+        let columns = ["start_block", "leaves_end_block", "end_block", "root"];
+        Self {
+            directory: Relation::new(
+                schema,
+                &format!("{table}_segdir"),
+                &["level", "idx"],
+                columns,
+            ),
+            blocks: Relation::new(schema, &blocks, &["blockid"], ["block"]),
+            block_ids: Relation::new(schema, &blocks, &["blockid"], None::<String>),
+            direction,
+        }
+    }
+
+    fn read_node(&self, store: &dyn Store, block: i64, height: u8) -> Result<Node> {
+        let row = store.get(&self.blocks, &[ValueRef::Integer(block)])?;
+        match row.and_then(|mut row| row.pop()) {
+            Some(Value::Blob(bytes)) if bytes.first() == Some(&height) => {
+                store.charge(1 + bytes.len() / 16)?;
+                Node::parse(bytes)
+            }
+            _ => Err(Error::Corrupt),
+        }
+    }
+
+    fn write_block(&self, store: &dyn Store, block: i64, bytes: &[u8]) -> Result {
+        store.charge(bytes.len() / 16)?;
+        store.put(
+            &self.blocks,
+            &[ValueRef::Integer(block), ValueRef::Blob(bytes)],
+        )
+    }
+
+    fn delete_blocks(&self, store: &dyn Store, first: i64, last: i64) -> Result {
+        store.delete(&self.blocks, KeyRange::between(first, last))
+    }
+
+    /// Returns the largest block ID, or 0.
+    fn last_block(&self, store: &dyn Store) -> Result<i64> {
+        let mut last = 0;
+        store.scan(
+            &self.block_ids,
+            KeyRange::ALL,
+            Direction::Descending,
+            &mut |row| {
+                last = row.first().map_or(0, |it| it.to_integer().max(0));
+                Ok(false)
+            },
+        )?;
+        Ok(last)
+    }
+
+    /// Deletes all segments.
+    pub fn clear(&self, store: &dyn Store) -> Result {
+        store.delete(&self.blocks, KeyRange::ALL)?;
+        store.delete(&self.directory, KeyRange::ALL)
+    }
+
+    /// Opens an index before its first term that is at least `from`.
+    pub fn terms(&self, store: &dyn Store, index: u8, from: &[u8]) -> Result<Terms> {
+        Terms::open(
+            self,
+            store,
+            &Directory::load(self, store, index)?.segments,
+            from,
+        )
+    }
+
+    /// Returns the doclists of a term, from oldest to newest.
+    pub fn look_up(
+        &self,
+        store: &dyn Store,
+        directory: &Directory,
+        term: &[u8],
+    ) -> Result<Vec<Arc<[u8]>>> {
+        let mut doclists = Vec::new();
+        for segment in &directory.segments {
+            let mut leaf = SegmentReader::open(self, store, segment, term)?.leaf;
+            while leaf.advance()? && leaf.term.as_slice() < term {}
+            if leaf.term == term {
+                doclists.push(leaf.doclist().into());
+            }
+        }
+        Ok(doclists)
+    }
+
+    /// Returns one doclist for all terms that begin with `prefix`.
+    pub fn look_up_prefix(
+        &self,
+        store: &dyn Store,
+        directory: &Directory,
+        prefix: &[u8],
+    ) -> Result<Arc<[u8]>> {
+        let mut terms = Terms::open(self, store, &directory.segments, prefix)?;
+        let mut union = Union::new(self.direction);
+        while terms.advance(self, store)? && terms.term().starts_with(prefix) {
+            union.add(store, terms.entries(self.direction)?)?;
+        }
+        Ok(union.finish(store)?.into())
+    }
+
+    /// Adds a segment to each index that has postings, and does some merging of levels with `threshold` segments.
+    pub fn flush(&self, store: &dyn Store, pending: &Pending, threshold: usize) -> Result {
+        let sorted = pending.sorted();
+        let mut terms = sorted.terms().peekable();
+        let mut doclist = doclist::Builder::new(self.direction);
+        let mut entries = Vec::new();
+        while let Some(&([index, ..], _)) = terms.peek() {
+            let mut builder = SegmentBuilder::new(self, store)?;
+            let mut written = 0;
+            while let Some(([_, term @ ..], postings)) =
+                terms.next_if(|(key, _)| key.first() == Some(index))
+            {
+                entries.extend(postings);
+                if self.direction == Direction::Descending {
+                    entries.reverse();
+                }
+                doclist.bytes.clear();
+                for posting in entries.drain(..) {
+                    let positions = posting.occurrences.iter().map(|it| Position {
+                        column: it.column,
+                        offset: it.offset,
+                    });
+                    doclist.push(orient(posting.rowid, self.direction), positions);
+                }
+                builder.push(term, &doclist.bytes)?;
+                written += term.len() + doclist.bytes.len() + merge::TERM_COST;
+            }
+            let mut directory = Directory::load(self, store, *index)?;
+            if let Some(segment) = builder.finish(0, false)? {
+                directory.insert(directory.segments.len(), segment);
+            }
+            let budget = MERGE_FACTOR
+                .saturating_mul(written)
+                .saturating_add(MERGE_BUDGET);
+            Merger {
+                storage: self,
+                store,
+                budget,
+            }
+            .merge_levels(&mut directory, threshold)?;
+            directory.save(self, store)?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,64 @@
+//! Full-text queries and the auxiliary functions that describe their matches.
+
+mod lexer;
+mod matcher;
+mod matchinfo;
+mod offsets;
+mod parser;
+mod phrase;
+mod snippet;
+
+use std::ops::Range;
+
+pub use self::matcher::{Frequency, Hits, Matcher};
+pub use self::matchinfo::Matchinfo;
+pub use self::offsets::offsets;
+pub use self::parser::parse;
+pub use self::snippet::Snippet;
+use crate::tokenize::Tokenizer;
+use crate::{Error, Result, Store};
+
+/// The limit on the result of a function, which is SQLite's default limit on a value.
+const MAX_RESULT_BYTES: usize = 1_000_000_000;
+
+fn check_result_size(bytes: usize) -> Result {
+    match bytes {
+        ..=MAX_RESULT_BYTES => Ok(()),
+        _ => Err(Error::invalid("string or blob too big")),
+    }
+}
+
+/// Visits tokens until `visit` returns false.
+pub fn visit_tokens(
+    tokenizer: &Tokenizer,
+    store: &dyn Store,
+    text: &[u8],
+    mut visit: impl FnMut(&[u8], Range<usize>) -> bool,
+) -> Result {
+    let mut read = text.len();
+    // Only the callback can fail, and its error serves to stop the tokenizer.
+    let _ = tokenizer.tokenize(text, &mut |token, range| {
+        if visit(token, range.clone()) {
+            return Ok(());
+        }
+        read = range.end;
+        Err(Error::Full)
+    });
+    store.charge(1 + read / 8)
+}
+
+/// Returns the byte ranges of the tokens whose offsets are in `offsets`.
+fn token_ranges(
+    tokenizer: &Tokenizer,
+    store: &dyn Store,
+    text: &[u8],
+    offsets: Range<usize>,
+) -> Result<Vec<Range<usize>>> {
+    let (mut ranges, mut offset) = (Vec::new(), 0);
+    visit_tokens(tokenizer, store, text, |_, range| {
+        ranges.extend(offsets.contains(&offset).then_some(range));
+        offset += 1;
+        offset < offsets.end
+    })?;
+    Ok(ranges)
+}

@@ -1,0 +1,57 @@
+//! `offsets()`: the column, term number, byte offset and byte length of each matching token.
+
+use std::fmt::Write;
+
+use super::{Hits, check_result_size, visit_tokens};
+use crate::fts3::Fts3;
+use crate::{Error, Result, Store, Value};
+
+/// The least bytes that a token takes in the result.
+const ENTRY_BYTES: usize = "0 0 0 1 ".len();
+
+/// Computes the function. A hit beyond the end of its column is corruption if `is_strict`, and is omitted otherwise.
+pub fn offsets(
+    table: &Fts3,
+    store: &dyn Store,
+    hits: &[Hits<'_>],
+    row: &[Value],
+    is_strict: bool,
+) -> Result<Value> {
+    let counts = hits
+        .iter()
+        .map(|it| it.positions.len().saturating_mul(it.length as usize));
+    let count = counts.fold(0, usize::saturating_add);
+    check_result_size(count.saturating_mul(ENTRY_BYTES))?;
+    store.charge(4 * count + hits.len() * row.len())?;
+    let mut out = String::new();
+    for (column, value) in row.iter().enumerate() {
+        let Some(text) = value.as_ref().to_bytes() else {
+            continue;
+        };
+        let terms = hits
+            .iter()
+            .flat_map(|phrase| (0..phrase.length).rev().map(move |to_end| (phrase, to_end)));
+        let mut wanted = Vec::new();
+        for (term, (phrase, to_end)) in (0..u32::MAX).zip(terms) {
+            wanted.extend(
+                phrase
+                    .in_column(column)
+                    .iter()
+                    .map(|it| (it.offset.saturating_sub(to_end), term)),
+            );
+        }
+        wanted.sort_unstable();
+        let (mut wanted, mut offset) = (wanted.into_iter().peekable(), 0);
+        visit_tokens(&table.options.tokenizer, store, &text, |_, range| {
+            while let Some((_, term)) = wanted.next_if(|it| it.0 == offset) {
+                let _ = write!(out, "{column} {term} {} {} ", range.start, range.len());
+            }
+            offset += 1;
+            wanted.peek().is_some()
+        })?;
+        if is_strict && wanted.peek().is_some() {
+            return Err(Error::Corrupt);
+        }
+    }
+    Ok(out.pop().map_or(Value::Null, |_| Value::Text(out)))
+}

@@ -1,0 +1,115 @@
+//! `fts3tokenize`: the tokens of the text in the constraint `input = …`.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::query::visit_tokens;
+use super::{column, logic_error, text_value, until_nul};
+use crate::definition::unquote;
+use crate::tokenize::Tokenizer;
+use crate::{
+    Column, Cursor, Definition, Operator, Order, Query, Result, Role, Shadow, Store, Support,
+    Table, Target, Value, Writer,
+};
+
+#[derive(Debug)]
+pub(crate) struct TokenTable {
+    tokenizer: Tokenizer,
+    columns: [Column; 5],
+}
+
+impl TokenTable {
+    pub fn connect(definition: &Definition) -> Result<Arc<dyn Table>> {
+        let arguments: Vec<_> = definition.arguments.iter().map(|it| unquote(it)).collect();
+        Ok(Arc::new(Self {
+            tokenizer: Tokenizer::fts3(&arguments)?,
+            columns: ["input", "token", "start", "end", "position"]
+                .map(|name| column(name, false, Role::Data)),
+        }))
+    }
+}
+
+impl Table for TokenTable {
+    fn columns(&self) -> &[Column] {
+        &self.columns
+    }
+
+    fn shadows(&self) -> Vec<Shadow> {
+        Vec::new()
+    }
+
+    fn initialize(&self, _store: &dyn Store, _page_size: usize) -> Result {
+        Ok(())
+    }
+
+    fn support(&self, target: Target, operator: Operator) -> Support {
+        match (target, operator) {
+            (Target::Column(0), Operator::Equal) => Support::Required,
+            _ => Support::None,
+        }
+    }
+
+    fn can_order(&self, _order: Order) -> bool {
+        false
+    }
+
+    fn search(self: Arc<Self>, _store: &dyn Store, query: &Query<'_>) -> Result<Box<dyn Cursor>> {
+        let (first, others) = query.constraints.split_first().ok_or_else(logic_error)?;
+        let input = first
+            .value
+            .to_bytes()
+            .filter(|_| others.iter().all(|it| it.value == first.value));
+        let input = input.unwrap_or_default().into_owned();
+        Ok(Box::new(Tokens {
+            table: self,
+            input,
+            token: Value::Null,
+            range: 0..0,
+            count: 0,
+        }))
+    }
+
+    fn writer(self: Arc<Self>) -> Option<Box<dyn Writer>> {
+        None
+    }
+
+    fn check(&self, _store: &dyn Store) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+}
+
+struct Tokens {
+    table: Arc<TokenTable>,
+    input: Vec<u8>,
+    token: Value,
+    range: Range<usize>,
+    count: i64,
+}
+
+impl Cursor for Tokens {
+    fn next(&mut self, store: &dyn Store) -> Result<Option<i64>> {
+        let start = self.range.end;
+        visit_tokens(
+            &self.table.tokenizer,
+            store,
+            self.input.split_at(start).1,
+            |token, range| {
+                self.token = text_value(token);
+                self.range = start + range.start..start + range.end;
+                self.count += 1;
+                false
+            },
+        )?;
+        Ok((self.range.end > start).then_some(self.count))
+    }
+
+    fn column(&mut self, _store: &dyn Store, column: usize) -> Result<Value> {
+        Ok(match column {
+            0 => text_value(until_nul(&self.input)),
+            1 => self.token.clone(),
+            2 => Value::Integer(self.range.start as i64),
+            3 => Value::Integer(self.range.end as i64),
+            _ => Value::Integer(self.count - 1),
+        })
+    }
+}

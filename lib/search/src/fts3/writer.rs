@@ -1,0 +1,307 @@
+//! Inserts, updates and deletes rows. Content and sizes are written at once; postings and totals wait for a flush.
+
+use std::sync::Arc;
+
+use super::command::{self, Command};
+use super::{Fts3, TOTALS, integrity, logic_error, read_counts, write_counts};
+use crate::content::{exists, for_each_row, next_rowid, to_rowid};
+use crate::pending::Pending;
+use crate::{
+    Change, Direction, Error, KeyRange, OnConflict, Result, Slicing, Store, Value, ValueRef,
+    Writer, Written,
+};
+
+fn constraint_failed() -> Error {
+    Error::Constraint("constraint failed".into())
+}
+
+pub struct TableWriter {
+    table: Arc<Fts3>,
+    pending: Pending,
+    /// The changes of the numbers in [`TOTALS`]; empty if no row has changed.
+    deltas: Vec<i64>,
+    deltas_before_statement: Vec<i64>,
+}
+
+impl TableWriter {
+    pub fn new(table: Arc<Fts3>) -> Self {
+        Self {
+            table,
+            pending: Pending::default(),
+            deltas: Vec::new(),
+            deltas_before_statement: Vec::new(),
+        }
+    }
+
+    fn insert(
+        &mut self,
+        store: &dyn Store,
+        rowid: ValueRef<'_>,
+        values: &[ValueRef<'_>],
+        on_conflict: OnConflict,
+        slicing: Slicing,
+    ) -> Result<Written> {
+        let &[ref values @ .., command, docid, language] = values else {
+            return Err(logic_error());
+        };
+        if let Some(command) = command.to_text() {
+            return self.run(
+                store,
+                Command::parse(&command).ok_or_else(logic_error)?,
+                slicing,
+            );
+        }
+        check_language(language)?;
+        let requested = match (to_rowid(rowid)?, docid) {
+            (Some(rowid), ValueRef::Null) => ValueRef::Integer(rowid),
+            (Some(_), _) if self.table.owns_content() => return Err(logic_error()),
+            _ => docid,
+        };
+        let docid = self.claim(store, requested, on_conflict)?;
+        self.add_row(store, docid, values)
+    }
+
+    fn update(
+        &mut self,
+        store: &dyn Store,
+        old_docid: i64,
+        rowid: Option<ValueRef<'_>>,
+        values: &[Option<ValueRef<'_>>],
+        on_conflict: OnConflict,
+    ) -> Result<Written> {
+        let &[ref values @ .., _, docid, language] = values else {
+            return Err(logic_error());
+        };
+        language.map_or(Ok(()), check_language)?;
+        let old = self.table.read_row(store, old_docid)?;
+        // As in SQLite, an assignment to `rowid` has an effect only if `docid` is set to NULL.
+        let requested = if docid == Some(ValueRef::Null) {
+            rowid
+        } else {
+            docid
+        };
+        let docid = match requested {
+            Some(value) if !matches!(to_rowid(value), Ok(Some(it)) if it == old_docid) => {
+                self.claim(store, value, on_conflict)?
+            }
+            _ => old_docid,
+        };
+        let kept = old
+            .iter()
+            .flatten()
+            .map(Value::as_ref)
+            .chain(std::iter::repeat(ValueRef::Null));
+        let values: Vec<_> = values
+            .iter()
+            .zip(kept)
+            .map(|(new, old)| new.unwrap_or(old))
+            .collect();
+        if let Some(old) = &old {
+            self.remove_row(store, old_docid, old)?;
+        }
+        self.add_row(store, docid, &values)
+    }
+
+    fn delete(&mut self, store: &dyn Store, docid: i64) -> Result {
+        match self.table.read_row(store, docid)? {
+            Some(row) => self.remove_row(store, docid, &row),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the docid of a new row, after resolving a conflict. Only a table with its own content detects those.
+    fn claim(
+        &mut self,
+        store: &dyn Store,
+        requested: ValueRef<'_>,
+        on_conflict: OnConflict,
+    ) -> Result<i64> {
+        if !self.table.owns_content() {
+            let ValueRef::Integer(docid) = requested else {
+                return Err(constraint_failed());
+            };
+            return Ok(docid);
+        }
+        let Some(docid) = to_rowid(requested)? else {
+            return next_rowid(store, &self.table.docids);
+        };
+        match on_conflict {
+            OnConflict::Replace => self.delete(store, docid)?,
+            OnConflict::Fail if exists(store, &self.table.docids, docid)? => {
+                return Err(constraint_failed());
+            }
+            OnConflict::Fail => {}
+        }
+        Ok(docid)
+    }
+
+    fn add_row(
+        &mut self,
+        store: &dyn Store,
+        docid: i64,
+        values: &[ValueRef<'_>],
+    ) -> Result<Written> {
+        if self.table.owns_content() {
+            store.put(
+                &self.table.content,
+                &[&[ValueRef::Integer(docid)], values].concat(),
+            )?;
+        }
+        self.index_row(store, docid, values.iter().copied(), false)?;
+        Ok(Written::Done(docid))
+    }
+
+    fn remove_row(&mut self, store: &dyn Store, docid: i64, row: &[Value]) -> Result {
+        if self.table.owns_content() {
+            store.delete(
+                &self.table.content,
+                KeyRange::prefix(&[ValueRef::Integer(docid)]),
+            )?;
+            let mut is_empty = true;
+            store.scan(
+                &self.table.docids,
+                KeyRange::ALL,
+                Direction::Ascending,
+                &mut |_| {
+                    is_empty = false;
+                    Ok(false)
+                },
+            )?;
+            if is_empty {
+                return self.clear(store);
+            }
+        }
+        self.index_row(store, docid, row.iter().map(Value::as_ref), true)
+    }
+
+    /// Adds or removes the postings and sizes of a row.
+    fn index_row<'a>(
+        &mut self,
+        store: &dyn Store,
+        docid: i64,
+        values: impl Iterator<Item = ValueRef<'a>>,
+        delete: bool,
+    ) -> Result {
+        if self.pending.is_full() {
+            self.flush(store)?;
+        }
+        self.pending.begin_row(docid, delete);
+        let size = self
+            .table
+            .tokenize_row(store, values, |index, term, position| {
+                self.pending
+                    .add(index, term, position.column, position.offset);
+            })?;
+        let sign = if delete { -1 } else { 1 };
+        self.deltas.resize(self.table.width() + 2, 0);
+        let counts = [&1].into_iter().chain(&size.tokens).chain([&size.bytes]);
+        for (delta, count) in self.deltas.iter_mut().zip(counts) {
+            *delta += sign * count.cast_signed();
+        }
+        match &self.table.docsize {
+            Some(docsize) if delete => {
+                store.delete(docsize, KeyRange::prefix(&[ValueRef::Integer(docid)]))
+            }
+            Some(docsize) => write_counts(store, docsize, docid, &size.tokens),
+            None => Ok(()),
+        }
+    }
+
+    /// Deletes everything except the content.
+    fn clear(&mut self, store: &dyn Store) -> Result {
+        self.pending.clear();
+        self.deltas = vec![0; self.table.width() + 2];
+        for relation in self.table.docsize.iter().chain(&self.table.stat) {
+            store.delete(relation, KeyRange::ALL)?;
+        }
+        self.table.storage.clear(store)
+    }
+
+    fn run(&mut self, store: &dyn Store, command: Command, slicing: Slicing) -> Result<Written> {
+        let table = Arc::clone(&self.table);
+        if command != Command::Rebuild {
+            self.flush(store)?;
+        }
+        match command {
+            Command::Optimize => return command::optimize(&table, store, slicing),
+            Command::Merge { pages, threshold } => {
+                return command::merge(&table, store, pages, threshold, slicing);
+            }
+            Command::Automerge(threshold) => command::set_automerge(&table, store, threshold)?,
+            Command::IntegrityCheck => integrity::check(&table, store)?,
+            Command::Flush => {}
+            Command::Rebuild => {
+                let content = table.readable_content()?;
+                self.clear(store)?;
+                for_each_row(store, content, &mut |docid, row| {
+                    self.index_row(store, docid, row.iter().map(Value::as_ref), false)
+                })?;
+            }
+        }
+        Ok(Written::Done(0))
+    }
+}
+
+fn check_language(language: ValueRef<'_>) -> Result {
+    match language.to_integer() {
+        0 => Ok(()),
+        ..0 => Err(constraint_failed()),
+        _ => Err(Error::invalid("a __langid other than 0 is not supported")),
+    }
+}
+
+impl Writer for TableWriter {
+    fn apply(&mut self, store: &dyn Store, change: &Change<'_>) -> Result<Written> {
+        match *change {
+            Change::Insert {
+                rowid,
+                values,
+                on_conflict,
+                slicing,
+            } => self.insert(store, rowid, values, on_conflict, slicing),
+            Change::Update {
+                old_rowid,
+                rowid,
+                values,
+                on_conflict,
+            } => self.update(store, old_rowid, rowid, values, on_conflict),
+            Change::Delete { rowid } => self.delete(store, rowid).map(|()| Written::Done(rowid)),
+        }
+    }
+
+    fn is_dirty(&self) -> bool {
+        !self.deltas.is_empty()
+    }
+
+    fn flush(&mut self, store: &dyn Store) -> Result {
+        if !self.is_dirty() {
+            return Ok(());
+        }
+        let table = &self.table;
+        table
+            .storage
+            .flush(store, &self.pending, command::automerge(table, store)?)?;
+        if let Some(stat) = &table.stat {
+            let length = self.deltas.len();
+            let mut totals =
+                read_counts(store, stat, TOTALS, length)?.unwrap_or_else(|| vec![0; length]);
+            for (total, &delta) in totals.iter_mut().zip(&self.deltas) {
+                *total = total.saturating_add_signed(delta);
+            }
+            write_counts(store, stat, TOTALS, &totals)?;
+        }
+        self.pending.clear();
+        self.deltas.clear();
+        Ok(())
+    }
+
+    fn begin_statement(&mut self) {
+        self.pending.begin_statement();
+        self.deltas_before_statement.clone_from(&self.deltas);
+    }
+
+    fn rollback_statement(&mut self) {
+        self.pending.rollback_statement();
+        self.deltas.clone_from(&self.deltas_before_statement);
+    }
+}
