@@ -26,11 +26,12 @@ impl<'a> Filter<'a> {
         let options = &table.options;
         let handle = options.fields.len();
         let (mut operands, mut range, mut rank) = (Vec::new(), RowidRange::ALL, None);
+        // Of several malformed queries, SQLite reports the last one.
         for &Constraint {
             target,
             operator,
             value,
-        } in constraints
+        } in constraints.iter().rev()
         {
             let text = || value.to_text().unwrap_or_default();
             match (target, operator) {
@@ -45,7 +46,6 @@ impl<'a> Filter<'a> {
                 }
             }
         }
-        // SQLite numbers the phrases of the last constraint first, which affects rounding and ties.
         operands.reverse();
         let expression = Expression::all(operands);
         Ok(Self {

@@ -88,15 +88,10 @@ impl Row {
         self.values.as_deref().ok_or(Error::Corrupt)
     }
 
-    /// Returns the text of a column, unless the value is NULL or the table is contentless.
+    /// Returns the text of a column, unless the value is NULL or not stored.
     pub fn text(&mut self, store: &dyn Store, column: usize) -> Result<Option<Cow<'_, [u8]>>> {
-        if self.table.options.is_contentless() {
-            return Ok(None);
-        }
-        Ok(self
-            .values(store)?
-            .get(column)
-            .and_then(|it| it.as_ref().to_bytes()))
+        let value = self.values(store)?.get(column);
+        Ok(value.and_then(|it| it.as_ref().to_bytes()))
     }
 
     /// Returns the token count of each column. Like SQLite, it reports -1 if neither counts nor text are stored.
@@ -152,7 +147,8 @@ impl Row {
             .filter_map(|number| Some((number, Arc::clone(self.phrases.get(number)?), Vec::new())))
             .collect();
         let table = Arc::clone(&self.table);
-        for column in 0..table.options.fields.len() {
+        let fields = table.options.fields.iter().enumerate();
+        for (column, _) in fields.filter(|it| it.1.is_indexed) {
             let text = self.text(store, column)?.unwrap_or_default();
             let mut position = (column as Position) << 32;
             table.options.tokenizer.tokenize(&text, &mut |token, _| {

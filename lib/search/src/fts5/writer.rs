@@ -194,10 +194,12 @@ impl Fts5Writer {
         if self.table.options.contentless_delete
             && let Some(docsize) = &self.table.docsize
         {
-            // SQLite leaves the totals unchanged, and ranks depend on them.
             let row = store.get(docsize, &[ValueRef::Integer(rowid)])?;
             return match row.as_deref() {
                 Some(&[_, Value::Integer(origin)]) => {
+                    let sizes =
+                        sizes::read(store, docsize, rowid, self.table.options.fields.len())?;
+                    self.adjust_totals(store, &sizes, true)?;
                     self.index.tombstone(store, &settings, origin, rowid)
                 }
                 Some(_) => Err(Error::Corrupt),
@@ -224,14 +226,18 @@ impl Fts5Writer {
         let sizes = self
             .table
             .tokenize_row(store, values.iter().copied(), add)?;
+        self.adjust_totals(store, &sizes, delete)?;
+        Ok(sizes)
+    }
+
+    fn adjust_totals(&mut self, store: &dyn Store, sizes: &[i64], delete: bool) -> Result {
         let totals = self.index.totals(store)?;
-        for (total, &count) in
-            (totals.tokens.iter_mut().zip(&sizes)).chain([(&mut totals.rows, &1)])
+        for (total, &count) in (totals.tokens.iter_mut().zip(sizes)).chain([(&mut totals.rows, &1)])
         {
             let sum = total.checked_add(if delete { -count } else { count });
             *total = sum.filter(|&sum| sum >= 0).ok_or(Error::Corrupt)?;
         }
-        Ok(sizes)
+        Ok(())
     }
 
     /// Runs a special command, and returns its state if it is unfinished. The last value, `rank`, is its argument.
@@ -243,13 +249,15 @@ impl Fts5Writer {
         values: &[ValueRef<'_>],
         slicing: Slicing,
     ) -> Result<Option<i64>> {
+        const NO_TOMBSTONES: &str = "may not be used with a contentless_delete=1 table";
         let options = &self.table.options;
         let argument = values.last().copied().unwrap_or(ValueRef::Null);
         let name = command.to_ascii_lowercase();
         let refuse = |reason| Err(Error::invalid(format!("'{name}' {reason}")));
         match name.as_str() {
-            "delete" | "secure-delete" if options.contentless_delete => {
-                return refuse("may not be used with a contentless_delete=1 table");
+            "delete" if options.contentless_delete => return refuse(NO_TOMBSTONES),
+            "secure-delete" if options.contentless_delete && argument.to_integer() > 0 => {
+                return refuse(NO_TOMBSTONES);
             }
             "delete-all" if options.content == Content::Own => {
                 return refuse(

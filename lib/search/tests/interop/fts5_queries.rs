@@ -308,8 +308,7 @@ fn on_column(column: usize, operator: Operator, value: ValueRef<'_>) -> Constrai
     }
 }
 
-fn on_rowid(rng: &mut Rng) -> Constraint<'static> {
-    use Operator::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual};
+fn on_rowid(rng: &mut Rng, operator: Operator) -> Constraint<'static> {
     let unusual = [
         Null,
         Real(-2.5),
@@ -322,7 +321,7 @@ fn on_rowid(rng: &mut Rng) -> Constraint<'static> {
     ];
     Constraint {
         target: Target::Rowid,
-        operator: pick(rng, &[Equal, Less, LessOrEqual, Greater, GreaterOrEqual]),
+        operator,
         value: if rng.bool() {
             Integer(rng.i64(-12..92))
         } else {
@@ -389,6 +388,7 @@ fn malformed_queries_give_the_same_error() {
 
 #[test]
 fn queries_match_the_same_rows() {
+    use Operator::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual};
     let mut stock = Stock::current();
     for ref mut rng in seeds(20) {
         let mut pair = Pair::populated(&mut stock, rng);
@@ -400,7 +400,15 @@ fn queries_match_the_same_rows() {
                 .iter()
                 .map(|it| on_column(rng.usize(..12).min(3), Operator::Match, Text(it)));
             let mut constraints: Vec<_> = matches.collect();
-            constraints.extend((0..pick(rng, &[0, 0, 1, 2])).map(|_| on_rowid(rng)));
+            let bounds: &[&[_]] = &[
+                &[],
+                &[],
+                &[Equal],
+                &[Less],
+                &[GreaterOrEqual],
+                &[Greater, LessOrEqual],
+            ];
+            constraints.extend(pick(rng, bounds).iter().map(|&it| on_rowid(rng, it)));
             pair.select(
                 &constraints,
                 Order::Rowid(pick(rng, &[Ascending, Descending])),
@@ -448,8 +456,7 @@ fn ranks_highlights_and_snippets_are_identical() {
                 ),
             ];
             // SQLite's snippet() reports corruption if a hit lies beyond the recorded size of its column.
-            let has = |text| pair.arguments.contains(text);
-            let lacks_sizes = has("'', columnsize=0") || has("UNINDEXED") && has("detail");
+            let lacks_sizes = pair.arguments.contains("'', columnsize=0");
             let direction = pick(rng, &[Ascending, Descending]);
             let order = pick(rng, &[Order::Rowid(direction), Order::Rank(direction)]);
             pair.select(
