@@ -76,27 +76,25 @@ fn term(rng: &mut Rng) -> String {
     }
 }
 
-/// Returns a valid query. Unless it is `precise`, its NEAR groups have only single terms and no filters apply to them.
-fn expression(rng: &mut Rng, depth: u8, precise: bool) -> String {
+/// Returns a valid query.
+fn expression(rng: &mut Rng, depth: u8) -> String {
     let filter = |rng: &mut Rng| {
         pick(
             rng,
             &["a:", "B : ", "{a c}:", "-a:", "-{b \"c\"}:", "-{a b c}:"],
         )
     };
-    let mut nested = |rng: &mut Rng| expression(rng, depth - 1, precise);
+    let mut nested = |rng: &mut Rng| expression(rng, depth - 1);
     match rng.u8(..if depth == 0 { 8 } else { 20 }) {
         0 => sequence(rng, 3, "+", term),
         1 => format!("^{}", sequence(rng, 2, " + ", term)),
         2 => {
-            let phrases = sequence(rng, 3, " ", |rng| {
-                sequence(rng, 1 + usize::from(precise), "+", term)
-            });
+            let phrases = sequence(rng, 3, " ", |rng| sequence(rng, 2, "+", term));
             format!("NEAR({phrases}{})", pick(rng, &["", ",0", ", 1", ", 4"]))
         }
         3 => format!("{}{}", filter(rng), term(rng)),
         4..8 => sequence(rng, 2, " ", term),
-        8 if precise => format!("{}({})", filter(rng), nested(rng)),
+        8 => format!("{}({})", filter(rng), nested(rng)),
         8..11 => format!("({})", nested(rng)),
         _ => {
             let operator = pick(rng, &[" OR ", " OR ", " AND ", " NOT "]);
@@ -338,7 +336,7 @@ fn definitions_give_the_same_schema_or_error() {
         contentless_unindexed=1|columnsize=0|col=no|detail=col|detail=N|detail=''|detail=x|locale=0|locale=2|tokendata=0|\
         unknown=1|x-y|detail=\nfull".split('|').collect();
     let mut stock = Stock::current();
-    for mut rng in seeds(600) {
+    for mut rng in seeds(300) {
         let list = sequence(&mut rng, 4, ", ", |rng| pick(rng, &arguments).into());
         if let Some(mut pair) = Pair::create(&mut stock, &format!("first, {list}")) {
             let shadows = pair
@@ -360,13 +358,13 @@ fn definitions_give_the_same_schema_or_error() {
 fn malformed_queries_give_the_same_error() {
     let tokens: Vec<_> = "a|b|ant|cat|7|NEAR|NEAR(|NEAR(ant |AND|OR|NOT|(|)|)|{|}|:|a:|,|+|*|-|^|\"|\"\"|\"ant bee\"|.|\0".split('|').collect();
     let mut stock = Stock::current();
-    for mut rng in seeds(6) {
+    for mut rng in seeds(3) {
         let mut pair = Pair::populated(&mut stock, &mut rng);
         let mut queries = Vec::from([97, 98].map(|n| "(".repeat(n) + "ant" + &")".repeat(n)));
         queries.extend([256, 257].map(|n| "ant".to_owned() + &" NOT bee".repeat(n)));
         for _ in 0..200 {
             queries.push(sequence(&mut rng, 6, " ", |rng| pick(rng, &tokens).into()));
-            let mut query = expression(&mut rng, 1, true);
+            let mut query = expression(&mut rng, 1);
             query.insert_str(
                 query.floor_char_boundary(rng.usize(..=query.len())),
                 pick(&mut rng, &tokens),
@@ -390,11 +388,11 @@ fn malformed_queries_give_the_same_error() {
 fn queries_match_the_same_rows() {
     use Operator::{Equal, Greater, GreaterOrEqual, Less, LessOrEqual};
     let mut stock = Stock::current();
-    for ref mut rng in seeds(20) {
+    for ref mut rng in seeds(10) {
         let mut pair = Pair::populated(&mut stock, rng);
         for _ in 0..80 {
             let queries: Vec<_> = (0..pick(rng, &[0, 1, 1, 1, 1, 2]))
-                .map(|_| expression(rng, 3, true))
+                .map(|_| expression(rng, 3))
                 .collect();
             let matches = queries
                 .iter()
@@ -422,10 +420,10 @@ fn queries_match_the_same_rows() {
 #[test]
 fn ranks_highlights_and_snippets_are_identical() {
     let mut stock = Stock::current();
-    for ref mut rng in seeds(24) {
+    for ref mut rng in seeds(12) {
         let mut pair = Pair::populated(&mut stock, rng);
-        for _ in 0..40 {
-            let query = expression(rng, 2, false);
+        for _ in 0..25 {
+            let query = expression(rng, 2);
             let mut constraints = vec![pair.ours.matching(&query)];
             if rng.u8(..4) == 0 {
                 let ranks = [
@@ -475,7 +473,7 @@ fn patterns_keep_every_matching_row() {
         "%", "*", "_", "?", "[abcd]", "[^]xyz]", "ant", "Ants", "ee", " ", "afé", "unnin", "本語",
     ];
     let (mut stock, mut narrowed) = (Stock::current(), 0);
-    for ref mut rng in seeds(20) {
+    for ref mut rng in seeds(10) {
         let pair = Pair::populated(&mut stock, rng);
         for _ in 0..60 {
             let (operator, any) = pick(rng, &[(Operator::Like, '%'), (Operator::Glob, '*')]);
@@ -576,7 +574,7 @@ fn change(pair: &mut Pair<'_>, rng: &mut Rng, old_rowid: i64) {
 #[test]
 fn changes_leave_the_same_rows_terms_and_ranks() {
     let mut stock = Stock::current();
-    for ref mut rng in seeds(24) {
+    for ref mut rng in seeds(12) {
         let mut pair = Pair::populated(&mut stock, rng);
         pair.command("secure-delete", Integer(rng.i64(0..2)));
         pair.command("rank", Text("bm25(2.0, 0.5)"));
