@@ -98,7 +98,7 @@ fn long_work_can_be_interrupted() {
 
 #[test]
 fn cursors_survive_writes_of_their_session() {
-    for query in [None, Some("odd OR even"), Some("NEAR(all n*)")] {
+    for query in [None, Some("all"), Some("odd OR even"), Some("NEAR(all n*)")] {
         for order in [
             Order::Rowid(Ascending),
             Order::Rowid(Descending),

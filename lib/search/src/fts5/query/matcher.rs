@@ -79,6 +79,19 @@ impl Matcher {
     /// Moves to the next matching row.
     pub fn next(&mut self, store: &dyn Store) -> Result<Option<i64>> {
         let source = &self.source;
+        // Most queries are a single term, whose doclist is the result.
+        if let Kind::Group(Group {
+            needs_positions: false,
+            doclists,
+            ..
+        }) = &mut self.root.kind
+            && let ([doclist], Some(target)) = (doclists.as_mut_slice(), self.resume)
+        {
+            doclist.seek(store, source.convert(target))?;
+            self.root.candidate = doclist.rowid().map(|rowid| source.convert(rowid));
+            self.resume = self.root.candidate.and_then(|key| key.checked_add(1));
+            return Ok(doclist.rowid());
+        }
         while let Some(target) = self.resume.take().filter(|&key| key <= source.last_key)
             && let Some(key) = self.root.seek(store, source, target)?
         {
