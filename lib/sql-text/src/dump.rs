@@ -5,8 +5,15 @@
 //! fires during the load and an INSTEAD OF trigger finds its view. The caller reads the database; this module decides
 //! what to write.
 
-use crate::lexer::{closed, tokens};
+mod loader;
+
+use std::collections::{HashMap, HashSet};
+
+use crate::lexer::{Lexeme, LexemeKind, Scanner, closed, tokens};
 use crate::literal;
+use crate::virtual_table::VirtualTable;
+
+pub use loader::Loader;
 
 /// The first lines of a dump.
 pub const BEGIN: &str = "PRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;\n";
@@ -49,6 +56,61 @@ impl Entry {
         let sql = self.sql.as_deref().unwrap_or_default();
         tokens(sql).any(|token| token.is_keyword(sql, keyword))
     }
+}
+
+/// Returns the entries that are marked as selected, and the shadow tables of the virtual tables among them.
+pub fn select(entries: Vec<(Entry, bool)>) -> Vec<Entry> {
+    let selected = entries.iter().filter(|(_, is_selected)| *is_selected);
+    let mut shadows = HashSet::new();
+    for table in selected.filter_map(|(entry, _)| VirtualTable::parse(entry.sql.as_ref()?)) {
+        shadows.extend(table.shadow_tables().map(|name| name.to_ascii_lowercase()));
+    }
+    let entries = entries.into_iter().filter(|(entry, is_selected)| {
+        *is_selected || entry.kind == "table" && shadows.contains(&entry.name.to_ascii_lowercase())
+    });
+    entries.map(|(entry, _)| entry).collect()
+}
+
+/// Returns the tables whose rowids must be dumped as an additional column, each with a name for that column.
+///
+/// A search index refers to the rows of other tables by rowid, so a dump with a virtual table preserves all rowids.
+pub fn rowid_columns(entries: &[Entry]) -> HashMap<&str, &'static str> {
+    if !entries.iter().any(Entry::is_virtual) {
+        return HashMap::new();
+    }
+    let tables = entries.iter().filter(|entry| entry.is_user_table());
+    tables
+        .filter_map(|table| Some((&*table.name, hidden_rowid(table.sql.as_ref()?)?)))
+        .collect()
+}
+
+/// Returns a name for the rowid of a table, unless the table has none or plainly declares an alias for it.
+fn hidden_rowid(definition: &str) -> Option<&'static str> {
+    let tokens: Vec<_> = Scanner::new(definition).collect();
+    let mut rests = (0..tokens.len()).filter_map(|start| tokens.get(start..));
+    let is_dumped = rests.any(|rest| match rest {
+        [without, rowid, ..] if without.is("without") && rowid.is("rowid") => true,
+        // A cluster marks a WITHOUT ROWID table with the name of its primary key.
+        [constraint, name, ..] if constraint.is("constraint") => {
+            name.inner().ends_with("without rowid")
+        }
+        [before, _, kind, primary, _, order, ..] => {
+            before.is_any(&["(", ","])
+                && kind.is("integer")
+                && primary.is("primary")
+                && !order.is("desc")
+        }
+        _ => false,
+    });
+    let is_free = |name: &&str| {
+        !tokens
+            .iter()
+            .any(|it| it.inner().eq_ignore_ascii_case(name))
+    };
+    ["rowid", "_rowid_", "oid"]
+        .into_iter()
+        .find(is_free)
+        .filter(|_| !is_dumped)
 }
 
 /// A part of a dump.
@@ -96,7 +158,7 @@ pub fn plan(entries: &[Entry]) -> Vec<Step<'_>> {
     if !registrations.is_empty() {
         let registrations = registrations.concat();
         steps.push(Step::Sql(format!(
-            "PRAGMA writable_schema=ON;\n{registrations}PRAGMA writable_schema=OFF;\n"
+            "PRAGMA writable_schema=ON;\n{registrations}PRAGMA writable_schema=RESET;\n"
         )));
     }
     let views = entries.iter().filter(|entry| entry.kind == "view");
@@ -112,6 +174,41 @@ fn registration(table: &Entry) -> String {
     format!(
         "INSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)VALUES('table',{name},{name},0,{sql});\n"
     )
+}
+
+/// If the first statement of `sql` is the INSERT with which a dump adds a virtual table to `sqlite_schema`, returns the
+/// table's definition.
+pub fn registered_definition(sql: &str) -> Option<String> {
+    fn expect(tokens: &mut Scanner<'_>, words: &str) -> Option<()> {
+        let is_next = |word| {
+            tokens
+                .next()
+                .is_some_and(|it| it.inner().eq_ignore_ascii_case(word))
+        };
+        words.split(' ').all(is_next).then_some(())
+    }
+    fn string<'t>(tokens: &mut Scanner<'t>, then: &str) -> Option<Lexeme<'t>> {
+        let token = tokens.next().filter(|it| it.kind == LexemeKind::Quoted)?;
+        expect(tokens, then).map(|()| token)
+    }
+    let tokens = &mut Scanner::new(sql);
+    expect(tokens, "insert into")?;
+    let target = tokens.next()?.inner();
+    ["sqlite_schema", "sqlite_master"]
+        .iter()
+        .find(|it| it.eq_ignore_ascii_case(target))?;
+    expect(
+        tokens,
+        "( type , name , tbl_name , rootpage , sql ) values ( table ,",
+    )?;
+    let names = [string(tokens, ",")?, string(tokens, ", 0 ,")?];
+    let definition = string(tokens, ")")?.value();
+    let table = VirtualTable::parse(&definition)?;
+    let is_valid = names
+        .iter()
+        .all(|name| name.value().eq_ignore_ascii_case(table.name()))
+        && tokens.next().is_none_or(|token| token.is(";"));
+    is_valid.then(|| definition.into_owned())
 }
 
 /// A stored value.
@@ -161,7 +258,7 @@ pub struct Inserts {
 
 impl Inserts {
     /// Creates a writer for `table`. `columns` is the list of quoted column names, which is needed only if the table
-    /// has generated columns.
+    /// has generated columns or its [rowids](rowid_columns) are dumped.
     pub fn new(table: &str, columns: Option<&str>) -> Self {
         let columns = columns.map_or_else(String::new, |columns| format!("({columns})"));
         Self {
@@ -269,7 +366,7 @@ mod tests {
             sql: Some(sql.to_owned()),
         });
         let registered = "PRAGMA writable_schema=ON;\nINSERT INTO sqlite_schema(type,name,tbl_name,rootpage,sql)\
-            VALUES('table','t','t',0,'CREATE VIRTUAL TABLE t USING fts5(a)');\nPRAGMA writable_schema=OFF;\n";
+            VALUES('table','t','t',0,'CREATE VIRTUAL TABLE t USING fts5(a)');\nPRAGMA writable_schema=RESET;\n";
         let expected = [
             Step::Sql("CREATE TABLE virtual(a);\n".to_owned()),
             Step::Rows("virtual"),

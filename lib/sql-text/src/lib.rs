@@ -9,6 +9,7 @@
 //! - [`literal`] writes values so that they read back unchanged.
 //! - [`normalize`] removes the values from a statement, for statistics and logs.
 //! - [`dump`] lays out an SQL dump.
+//! - [`virtual_table`] names the shadow tables of a virtual table.
 //!
 //! The [`lexer`] underneath recognizes quotes, comments, words and parameters.
 
@@ -19,6 +20,7 @@ pub mod literal;
 pub mod normalize;
 pub mod parameters;
 pub mod splitter;
+pub mod virtual_table;
 
 pub use classify::{StatementKind, TransactionEffect, classify};
 pub use parameters::Parameters;

@@ -93,6 +93,9 @@ pub(crate) const RECURSIVE_TRIGGERS: &str = "recursive_triggers";
 
 pub(crate) const WAL_AUTOCHECKPOINT: &str = "wal_autocheckpoint";
 
+/// Allows only the INSERT with which a dump adds a virtual table to `sqlite_schema`.
+pub(crate) const WRITABLE_SCHEMA: &str = "writable_schema";
+
 /// A kind of setting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -137,6 +140,7 @@ pub(crate) const SETTINGS: &[(&str, i64, Kind)] = &[
     ("threads", 0, Kind::Number(0)),
     ("trusted_schema", 1, Kind::Hint),
     (WAL_AUTOCHECKPOINT, 1000, Kind::Number(0)),
+    (WRITABLE_SCHEMA, 0, Kind::Behavioral),
 ];
 
 /// Returns the value of a setting in a new session.

@@ -24,7 +24,6 @@ use limbo_core::{Connection, LimboError};
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, QualifiedName, Stmt, TableConstraint};
 
 use crate::context::{SessionContext, temporary};
-use crate::dialect;
 use crate::error::Error;
 use crate::parser::schema_text;
 use crate::schema::schema_rows::{
@@ -32,6 +31,7 @@ use crate::schema::schema_rows::{
 };
 use crate::schema::sqlite_sequence;
 use crate::step::Step;
+use crate::{budget, dialect};
 use alter_table::Alteration;
 use new_objects::Loaded;
 
@@ -134,6 +134,9 @@ impl Definition {
                 Self::VirtualTable(change) => change.run(client).map(|()| Step::Done),
                 _ => self.run_within(client, act),
             }?;
+            if matches!(self, Self::Create { .. }) && client.connection.is_in_write_tx() {
+                budget::unstoppable(|| virtual_tables::connect_registered(client))?;
+            }
             // In a client's transaction more changes may follow, so this is deferred until the next write or the
             // commit.
             if is_autocommit {

@@ -3,6 +3,7 @@
 //! Both edit the table's row of the schema table, create or drop its shadow tables with ordinary statements, and reload
 //! the schema. A savepoint makes them atomic within a client's transaction.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use ferrolite_search::Definition;
@@ -14,6 +15,7 @@ use turso_parser::ast::{QualifiedName, Stmt};
 
 use crate::compat::instead_of_ddl;
 use crate::context::SessionContext;
+use crate::context::settings::WRITABLE_SCHEMA;
 use crate::context::temporary::{self, ROOT};
 use crate::error::{Error, code};
 use crate::schema::schema_rows::{self, Row, nested, text_value};
@@ -32,6 +34,8 @@ pub(crate) enum Change {
         sql: String,
         if_not_exists: bool,
     },
+    /// The definition from a dump, which creates the shadow tables itself.
+    Register { definition: Definition, sql: String },
     /// The statement is compiled again for each run, so the table is current.
     Drop(Arc<Hosted>),
 }
@@ -104,9 +108,17 @@ impl Change {
         })
     }
 
+    pub(crate) fn registration(sql: &str) -> super::Result<Self> {
+        let definition = Self::creation(sql, false)?.definition().clone();
+        Ok(Self::Register {
+            definition,
+            sql: sql.to_owned(),
+        })
+    }
+
     fn definition(&self) -> &Definition {
         match self {
-            Self::Create { definition, .. } => definition,
+            Self::Create { definition, .. } | Self::Register { definition, .. } => definition,
             Self::Drop(table) => &table.definition,
         }
     }
@@ -131,6 +143,10 @@ impl Change {
                     true => self.create(client, sql),
                     false => Ok(()),
                 },
+                Self::Register { sql, .. } => {
+                    self.is_name_free(client, &rows, false)?;
+                    self.register(client, sql)
+                }
                 Self::Drop(table) => self.atomically(client, || self.drop(client, table, &rows)),
             }
         })
@@ -177,6 +193,22 @@ impl Change {
             let page_size = connection.get_page_size().get() as usize;
             let initialized = table.initialize(&SessionStore::new(connection)?, page_size);
             Ok(initialized.map_err(engine_error)?)
+        })
+    }
+
+    fn register(&self, client: &SessionContext, sql: &str) -> Result {
+        let lacks_content = Cell::new(false);
+        let connected = ferrolite_search::connect(self.definition(), &|name| {
+            let columns = module::column_names(&client.connection.current_schema(), name);
+            lacks_content.set(columns.is_none());
+            columns
+        });
+        if !lacks_content.get() {
+            connected.map_err(engine_error)?;
+        }
+        self.atomically(client, || {
+            self.insert_row(client, sql)?;
+            self.reload(client)
         })
     }
 
@@ -237,6 +269,22 @@ impl Change {
         }
         done
     }
+}
+
+/// Runs after a CREATE. A dump may register an FTS4 table before the content table from which it takes its columns.
+pub(super) fn connect_registered(client: &SessionContext) -> Result {
+    let is_connectable = || {
+        let schema = client.connection.current_schema();
+        let catalog = |name: &str| module::column_names(&schema, name);
+        virtual_tables::all(&schema).any(|it| {
+            it.error().is_some() && ferrolite_search::connect(&it.definition, &catalog).is_ok()
+        })
+    };
+    if client.is_on(WRITABLE_SCHEMA) && is_connectable() {
+        super::reload_with_views(&client.connection)?;
+        dialect::after_change(client)?;
+    }
+    Ok(())
 }
 
 /// Returns the rows of a virtual table's shadow tables. A client may have dropped or replaced some.

@@ -5,7 +5,16 @@ use limbo_core::Value;
 pub(super) const USED: &str = "sqlite_compileoption_used";
 
 /// The options that applications may rely on.
-const OPTIONS: &[&str] = &["ENABLE_JSON1", "ENABLE_MATH_FUNCTIONS", "THREADSAFE=1"];
+const OPTIONS: &[&str] = &[
+    "ENABLE_FTS3",
+    "ENABLE_FTS3_PARENTHESIS",
+    "ENABLE_FTS4",
+    "ENABLE_FTS5",
+    "ENABLE_JSON1",
+    "ENABLE_MATH_FUNCTIONS",
+    "ENABLE_RTREE",
+    "THREADSAFE=1",
+];
 
 /// Returns NULL for NULL. The prefix `SQLITE_` and the option's value are optional.
 pub(super) fn is_used(name: &Value) -> Value {

@@ -124,13 +124,6 @@ const FIXED: &[Fixed] = &[
         reports: false,
         why: "a client cannot choose files on a node",
     },
-    Fixed {
-        name: "writable_schema",
-        is: FixedValue::Number(0),
-        accepts: &["0", "off", "no", "false", "reset"],
-        reports: false,
-        why: "writing to the schema table is unsafe",
-    },
 ];
 
 /// The PRAGMAs that are passed to the engine.
@@ -145,7 +138,6 @@ const ENGINE_PRAGMAS: &[&str] = &[
     "i_am_a_dummy",
     "integrity_check",
     "max_page_count",
-    "module_list",
     "page_count",
     "quick_check",
     "require_where",

@@ -2,7 +2,8 @@
 //!
 //! The engine always checks all tables of one database, including the stand-in tables of views, which have no pages. The
 //! table-valued functions make its program skip the tables that are not wanted, and combine the reports on the main and
-//! the temporary database. The PRAGMAs use those functions unless the engine's check is the right one.
+//! the temporary database and on their virtual tables. The PRAGMAs use those functions unless the engine's check is the
+//! right one.
 
 use std::sync::Arc;
 
@@ -12,7 +13,7 @@ use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Connection, LimboError, NamespaceId, PreparedProgram, Value};
 
-use super::{Pragma, ignored_checks};
+use super::{Pragma, ignored_checks, virtual_tables};
 use crate::ast::visit::Result;
 use crate::compat::instead_of_triggers::is_stand_in;
 use crate::context::{self, temporary};
@@ -30,12 +31,21 @@ pub(super) fn is_check(name: &str) -> bool {
 }
 
 /// Returns the query that replaces a PRAGMA, if it is a check that the engine cannot run by itself.
-pub(crate) fn select(pragma: &Pragma<'_>, has_temporary: bool) -> Option<String> {
+pub(crate) fn select(
+    pragma: &Pragma<'_>,
+    has_temporary: bool,
+    connection: &Connection,
+) -> Option<String> {
     let name = pragma.name.to_ascii_lowercase();
     let about = pragma.plain_value();
     let is_limit =
         |about: &str| about.bytes().all(|it| it.is_ascii_digit()) && !about.starts_with('0');
-    if !is_check(&name) || !has_temporary && about.as_deref().is_none_or(is_limit) {
+    let has_virtual = || {
+        connection.maybe_update_schema();
+        crate::virtual_tables::exist(connection)
+    };
+    if !is_check(&name) || !has_temporary && !has_virtual() && about.as_deref().is_none_or(is_limit)
+    {
         return None;
     }
     let mut arguments = literal::text(&about.unwrap_or_default());
@@ -55,7 +65,9 @@ pub(super) fn run(
     let limit = limit(about);
     let check = |database, table| {
         let limit = limit.unwrap_or(MAX_PROBLEMS);
-        problems(connection, name, database, table, limit)
+        let mut found = problems(connection, name, database, table, limit)?;
+        found.extend(virtual_tables::check(connection, database, table)?);
+        Result::Ok(found)
     };
     let own = context::current().and_then(|client| client.temporary.schema());
     let mut found = match (limit, schema) {

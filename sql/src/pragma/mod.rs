@@ -17,6 +17,7 @@ mod names;
 pub(crate) mod schema_functions;
 mod setting_functions;
 mod view_columns;
+mod virtual_tables;
 
 use std::borrow::Cow;
 

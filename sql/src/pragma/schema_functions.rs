@@ -16,7 +16,9 @@ use turso_ext::{
 };
 
 use super::names::{self, Kind, Names};
-use super::{catalog, defaults, foreign_key_check, integrity_check, setting_functions};
+use super::{
+    catalog, defaults, foreign_key_check, integrity_check, setting_functions, virtual_tables,
+};
 use crate::functions::{application, function_exists, guard_functions};
 use crate::transaction::Nested;
 
@@ -98,6 +100,11 @@ const FUNCTIONS: &[Function] = &[
         needs_argument: true,
     },
     Function {
+        name: "module_list",
+        columns: &["name"],
+        needs_argument: false,
+    },
+    Function {
         name: "pragma_list",
         columns: &["name"],
         needs_argument: false,
@@ -143,8 +150,13 @@ const CHECKS: &[Function] = &[
 ];
 
 /// The SQLite compile options that describe this engine.
-const OPTIONS: [&str; 4] = [
+const OPTIONS: [&str; 9] = [
+    "ENABLE_FTS3",
+    "ENABLE_FTS3_PARENTHESIS",
+    "ENABLE_FTS4",
+    "ENABLE_FTS5",
     "ENABLE_MATH_FUNCTIONS",
+    "ENABLE_RTREE",
     "OMIT_LOAD_EXTENSION",
     "OMIT_SHARED_CACHE",
     "THREADSAFE=1",
@@ -385,6 +397,11 @@ impl Listed {
         let database = names::database(requested.schema.as_deref(), about);
         match function.name {
             "table_info" | "table_xinfo" => {
+                let owner = requested.schema.as_deref().unwrap_or(database);
+                if let Some(table) = crate::virtual_tables::find(connection, owner, about) {
+                    let rows = virtual_tables::columns(&table, function.name == "table_xinfo");
+                    return Ok(Self(rows.into_iter()));
+                }
                 super::view_columns::replace(
                     &mut rows,
                     function.name,
@@ -424,7 +441,11 @@ impl Listed {
                 super::index_columns::adjust(&mut rows, is_extended, requested, connection)?;
             }
             "index_list" => newest_first(&mut rows, &Names::of(Kind::Index, database, connection)?),
-            TABLE_LIST => names::show_tables(&mut rows, connection)?,
+            "module_list" => virtual_tables::show_modules(&mut rows),
+            TABLE_LIST => {
+                names::show_tables(&mut rows, connection)?;
+                virtual_tables::show_tables(&mut rows, requested.about.as_deref(), connection);
+            }
             _ => {}
         }
         Ok(Self(rows.into_iter()))

@@ -94,7 +94,6 @@ fn fixed_values() {
         "pragma main.journal_mode = mvcc",
         "PRAGMA \"journal_mode\"('delete')",
         "PRAGMA [page_size] /* c */ = 512",
-        "PRAGMA writable_schema=ON",
         "PRAGMA secure_delete=1",
         "PRAGMA temp_store_directory = '/tmp'",
     ] {

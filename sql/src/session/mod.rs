@@ -11,6 +11,7 @@ mod change_counts;
 mod drop_table;
 mod limits;
 pub(crate) mod migrate_without_rowid;
+mod registration;
 mod rule_trace;
 mod savepoints;
 mod schema_change;
@@ -144,6 +145,8 @@ impl Session {
         let sql = edited.as_ref().map_or(sql, |edited| &edited.text);
         let prepared = if kind == Kind::Pragma {
             self.prepare_pragma(sql, marks)
+        } else if let Some(definition) = self.registered_definition(sql) {
+            self.prepare_registration(&definition, sql)
         } else {
             self.compile(sql, kind, marks)
         };

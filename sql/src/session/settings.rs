@@ -120,7 +120,7 @@ impl Session {
             Kind::Pragma
         };
         let has_temporary = self.client.temporary.schema().is_some();
-        let all_checks = pragma::integrity_check::select(&pragma, has_temporary);
+        let all_checks = pragma::integrity_check::select(&pragma, has_temporary, &self.connection);
         let prepared = self.compile(all_checks.as_deref().unwrap_or(&plan.text), kind, marks)?;
         Ok(prepared.map(|statement| Statement {
             tail: pragma.tail,

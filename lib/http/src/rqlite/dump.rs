@@ -23,11 +23,14 @@ pub(super) async fn write(
     let mut schema_rows = Collected::default();
     run(session, schema, &mut schema_rows).await?;
     let entries = schema_rows.rows().filter_map(|row| entry(row, tables));
-    let entries: Vec<Entry> = entries.collect();
+    let entries = dump::select(entries.collect());
+    let rowids = dump::rowid_columns(&entries);
     for step in dump::plan(&entries) {
         match step {
             Step::Sql(sql) => out.push(&sql),
-            Step::Rows(table) => write_rows(session, table, out).await?,
+            Step::Rows(table) => {
+                write_rows(session, table, rowids.get(table).copied(), out).await?
+            }
         }
     }
     out.push(dump::COMMIT);
@@ -38,6 +41,7 @@ pub(super) async fn write(
 async fn write_rows(
     session: &mut impl Session,
     table: &str,
+    rowid: Option<&str>,
     out: &mut Output,
 ) -> Result<(), Failure> {
     let quoted = literal::identifier(table);
@@ -48,8 +52,8 @@ async fn write_rows(
         [_, Value::Text(name), .., Value::Integer(0)] => Some(literal::identifier(name)),
         _ => None,
     });
-    let stored: Vec<String> = stored.collect();
-    let columns = (stored.len() < info.rows().count()).then(|| stored.join(","));
+    let stored: Vec<String> = rowid.map(str::to_owned).into_iter().chain(stored).collect();
+    let columns = (rowid.is_some() || stored.len() < info.rows().count()).then(|| stored.join(","));
     let select = format!("SELECT {} FROM {quoted}", columns.as_deref().unwrap_or("*"));
     let mut writer = Writer {
         inserts: Inserts::new(table, columns.as_deref()),
@@ -70,8 +74,8 @@ async fn run(session: &mut impl Session, sql: &str, rows: &mut impl Rows) -> Res
     session.run(statement, rows).await.map(drop)
 }
 
-/// Converts a row of the schema table, if it belongs to one of the selected tables.
-fn entry(row: &[Value], tables: Option<&[String]>) -> Option<Entry> {
+/// Converts a row of the schema table, and returns whether it belongs to one of the selected tables.
+fn entry(row: &[Value], tables: Option<&[String]>) -> Option<(Entry, bool)> {
     let [
         Value::Text(kind),
         Value::Text(name),
@@ -83,14 +87,15 @@ fn entry(row: &[Value], tables: Option<&[String]>) -> Option<Entry> {
     };
     let is_table = |wanted: &String| wanted.eq_ignore_ascii_case(table);
     let is_wanted = tables.is_none_or(|tables| tables.iter().any(is_table));
-    is_wanted.then(|| Entry {
+    let entry = Entry {
         kind: kind.clone(),
         name: name.clone(),
         sql: match sql {
             Value::Text(sql) => Some(sql.clone()),
             _ => None,
         },
-    })
+    };
+    Some((entry, is_wanted))
 }
 
 /// Collects a small result in memory.

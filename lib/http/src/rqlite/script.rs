@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::dump::Loader;
 use ferrolite_sql_text::{Splitter, TransactionEffect, classify};
 use ferrolite_wire::ErrorCode;
 
@@ -33,6 +34,7 @@ pub(super) struct Script<S> {
     extent: AccessLevel,
     transaction: Transaction,
     state: State,
+    loader: Loader,
     /// The outcome of the last statement.
     last: Option<ExecSummary>,
 }
@@ -45,6 +47,7 @@ impl<S: Session> Script<S> {
             extent,
             transaction: Transaction::Undecided,
             state: State::default(),
+            loader: Loader::default(),
             last: None,
         }
     }
@@ -113,7 +116,10 @@ impl<S: Session> Script<S> {
     /// Runs the statements that have arrived completely.
     async fn run_whole(&mut self, splitter: &mut Splitter, is_last: bool) -> Result<(), Failure> {
         while let Some(statement) = splitter.next_statement() {
-            self.step(&statement.text).await?;
+            let adapted = self.loader.adapt(&statement.text);
+            for text in adapted.unwrap_or_else(|| vec![statement.text]) {
+                self.step(&text).await?;
+            }
         }
         if is_last && let Some(statement) = splitter.finish() {
             self.step(&statement.text).await?;

@@ -46,7 +46,7 @@ const fn setting(name: &'static str, default: Option<bool>, affects: Affects) ->
 
 const FOREIGN_KEYS: &str = "foreign_keys";
 const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
-const SETTINGS: [Setting; 15] = [
+const SETTINGS: [Setting; 16] = [
     setting(FOREIGN_KEYS, Some(true), Affects::Writes),
     setting(DEFER_FOREIGN_KEYS, Some(false), Affects::Writes),
     setting("count_changes", Some(false), Affects::Writes),
@@ -55,6 +55,7 @@ const SETTINGS: [Setting; 15] = [
     setting("legacy_alter_table", Some(false), Affects::Writes),
     setting("recursive_triggers", Some(false), Affects::Writes),
     setting("require_where", Some(false), Affects::Writes),
+    setting("writable_schema", Some(false), Affects::Writes),
     setting("busy_timeout", None, Affects::Statements),
     setting("case_sensitive_like", Some(false), Affects::Statements),
     setting("ferrolite_staleness", None, Affects::Statements),

@@ -297,7 +297,7 @@ async function open(name) {
   let found;
   try {
     const { values = [], error } = await run(name, "SELECT name, type, sql FROM sqlite_schema WHERE type IN ('table', 'view') ORDER BY name", "query", "none");
-    found = error ? [{ note: error }] : values.map(([table, kind, sql]) => ({ table, kind, sql }));
+    found = error ? [{ note: error }] : values.map(([table, kind, sql]) => ({ table, kind: /^CREATE VIRTUAL /i.test(sql) ? "virtual" : kind, sql }));
   } catch (failure) {
     found = [{ note: failure.message }];
   }

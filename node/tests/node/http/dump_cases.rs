@@ -86,6 +86,39 @@ pub const CASES: &[(&str, &[&str], &[&str])] = &[
         ],
     ),
     (
+        "search",
+        &[
+            "CREATE VIRTUAL TABLE External USING FTS5(body, content=doc, tokenize=\"unicode61 tokenchars '-'\")",
+            "CREATE TABLE doc(body, rowid_copy AS (1))",
+            "CREATE TABLE keyed(id INTEGER, PRIMARY KEY (id))",
+            "CREATE TABLE named(rowid TEXT)",
+            "CREATE VIRTUAL TABLE bare USING fts5(body, content='')",
+            "CREATE VIRTUAL TABLE terms USING fts5vocab(bare, row)",
+            "CREATE VIRTUAL TABLE four USING fts4(body)",
+            "CREATE VIRTUAL TABLE box USING rtree(id, x0, x1, +label)",
+            "CREATE TRIGGER g AFTER INSERT ON doc BEGIN
+                INSERT INTO external(rowid, body) VALUES (new.rowid, new.body);
+                INSERT INTO bare(rowid, body) VALUES (new.rowid, new.body);
+                INSERT INTO four(docid, body) VALUES (new.rowid, new.body);
+                INSERT INTO box VALUES (new.rowid, 1, new.rowid, new.body);
+                INSERT INTO keyed VALUES (new.rowid);
+                INSERT INTO named(oid, rowid) VALUES (new.rowid, 'text');
+            END",
+            "INSERT INTO doc(rowid, body) VALUES (5, 'green tea-cup'), (9, 'red cup')",
+        ],
+        &[
+            "INSERT INTO doc VALUES ('blue cup')",
+            "INSERT INTO external(external, rank) VALUES ('integrity-check', 1)",
+            "SELECT rowid || body FROM external('cup')",
+            "SELECT quote(rowid) FROM bare('cup')",
+            "SELECT term || doc FROM terms",
+            "SELECT docid || body FROM four WHERE four MATCH 'cup'",
+            "SELECT id || label FROM box WHERE x1 > 6 ORDER BY id",
+            "SELECT oid || rowid FROM named UNION ALL SELECT quote(id) FROM keyed",
+            "PRAGMA integrity_check",
+        ],
+    ),
+    (
         "names-and-values",
         &[
             r#"CREATE TABLE "a""b;?"("c""d", [:e f], "order" AS (1))"#,

@@ -8,8 +8,9 @@ use super::reconnect::ReconnectingSession;
 use crate::error::Result;
 use crate::render::cell;
 use crate::report::Report;
-use crate::sql::lexer::closed;
+use crate::sql::lexer::{Scanner, closed};
 use crate::sql::literal;
+use crate::sql::virtual_table::VirtualTable;
 
 /// The maximum number of tables whose columns are fetched individually, if one query cannot fetch all.
 const MAX_TABLES_ONE_BY_ONE: usize = 100;
@@ -68,10 +69,20 @@ pub async fn schema(connection: &mut ReconnectingSession, table: Option<&str>) -
         and_like("tbl_name", table)
     );
     let statements = texts(connection, &sql).await?;
-    Ok(statements
+    let virtual_tables: Vec<_> = statements
         .iter()
-        .map(|statement| format!("{};\n", closed(statement)))
-        .collect())
+        .filter_map(|sql| VirtualTable::parse(sql))
+        .collect();
+    let is_shadow = |rest: &&str| {
+        let name = Scanner::new(rest).next();
+        name.is_some_and(|name| virtual_tables.iter().any(|it| it.has_shadow(&name.value())))
+    };
+    // CREATE VIRTUAL TABLE creates the shadow tables if the output is run.
+    let line = |sql: &String| match sql.strip_prefix("CREATE TABLE ").filter(is_shadow) {
+        Some(rest) => format!("CREATE TABLE IF NOT EXISTS {};\n", closed(rest)),
+        None => format!("{};\n", closed(sql)),
+    };
+    Ok(statements.iter().map(line).collect())
 }
 
 /// Returns the databases and their sizes.

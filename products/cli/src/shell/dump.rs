@@ -15,7 +15,7 @@ use ferrolite_wire::Value;
 use super::output::Output;
 use super::reconnect::ReconnectingSession;
 use crate::error::{Error, Result};
-use crate::sql::dump::{BEGIN, COMMIT, Cell, Entry, Inserts, Step, plan};
+use crate::sql::dump::{BEGIN, COMMIT, Cell, Entry, Inserts, Step, plan, rowid_columns, select};
 use crate::sql::literal;
 
 /// Dumps the whole database, or the tables that match the LIKE pattern `table` and their associated objects.
@@ -68,8 +68,15 @@ async fn dump_scope(
     let mut transaction = begun.map_err(Error::Statement)?;
     if scope == DumpScope::Rows {
         let entries = read_schema(&mut transaction, table).await?;
+        let rowids = rowid_columns(&entries);
         for entry in entries.iter().filter(|entry| entry.is_user_table()) {
-            write_rows(&mut transaction, &entry.name, output).await?;
+            write_rows(
+                &mut transaction,
+                &entry.name,
+                rowids.get(&*entry.name).copied(),
+                output,
+            )
+            .await?;
         }
         return transaction.rollback().await.map_err(Error::Statement);
     }
@@ -84,20 +91,18 @@ async fn dump_scope(
 }
 
 async fn read_schema(transaction: &mut Transaction<'_>, table: Option<&str>) -> Result<Vec<Entry>> {
-    let filter = table.map_or_else(String::new, |table| {
-        format!(" WHERE tbl_name LIKE {}", literal::text(table))
-    });
+    let pattern = literal::text(table.unwrap_or("%"));
     let sql = format!(
-        "SELECT type, name, sql FROM sqlite_schema{filter} ORDER BY tbl_name='sqlite_sequence', rowid"
+        "SELECT type, name, sql, tbl_name LIKE {pattern} FROM sqlite_schema ORDER BY tbl_name='sqlite_sequence', rowid"
     );
-    let read: Vec<(String, String, Option<String>)> = transaction
+    let read: Vec<(String, String, Option<String>, i64)> = transaction
         .query(&sql, ())
         .await
         .map_err(Error::Statement)?;
-    let entries: Vec<Entry> = read
+    let entries = read
         .into_iter()
-        .map(|(kind, name, sql)| Entry { kind, name, sql })
-        .collect();
+        .map(|(kind, name, sql, matches)| (Entry { kind, name, sql }, matches != 0));
+    let entries = select(entries.collect());
     if let (Some(table), true) = (table, entries.is_empty()) {
         return Err(Error::Input {
             message: format!("no table matches {table}"),
@@ -113,10 +118,13 @@ async fn write_all(
     output: &mut Output,
 ) -> Result<()> {
     let entries = read_schema(transaction, table).await?;
+    let rowids = rowid_columns(&entries);
     for step in plan(&entries) {
         match step {
             Step::Sql(sql) => output.print(&sql)?,
-            Step::Rows(table) => write_rows(transaction, table, output).await?,
+            Step::Rows(table) => {
+                write_rows(transaction, table, rowids.get(table).copied(), output).await?
+            }
         }
     }
     Ok(())
@@ -126,15 +134,13 @@ async fn write_all(
 async fn write_rows(
     transaction: &mut Transaction<'_>,
     table: &str,
+    rowid: Option<&str>,
     output: &mut Output,
 ) -> Result<()> {
     let table_name = literal::identifier(table);
     let columns = stored_columns(transaction, &table_name).await?;
-    let names: Vec<String> = columns
-        .names
-        .iter()
-        .map(|name| literal::identifier(name))
-        .collect();
+    let stored = columns.names.iter().map(|name| literal::identifier(name));
+    let names: Vec<String> = rowid.map(str::to_owned).into_iter().chain(stored).collect();
     let classes: Vec<String> = names
         .iter()
         .map(|name| format!("substr(typeof({name}),1,1)"))
@@ -145,7 +151,7 @@ async fn write_rows(
         concatenated(&classes),
         values.join(", ")
     );
-    let list = columns.some_generated.then(|| names.join(","));
+    let list = (columns.some_generated || rowid.is_some()).then(|| names.join(","));
     let inserts = Inserts::new(table, list.as_deref());
 
     let mut rows: RowStream<'_> = transaction

@@ -18,6 +18,7 @@ use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 use crate::probe;
 use crate::render::{Details, Mode};
+use crate::sql::dump::Loader;
 
 /// Whether the shell continues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +43,7 @@ pub struct Shell {
     pub(super) nested_reads: u32,
     pub(super) interrupts: Interrupts,
     pub(super) insert_batch: InsertBatch,
+    pub(super) dump_loader: Loader,
     /// The rows changed by the last statement and in total, for `.changes`.
     pub(super) changed_rows: (u64, u64),
     /// The caret lines for the last error.
@@ -100,6 +102,7 @@ impl Shell {
             nested_reads: 0,
             interrupts,
             insert_batch: InsertBatch::default(),
+            dump_loader: Loader::default(),
             changed_rows: (0, 0),
             pointer: None,
         };

@@ -7,6 +7,7 @@ use super::lines::Lines;
 use super::output::Output;
 use super::runner::{Flow, Shell};
 use crate::error::{Error, Result};
+use crate::sql::dump::Loader;
 use crate::sql::{Splitter, Statement, classify};
 
 /// The maximum length of a statement. The server would reject a longer one.
@@ -31,6 +32,7 @@ impl Shell {
         let ran = self.run_all(lines).await;
         // Discard any statements that are still batched after an error.
         self.insert_batch.take();
+        self.dump_loader = Loader::default();
         ran
     }
 
@@ -68,6 +70,7 @@ impl Shell {
     ) -> Result<Flow> {
         // Ctrl-C may have interrupted a `.read`. Discard its unsent statements and reset the nesting depth.
         self.insert_batch.take();
+        self.dump_loader = Loader::default();
         self.nested_reads = 0;
         let mut splitter = Splitter::new();
         for (number, line) in (1..).zip(text.split_inclusive('\n')) {
@@ -127,23 +130,18 @@ impl Shell {
         }
         splitter.push(line);
         while let Some(statement) = splitter.next_statement() {
-            let mut statement = statement;
-            if self.is_quiet() {
-                let Some(other) = self.insert_batch.add(statement) else {
-                    if self.insert_batch.is_full() {
-                        let statements = self.insert_batch.take_full();
-                        self.send_all(name, &statements, statements.len()).await?;
-                    }
-                    continue;
-                };
-                statement = other;
+            let Statement { text, line } = statement;
+            let adapted = self.dump_loader.adapt(&text);
+            for text in adapted.unwrap_or_else(|| vec![text]) {
+                let failures = self.failures;
+                let ran = self
+                    .batch_or_run(name, Statement { text, line }, changes_names)
+                    .await;
+                if ran.is_err() || self.failures != failures {
+                    self.dump_loader = Loader::default();
+                }
+                ran?;
             }
-            self.flush_inserts(name).await?;
-            *changes_names |= classify(&statement.text).changes_schema;
-            let once = self.after_once.take();
-            let ran = self.run_statement(&statement.text).await;
-            self.end_once(once)?;
-            self.handle_result(name, statement.line, ran)?;
         }
         if splitter.pending_bytes() > MAX_STATEMENT_BYTES {
             return Err(Error::input(format!(
@@ -151,6 +149,30 @@ impl Shell {
             )));
         }
         Ok(Flow::Continue)
+    }
+
+    async fn batch_or_run(
+        &mut self,
+        name: &str,
+        mut statement: Statement,
+        changes_names: &mut bool,
+    ) -> Result<()> {
+        if self.is_quiet() {
+            let Some(other) = self.insert_batch.add(statement) else {
+                if self.insert_batch.is_full() {
+                    let statements = self.insert_batch.take_full();
+                    self.send_all(name, &statements, statements.len()).await?;
+                }
+                return Ok(());
+            };
+            statement = other;
+        }
+        self.flush_inserts(name).await?;
+        *changes_names |= classify(&statement.text).changes_schema;
+        let once = self.after_once.take();
+        let ran = self.run_statement(&statement.text).await;
+        self.end_once(once)?;
+        self.handle_result(name, statement.line, ran)
     }
 
     /// Whether INSERTs can be batched: they produce no output and have no parameters to bind.

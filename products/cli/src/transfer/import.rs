@@ -6,7 +6,7 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Instant;
 
-use anstream::println;
+use anstream::{eprintln, println};
 use clap::Args;
 use ferrolite_client::{Client, ConversionOptions, ImportOptions, ImportProgress};
 use tokio::io::{AsyncRead, AsyncSeekExt, ReadBuf};
@@ -16,7 +16,9 @@ use crate::cluster;
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 use crate::progress;
+use crate::render::cell::escape_controls;
 use crate::servers::Servers;
+use crate::sql::virtual_table::CONVERSION_NOTE;
 
 /// The arguments of `ferrolite import`.
 #[derive(Debug, Clone, Args)]
@@ -167,7 +169,26 @@ pub(super) async fn load(
             source.display()
         ))(other),
     })?;
-    Ok(rate(found.total_bytes(), started.elapsed()))
+    let summary = rate(found.total_bytes(), started.elapsed());
+    warn_of_converted_tables(&client.with_database(database)).await;
+    Ok(summary)
+}
+
+/// Reports the full-text tables that the import has turned into ordinary tables.
+async fn warn_of_converted_tables(client: &Client) {
+    let sql = "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND instr(sql, ?)";
+    let tables = client
+        .query::<(String, String)>(sql, (CONVERSION_NOTE,))
+        .await;
+    // The import has succeeded even if this query fails.
+    for (name, sql) in tables.unwrap_or_default() {
+        let note = sql.split_once(CONVERSION_NOTE);
+        if let Some((reason, _)) = note.and_then(|(_, rest)| rest.split_once(" */")) {
+            let warning =
+                format!("{name} is now an ordinary table without a full-text index: {reason}");
+            eprintln!("warning: {}", escape_controls(warning.into(), false));
+        }
+    }
 }
 
 /// A reader that fails at the end if the database file was modified in the meantime, because its pages would be

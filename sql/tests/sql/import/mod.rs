@@ -2,3 +2,4 @@
 
 mod check;
 mod convert;
+mod virtual_tables;
