@@ -74,12 +74,15 @@ imported reserved
 printf '.dbconfig legacy_file_format on\n%s CREATE INDEX down ON t(n DESC);\n' "$base" | sqlite3 -batch "$foreign/legacy.db" >/dev/null
 imported legacy 'SELECT n FROM t INDEXED BY down ORDER BY n'
 taken fts5 "$base CREATE VIRTUAL TABLE docs USING fts5(title, body); INSERT INTO docs VALUES ('one', 'first'), ('two', NULL);" \
-    'SELECT rowid, * FROM docs'
-taken fts4 "$base CREATE VIRTUAL TABLE words USING fts4(title); INSERT INTO words VALUES ('one');" 'SELECT rowid, * FROM words'
+    "SELECT rowid, * FROM docs('one OR two')"
+taken fts4 "$base CREATE VIRTUAL TABLE words USING fts4(title); INSERT INTO words VALUES ('one');" \
+    "SELECT rowid, * FROM words WHERE words MATCH 'one'"
 
-make rtree "$base CREATE VIRTUAL TABLE geo USING rtree(id, x, y);"
-refused rtree 'virtual table geo' "$(without 'DROP TABLE geo')"
+taken rtree "$base CREATE VIRTUAL TABLE geo USING rtree(id, x, y); INSERT INTO geo VALUES (1, 2, 3);" 'SELECT id FROM geo WHERE x < 3'
 imported rtree '' --without geo
+make module "$base CREATE VIRTUAL TABLE pages USING dbstat;"
+refused module 'virtual table pages: no such module: dbstat' "$(without 'DROP TABLE pages')"
+imported module '' --without pages
 taken stored "$base CREATE TABLE g(a INT, b INT AS (a * 2) STORED); INSERT INTO g VALUES (1);" 'SELECT * FROM g'
 taken without-rowid "$base CREATE TABLE w(a PRIMARY KEY, b UNIQUE) WITHOUT ROWID; INSERT INTO w VALUES (2, 2), (1, 3);" 'SELECT * FROM w'
 taken quoted "$base INSERT INTO t(email, n) VALUES ('lit', 4); CREATE INDEX lit ON t(n) WHERE email = \"lit\";" \

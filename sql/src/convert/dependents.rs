@@ -7,20 +7,20 @@
 //!
 //! They would otherwise fail only when a client reads the view or changes the table, long after the import.
 
-use std::sync::Arc;
-
 use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_sql_text::literal;
 use limbo_core::{Connection, NamespaceId};
 
 use super::Stop;
 use crate::import_check::{plain, unsupported};
+use crate::session::Session;
 
 /// Refuses the first of these views and triggers that the engine cannot compile.
-pub(super) fn check(users: &[SchemaEntry], connection: &Arc<Connection>) -> Result<(), Stop> {
+pub(super) fn check(users: &[SchemaEntry], session: &Session) -> Result<(), Stop> {
+    session.connection().set_foreign_keys_enabled(false);
     for user in users {
-        for sql in statements(user, connection) {
-            if let Err(error) = connection.prepare(sql) {
+        for sql in statements(user, session.connection()) {
+            if let Err(error) = session.prepare(&sql) {
                 return Err(Stop::Unsupported(unsupported(user, plain(error))));
             }
         }

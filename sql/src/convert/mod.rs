@@ -12,7 +12,8 @@
 //! | UTF-16 | UTF-8 text, and indexes in UTF-8 order |
 //! | an old schema format with descending indexes | indexes in their declared order |
 //! | WITHOUT ROWID, STORED | the dialect's emulation of such a table, with the values that it stores (`layout`) |
-//! | FTS5, FTS4 | an ordinary table with the indexed text (`virtual_tables`) |
+//! | a definition that the engine misparses | an equivalent spelling |
+//! | a full-text table with unsupported options | an ordinary table with the indexed text (`virtual_tables`) |
 //!
 //! The old file has been validated. Its content is still not trusted where it could cause a large allocation or a
 //! panic.

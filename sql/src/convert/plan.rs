@@ -15,7 +15,9 @@ use super::layout::{self, Layout};
 use super::{ConversionOptions, Stop, dependents, virtual_tables};
 use crate::database::{Database, connect};
 use crate::error::Error;
+use crate::import_check::virtual_tables::{is_virtual, uses};
 use crate::import_check::{NO_LOG_BYTES, Unsupported, exclusion_remedy, find_unsafe_definition};
+use crate::parser::bracket_identifiers;
 
 /// An object of the new schema.
 #[derive(Debug)]
@@ -28,7 +30,7 @@ pub(super) struct Object {
 }
 
 impl Object {
-    fn new(entry: &SchemaEntry, rows: Rows) -> Self {
+    pub(super) fn new(entry: &SchemaEntry, rows: Rows) -> Self {
         Self {
             kind: entry.kind.clone(),
             name: entry.name.clone(),
@@ -49,7 +51,7 @@ impl Object {
 /// The source of an object's rows.
 #[derive(Debug, Clone)]
 pub(super) enum Rows {
-    /// The object has no B-tree: a view or a trigger.
+    /// The object has no B-tree: a view, a trigger or a virtual table.
     None,
     /// The B-tree stays empty.
     Empty,
@@ -81,7 +83,7 @@ pub(super) struct Plan {
     pub(super) objects: Vec<Object>,
     /// The sort orders of the indexes, by name.
     orders: HashMap<String, Order>,
-    /// The views and triggers that use a virtual table.
+    /// The views and triggers that use a virtual table that becomes an ordinary one.
     users: Vec<SchemaEntry>,
 }
 
@@ -92,7 +94,8 @@ impl Plan {
         content: &Content<'_>,
         options: &ConversionOptions,
     ) -> Result<Self, Stop> {
-        let entries = validate::schema(from)?;
+        let mut entries = validate::schema(from)?;
+        entries.iter_mut().for_each(replace_brackets);
         let excluded = Excluded::new(&entries, options)?;
         excluded.check(&entries)?;
         if let Some(unsupported) =
@@ -110,7 +113,12 @@ impl Plan {
             let root = u32::try_from(entry.root).unwrap_or(0);
             match entry.kind.as_str() {
                 "table" if root == 0 => {
-                    plan.objects.push(virtual_tables::table(entry, &entries)?);
+                    let object = virtual_tables::table(entry, &entries)?;
+                    let is_kept = matches!(object.rows, Rows::None);
+                    plan.objects.push(object);
+                    if is_kept {
+                        continue;
+                    }
                     let users = entries.iter().filter(|user| uses(user, &entry.name));
                     plan.users
                         .extend(users.filter(|user| !excluded.has(user)).cloned());
@@ -201,7 +209,7 @@ impl Plan {
         let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
         let database = Database::open(&path.display().to_string(), file, view)?;
         let connection = connect(database.engine()?).map_err(Error::from)?;
-        dependents::check(&self.users, &connection)?;
+        dependents::check(&self.users, &database.connect()?)?;
         let schema = connection.current_schema();
         for index in schema.indexes(NamespaceId::ROOT) {
             let table = schema.get_btree_table(NamespaceId::ROOT, &index.table_name);
@@ -248,11 +256,19 @@ pub(super) fn collation(name: &str) -> Option<Collation> {
     }
 }
 
+/// Replaces the brackets that the engine would misparse, as a session does when it creates the object.
+fn replace_brackets(entry: &mut SchemaEntry) {
+    if let Some(Ok(Some(edited))) = entry.sql.as_deref().map(bracket_identifiers::with_quotes) {
+        entry.sql = Some(edited.text);
+    }
+}
+
 fn folded(name: &str) -> String {
     name.to_ascii_lowercase()
 }
 
-/// The objects that are omitted: those that the user has excluded, and the shadow tables of virtual tables.
+/// The objects that are omitted: those that the user has excluded, and the shadow tables of virtual tables that
+/// are excluded or become ordinary tables.
 struct Excluded {
     names: HashSet<String>,
     /// The tables and views that the user has excluded.
@@ -277,14 +293,22 @@ impl Excluded {
             }
             names.insert(folded(name));
         }
-        let modules = entries
-            .iter()
-            .filter(|entry| virtual_tables::is_virtual(entry));
-        names.extend(
-            modules
-                .flat_map(virtual_tables::shadow_tables)
-                .map(|name| folded(&name)),
-        );
+        for entry in entries.iter().filter(|entry| is_virtual(entry)) {
+            let shadows = virtual_tables::shadow_tables(entry);
+            let mut shadows = shadows.iter().map(|name| folded(name));
+            if names.contains(&folded(&entry.name)) || virtual_tables::kept_text(entry).is_err() {
+                names.extend(shadows);
+            } else if let Some(shadow) = shadows.find(|name| tables.contains(name)) {
+                return Err(Stop::Unsupported(Unsupported {
+                    object: format!("table {shadow}"),
+                    reason: format!(
+                        "cannot exclude it: it is part of virtual table {}",
+                        entry.name
+                    ),
+                    remedy: "exclude the virtual table instead".to_owned(),
+                }));
+            }
+        }
         Ok(Self { names, tables })
     }
 
@@ -309,21 +333,5 @@ impl Excluded {
             reason: format!("it uses {table}, which is excluded"),
             remedy: format!("{}, drop the objects that use it", exclusion_remedy(names)),
         }))
-    }
-}
-
-/// Returns whether `entry` is a view, or a trigger on another table, that mentions `table`.
-pub(super) fn uses(entry: &SchemaEntry, table: &str) -> bool {
-    if !matches!(entry.kind.as_str(), "view" | "trigger") || folded(&entry.table) == folded(table) {
-        return false;
-    }
-    let (sql, table) = (
-        folded(entry.sql.as_deref().unwrap_or_default()),
-        folded(table),
-    );
-    let is_part = |c: char| c.is_alphanumeric() || c == '_';
-    match table.chars().all(is_part) {
-        true => sql.split(|c| !is_part(c)).any(|word| word == table),
-        false => sql.contains(&table),
     }
 }

@@ -1,88 +1,75 @@
-//! Conversion of virtual tables, which clusters do not support, to ordinary tables with their readable content.
+//! Conversion of virtual tables.
+//!
+//! A supported table keeps its definition, and its shadow tables are copied like all others. A full-text table with an
+//! unsupported tokenizer or option becomes an ordinary table if `NAME_content` has its text:
 //!
 //! ```sql
-//! CREATE VIRTUAL TABLE docs USING fts5(title, body UNINDEXED, tokenize = 'porter')
-//! CREATE TABLE "docs"("title", "body")
+//! CREATE VIRTUAL TABLE docs USING fts5(title, body UNINDEXED, tokenize = 'icu')
+//! CREATE TABLE "docs"(/* imported without its full-text index: no such tokenizer: icu */ "title", "body")
 //! ```
-//!
-//! SQLite's modules store their rows in shadow tables. FTS5 and FTS4 keep the text in `NAME_content`, unless they are
-//! configured to keep none. Their other shadow tables hold the search index and are omitted.
 
 use std::sync::Arc;
 
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_search::Definition;
 use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
 use ferrolite_sql_text::literal;
+use ferrolite_sql_text::virtual_table::{CONVERSION_NOTE, VirtualTable};
 use limbo_core::{Dialect as _, SqliteDialect};
-use turso_parser::ast::{Cmd, CreateTableBody, CreateVirtualTable, Stmt};
+use turso_parser::ast::{Cmd, CreateTableBody, Stmt};
 
 use super::Stop;
 use super::layout::Layout;
-use super::plan::{Object, Rows, uses};
-use crate::import_check::{Unsupported, exclusion_remedy};
-
-/// The suffixes of each module's shadow tables.
-const SHADOW_TABLES: [(&str, &[&str]); 4] = [
-    ("fts5", &["content", "data", "idx", "docsize", "config"]),
-    ("fts4", FTS4),
-    ("fts3", FTS4),
-    ("rtree", &["node", "rowid", "parent"]),
-];
-const FTS4: &[&str] = &["content", "segments", "segdir", "docsize", "stat"];
-
-/// Returns whether the entry is a virtual table.
-pub(super) fn is_virtual(entry: &SchemaEntry) -> bool {
-    entry.kind == "table" && entry.root == 0
-}
-
-fn module(entry: &SchemaEntry) -> Option<CreateVirtualTable> {
-    match SqliteDialect.parse(entry.sql.as_deref()?).ok()?.0? {
-        Cmd::Stmt(Stmt::CreateVirtualTable(table)) => Some(table),
-        _ => None,
-    }
-}
+use super::plan::{Object, Rows};
+use crate::import_check::virtual_tables::{refusal, stored_text};
 
 /// Returns the names of a virtual table's shadow tables.
 pub(super) fn shadow_tables(entry: &SchemaEntry) -> Vec<String> {
-    let Some(module) = module(entry) else {
-        return Vec::new();
-    };
-    let name = module.module_name.as_str().to_ascii_lowercase();
-    // R*Tree also has an integer variant.
-    let name = name.strip_suffix("_i32").unwrap_or(&name);
-    let known = SHADOW_TABLES.iter().find(|(module, _)| *module == name);
-    let names = known.map_or(&[][..], |(_, names)| names);
-    names
-        .iter()
-        .map(|name| format!("{}_{name}", entry.name))
-        .collect()
+    let table = entry.sql.as_deref().and_then(VirtualTable::parse);
+    table.iter().flat_map(VirtualTable::shadow_tables).collect()
 }
 
-/// Returns the ordinary table that replaces a virtual one.
-pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Object, Stop> {
-    let refuse = || {
-        let name = &entry.name;
-        let users = entries.iter().filter(|user| uses(user, name));
-        let names = std::iter::once(name).chain(users.map(|user| &user.name));
-        let names = names.map(String::as_str);
-        Stop::Unsupported(Unsupported {
-            object: format!("virtual table {name}"),
-            reason: "virtual tables are not supported, and the rows of this table cannot be read without its module".to_owned(),
-            remedy: format!("{}, run: DROP TABLE {}", exclusion_remedy(names), literal::identifier(name)),
-        })
-    };
-    let module = module(entry).ok_or_else(refuse)?;
-    let kind = module.module_name.as_str().to_ascii_lowercase();
-    if !["fts5", "fts4", "fts3"].contains(&kind.as_str()) {
-        return Err(refuse());
+fn stores_text(entry: &SchemaEntry) -> bool {
+    shadow_tables(entry)
+        .iter()
+        .any(|name| name.ends_with("_content"))
+}
+
+/// Returns the new definition of a table that remains virtual, or the reason why it cannot.
+pub(super) fn kept_text(entry: &SchemaEntry) -> Result<String, String> {
+    let text = stored_text(entry)?;
+    // The arguments of other tables may depend on the schema, and are checked when the engine has loaded it.
+    if let Some(definition) = Definition::parse("main", &text).filter(|_| stores_text(entry)) {
+        ferrolite_search::connect(&definition, &|_| None).map_err(|error| error.to_string())?;
     }
+    Ok(text)
+}
+
+/// Returns a virtual table, or the ordinary table that replaces it.
+pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Object, Stop> {
+    match kept_text(entry) {
+        Ok(sql) => Ok(Object {
+            sql: Some(sql),
+            ..Object::new(entry, Rows::None)
+        }),
+        Err(reason) => replacement(entry, entries, &reason)
+            .ok_or_else(|| Stop::Unsupported(refusal(entry, entries, reason))),
+    }
+}
+
+fn replacement(entry: &SchemaEntry, entries: &[SchemaEntry], reason: &str) -> Option<Object> {
+    let module = Definition::parse("main", entry.sql.as_deref()?).filter(|_| stores_text(entry))?;
+    let kind = module.module.to_ascii_lowercase();
     let content = format!("{}_content", entry.name);
     let content = entries
         .iter()
-        .find(|other| other.kind == "table" && other.name.eq_ignore_ascii_case(&content))
-        .ok_or_else(refuse)?;
-    let kept = column_names(content).ok_or_else(refuse)?;
-    let given: Vec<String> = module.args.iter().filter_map(|it| column(it)).collect();
+        .find(|other| other.kind == "table" && other.name.eq_ignore_ascii_case(&content))?;
+    let kept = column_names(content)?;
+    let given: Vec<String> = module
+        .arguments
+        .iter()
+        .filter_map(|it| column(it))
+        .collect();
     // The first column is the rowid. FTS5 names the others c0, c1 …, and the older modules c0title, c1body ….
     let columns = kept
         .iter()
@@ -101,8 +88,8 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
             Some((name.to_owned(), position))
         });
     let (names, positions): (Vec<String>, Vec<usize>) = columns.unzip();
-    if names.is_empty() || module.args.iter().any(|it| is_option(it, "compress")) {
-        return Err(refuse());
+    if names.is_empty() || module.arguments.iter().any(|it| is_option(it, "compress")) {
+        return None;
     }
     let names: Vec<String> = names.iter().map(|name| literal::identifier(name)).collect();
     let layout = Layout {
@@ -112,12 +99,14 @@ pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Obje
         keeps_row_ids: true,
         key: Vec::new(),
     };
-    Ok(Object {
+    // The reason may quote the file, and must not end the comment.
+    let reason = reason.replace(['*', '\0'], " ");
+    Some(Object {
         kind: "table".to_owned(),
         name: entry.name.clone(),
         table: entry.name.clone(),
         sql: Some(format!(
-            "CREATE TABLE {}({})",
+            "CREATE TABLE {}({CONVERSION_NOTE}{reason} */ {})",
             literal::identifier(&entry.name),
             names.join(", ")
         )),

@@ -1,6 +1,6 @@
 //! Import check: finds what the engine does not support in a database written by another program.
 //!
-//! An SQLite file may contain objects that only SQLite or a particular application understands: virtual tables,
+//! An SQLite file may contain objects that only SQLite or a particular application understands: modules,
 //! collations, functions. Loading only part of such a schema is worse than refusing it, because the engine does not
 //! maintain indexes that it does not know. [`examine`] therefore opens a file as a node would, and compares the
 //! engine's schema with the file's. It then compiles a write to every table, to find errors that appear only there: an
@@ -11,6 +11,7 @@
 
 mod application_functions;
 mod depth_check;
+pub(crate) mod virtual_tables;
 
 use std::collections::HashSet;
 use std::fmt;
@@ -25,6 +26,8 @@ use limbo_core::{Connection, MemoryIO, NamespaceId, Numeric, Value};
 
 use crate::database::{Database, connect, open_engine};
 use crate::error::Error;
+use crate::session::Session;
+use virtual_tables::is_virtual;
 
 // Earlier public names.
 #[doc(hidden)]
@@ -76,6 +79,7 @@ pub fn examine(
     let file = Arc::new(PageFile::open(path).map_err(|error| unreadable(&error))?);
     let entries = validate::schema(&file).map_err(|error| unreadable(&error))?;
     let found = find_unsafe_definition(&entries)
+        .or_else(|| virtual_tables::find_unloadable(&entries))
         .or_else(|| application_functions::find_dependent(&entries));
     if found.is_some() {
         return Ok(found);
@@ -89,9 +93,18 @@ pub fn examine(
     let connection = connect(database.engine()?)?;
     // A file may have invalid foreign keys. It remains usable with foreign keys off.
     connection.set_foreign_keys_enabled(false);
+    let session = entries
+        .iter()
+        .any(is_virtual)
+        .then(|| database.connect())
+        .transpose()?;
+    if let Some(session) = &session {
+        session.connection().set_foreign_keys_enabled(false);
+    }
     Ok(unknown(&entries, &connection)
+        .or_else(|| virtual_tables::find_rejected(&entries, &connection))
         .or_else(|| descending(&entries, &connection, schema_format))
-        .or_else(|| unwritable(&entries, &connection)))
+        .or_else(|| unwritable(&entries, &connection, session.as_ref())))
 }
 
 /// Returns whether opening a database has failed for a reason that is unrelated to its content.
@@ -116,7 +129,9 @@ pub(crate) fn unusable(file: &PageFile, error: &Error) -> Error {
 }
 
 fn explain(entries: &[SchemaEntry], error: &Error) -> Unsupported {
-    let found = find_unsafe_definition(entries).or_else(|| first_rejected(entries));
+    let found = find_unsafe_definition(entries)
+        .or_else(|| virtual_tables::find_unloadable(entries))
+        .or_else(|| first_rejected(entries));
     found.unwrap_or_else(|| Unsupported {
         object: "its schema".to_owned(),
         reason: error.to_string(),
@@ -133,11 +148,8 @@ fn first_rejected<'e>(
     // Objects may precede those that they depend on.
     for kind in ["table", "index", "view", "trigger"] {
         for entry in entries.clone() {
-            if entry.kind != kind || is_internal(entry) {
+            if entry.kind != kind || is_internal(entry) || is_virtual(entry) {
                 continue;
-            }
-            if let Some(module) = virtual_table(entry) {
-                return Some(module);
             }
             let Some(sql) = &entry.sql else { continue };
             if let Err(error) = connection.execute(sql) {
@@ -153,18 +165,6 @@ pub(crate) fn is_internal(entry: &SchemaEntry) -> bool {
     ["sqlite_", "__turso_internal"]
         .iter()
         .any(|start| entry.name.get(..start.len()) == Some(start))
-}
-
-fn virtual_table(entry: &SchemaEntry) -> Option<Unsupported> {
-    (entry.kind == "table" && entry.root == 0).then(|| Unsupported {
-        object: format!("virtual table {}", entry.name),
-        reason: "virtual tables are not supported, including FTS5, FTS4 and R*Tree".to_owned(),
-        remedy: format!(
-            "{}, run: DROP TABLE {}",
-            exclusion_remedy([entry.name.as_str()]),
-            literal::identifier(&entry.name)
-        ),
-    })
 }
 
 /// Returns the first part of a remedy: import the file without these objects, or change a copy of it.
@@ -244,8 +244,8 @@ pub(crate) fn dump_remedy(what: &str) -> String {
 }
 
 /// Returns the engine's message without the prefix for the kind of error.
-pub(crate) fn plain(error: limbo_core::LimboError) -> String {
-    let text = Error::from(error).to_string();
+pub(crate) fn plain(error: impl Into<Error>) -> String {
+    let text = error.into().to_string();
     let text = text.strip_prefix("Parse error: ").unwrap_or(&text);
     text.strip_prefix("Error: ")
         .unwrap_or(text)
@@ -313,15 +313,24 @@ fn descending(
     })
 }
 
-/// Returns the first table that the engine can read but not write.
-fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<Unsupported> {
+/// Returns the first table that the engine can read but not write. A file with virtual tables needs a `session`, because
+/// only a session can compile the triggers that use them.
+fn unwritable(
+    entries: &[SchemaEntry],
+    connection: &Arc<Connection>,
+    session: Option<&Session>,
+) -> Option<Unsupported> {
     let tables = entries.iter().filter(|entry| entry.kind == "table");
-    for table in tables.filter(|table| !is_internal(table)) {
+    for table in tables.filter(|table| !is_internal(table) && !is_virtual(table)) {
         let name = literal::identifier(&table.name);
-        let Err(error) = connection.prepare(format!("INSERT INTO {name} DEFAULT VALUES")) else {
+        let insert = format!("INSERT INTO {name} DEFAULT VALUES");
+        let error = match session {
+            Some(session) => session.prepare(&insert).err(),
+            None => connection.prepare(&insert).err().map(Error::from),
+        };
+        let Some(reason) = error.map(plain) else {
             continue;
         };
-        let reason = plain(error);
         // A trigger may name dropped tables. That fails in SQLite too.
         if reason.contains("no such table") {
             continue;
@@ -338,6 +347,13 @@ fn unwritable(entries: &[SchemaEntry], connection: &Arc<Connection>) -> Option<U
                 reason,
                 ..first_rejected
             });
+        }
+        // The triggers of a GeoPackage call the application's functions. As in SQLite, the table is read-only without
+        // them. Omitting the triggers instead would let the index become stale.
+        if reason.contains("no such function")
+            && virtual_tables::is_indexed_by_trigger(table, entries)
+        {
+            continue;
         }
         // The last word of the message names the missing item.
         let missing = reason.rsplit(' ').next().unwrap_or_default();

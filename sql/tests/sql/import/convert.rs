@@ -11,6 +11,7 @@ use ferrolite_wal::view::{NoPages, WalView};
 const UTF_16: &[u8] = include_bytes!("../../fixtures/utf-16.sqlite");
 const OLD_FORMAT: &[u8] = include_bytes!("../../fixtures/old-format.sqlite");
 const SEARCH: &[u8] = include_bytes!("../../fixtures/search.sqlite");
+const TOKENIZERS: &[u8] = include_bytes!("../../fixtures/tokenizers.sqlite");
 const BROKEN_TEXT: &[u8] = include_bytes!("../../fixtures/broken-text.sqlite");
 const LAYOUTS: &[u8] = include_bytes!("../../fixtures/layouts.sqlite");
 
@@ -152,34 +153,48 @@ fn old_indexes_descend() {
     assert_eq!(database.rows(query), expected);
 }
 
-/// The content of FTS5 and FTS4 tables is preserved, and a virtual table without content is reported.
+/// Full-text tables work at once, also through views and triggers.
 #[test]
-fn virtual_tables_become_ordinary_ones() {
-    let said = refused(SEARCH, &[]);
-    assert!(said.starts_with("virtual table bare: "), "{said}");
-    assert!(said.contains("--without bare --without feed;"), "{said}");
-    let said = refused(SEARCH, &["bare"]);
-    assert!(said.starts_with("trigger feed: it uses bare"), "{said}");
-    let said = refused(SEARCH, &["bare", "nothing"]);
-    assert!(said.starts_with("nothing: "), "{said}");
-    let said = refused(SEARCH, &["bare", "feed"]);
+fn virtual_tables_are_kept() {
+    let mut database = converted(SEARCH, 4);
+    assert_eq!(database.rows("SELECT * FROM found"), ["one"]);
+    database.rows("INSERT INTO t VALUES ('new')");
+    database.rows("DELETE FROM t");
+    assert_eq!(database.rows("SELECT rowid FROM bare('new')"), ["1"]);
+    let rows = database.rows("SELECT docid, * FROM four WHERE four MATCH 'third'");
+    assert_eq!(rows, ["7|three|third"]);
+    database.is_sound();
+    for (without, expected) in [
+        ("bare", "trigger feed: it uses bare"),
+        ("nothing", "nothing: "),
+        ("five_data", "table five_data: cannot exclude it"),
+    ] {
+        let said = refused(SEARCH, &[without]);
+        assert!(said.starts_with(expected), "{said}");
+    }
+}
+
+/// A table with an unknown tokenizer becomes an ordinary one if it stores its text, and is reported otherwise.
+#[test]
+fn unknown_tokenizers_are_reported() {
+    let said = refused(TOKENIZERS, &[]);
+    assert!(
+        said.starts_with("virtual table other: no such tokenizer: custom"),
+        "{said}"
+    );
+    assert!(said.contains("--without other --without feed;"), "{said}");
+    let said = refused(TOKENIZERS, &["other", "feed"]);
     assert!(said.starts_with("view found: "), "{said}");
-    let said = refused(SEARCH, &["bare", "feed", "found"]);
-    assert!(said.starts_with("trigger gone: "), "{said}");
     let options = ConversionOptions {
-        without: ["Bare", "feed", "found", "gone"]
-            .map(str::to_owned)
-            .to_vec(),
+        without: ["Other", "feed", "found"].map(str::to_owned).to_vec(),
         lossy: false,
     };
-    let mut database = attempt(SEARCH, 4, &options).unwrap();
+    let mut database = attempt(TOKENIZERS, 4, &options).unwrap();
     database.is_sound();
-    let names = database.rows("SELECT name FROM sqlite_schema ORDER BY name");
-    assert_eq!(names, ["five", "four", "t"]);
-    let rows = database.rows("SELECT rowid, title, \"the body\" FROM five");
-    assert_eq!(rows, ["3|one|first", "9|two|second"]);
-    let rows = database.rows("SELECT rowid, title, body FROM four");
-    assert_eq!(rows, ["7|three|third"]);
+    let names = database.rows("SELECT name, sql LIKE '%tokenizer: custom%' FROM sqlite_schema");
+    assert_eq!(names, ["own|1", "other_content|0"]);
+    let rows = database.rows("SELECT rowid, title, \"the body\" FROM own");
+    assert_eq!(rows, ["3|one|first"]);
 }
 
 /// Invalid text is replaced only on request. Two values may then become equal.
