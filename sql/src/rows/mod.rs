@@ -74,13 +74,15 @@
 //! **An import** is compared with the previous content, so unchanged data is not reported. If too much has changed to
 //! report row by row, there is a single event, [`Event::Replaced`].
 //!
-//! The internal tables of SQLite and of the engine, such as `sqlite_sequence`, are not reported.
+//! The internal tables of SQLite and of the engine, such as `sqlite_sequence`, are not reported. Of a virtual
+//! table, only the creation, renaming and removal are reported, and nothing of its shadow tables.
 
 mod columns;
 mod computed_values;
 mod infer_alter;
 mod plan;
 mod schemas;
+mod virtual_tables;
 
 use std::fmt;
 use std::sync::Arc;

@@ -11,6 +11,7 @@ use ferrolite_pager::validate::SchemaEntry;
 
 use super::columns::{Table, Values};
 use super::schemas::Schemas;
+use super::virtual_tables::without_shadows;
 use super::{Definition, failed};
 use crate::error::Error;
 use crate::import_check::is_internal;
@@ -24,7 +25,7 @@ impl Tables {
         if let Some(table) = self.0.get(&root) {
             return Ok(table.clone());
         }
-        let mut entries = schema.entries().iter();
+        let mut entries = without_shadows(schema.entries());
         let entry = entries.find(|entry| is_reported(entry) && entry.root == i64::from(root));
         let table = entry.map(|entry| Table::new(entry).map(Arc::new));
         let table = table.transpose()?;

@@ -13,6 +13,7 @@ use ferrolite_sql_text::literal;
 use super::columns::Table;
 use super::infer_alter::Steps;
 use super::plan::{Compared, Plan, Rooted, is_reported};
+use super::virtual_tables::{Differences, without_shadows};
 use super::{Definition, Kind, Operation, failed};
 use crate::ddl::is_equivalent_renamed;
 use crate::error::Error;
@@ -63,8 +64,12 @@ impl<'c, 't> Schemas<'c, 't> {
     /// Returns the matched tables, the dropped tables and the new tables.
     fn pairs(&self) -> (Vec<Pair<'c>>, Vec<&'c SchemaEntry>, Vec<&'c SchemaEntry>) {
         let mut pairs = Vec::new();
-        let mut old: Vec<_> = self.old.iter().filter(|entry| is_reported(entry)).collect();
-        let mut new: Vec<_> = self.new.iter().filter(|entry| is_reported(entry)).collect();
+        let mut old: Vec<_> = without_shadows(self.old)
+            .filter(|entry| is_reported(entry))
+            .collect();
+        let mut new: Vec<_> = without_shadows(self.new)
+            .filter(|entry| is_reported(entry))
+            .collect();
         let mut join = |old: &mut Vec<&'c SchemaEntry>,
                         new: &mut Vec<&'c SchemaEntry>,
                         like: fn(&SchemaEntry) -> (String, i64)| {
@@ -141,9 +146,21 @@ impl<'c, 't> Schemas<'c, 't> {
             renamed.insert((old.name.to_lowercase(), new.name.to_lowercase()));
             altered.push((pair, found));
         }
+        let virtual_tables = Differences::between(self.old, self.new);
+        for entry in virtual_tables.dropped {
+            plan.first.push(dropped(Kind::Table, entry));
+        }
+        let mut alters = Vec::new();
+        for (old, new) in virtual_tables.renamed {
+            renamed.insert((old.name.to_lowercase(), new.name.to_lowercase()));
+            let [from, to] = [old, new].map(|entry| literal::identifier(&entry.name));
+            alters.push((
+                Pair { old, new },
+                vec![format!("ALTER TABLE {from} RENAME TO {to}")],
+            ));
+        }
         let is_renamed =
             |old: &str, new: &str| renamed.contains(&(old.to_lowercase(), new.to_lowercase()));
-        let mut alters = Vec::new();
         for (pair, found) in altered {
             let Pair { old, new } = pair;
             let proved = found.and_then(|found| {
@@ -183,6 +200,11 @@ impl<'c, 't> Schemas<'c, 't> {
             plan.first.push(defined(Kind::Table, entry, statement));
             plan.tables.push(Compared::new(None, made(entry)?, None));
         }
+        // An FTS4 table may take its columns from a new content table.
+        for entry in virtual_tables.created {
+            let statement = entry.sql.clone().unwrap_or_default();
+            plan.first.push(defined(Kind::Table, entry, statement));
+        }
         Ok(())
     }
 
@@ -193,7 +215,7 @@ impl<'c, 't> Schemas<'c, 't> {
         is_renamed: impl Fn(&str, &str) -> bool + Copy,
     ) -> (Vec<Definition>, Vec<Definition>) {
         let parts = |entries: &'c [SchemaEntry]| {
-            let parts = entries.iter().filter_map(|entry| {
+            let parts = without_shadows(entries).filter_map(|entry| {
                 let kind = Kind::of(&entry.kind).filter(|kind| *kind != Kind::Table)?;
                 (entry.sql.is_some() && !is_internal(entry)).then_some((kind, entry))
             });

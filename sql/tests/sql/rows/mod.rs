@@ -89,6 +89,32 @@ fn tables_without_rowid_are_known_by_their_key() {
     assert_eq!(replicated.events(), ["-kv: 'a'|3", "+kv: 'c'|3"]);
 }
 
+/// Shadow tables are never reported, unlike ordinary tables with similar names.
+#[test]
+fn virtual_tables_report_only_their_definitions() {
+    let mut replicated = Replicated::new(4096);
+    let unchanged = |sql| (sql, vec![sql]);
+    for (sql, expected) in [
+        unchanged("CREATE TABLE f_content(a)"),
+        unchanged("CREATE VIRTUAL TABLE F USING fts5(a, content=f_content)"),
+        unchanged("CREATE VIRTUAL TABLE r USING rtree(id, x0, x1)"),
+        unchanged("CREATE TABLE r_data(a)"),
+        unchanged("CREATE VIEW v AS SELECT id FROM r"),
+        ("INSERT INTO f_content VALUES (7)", vec!["+f_content 1: 7"]),
+        ("INSERT INTO f(f) VALUES ('rebuild')", vec![]),
+        ("INSERT INTO r VALUES (1, 2, 3)", vec![]),
+        unchanged(r#"ALTER TABLE "r" RENAME TO "s""#),
+        ("INSERT INTO s VALUES (2, 2, 3)", vec![]),
+        ("VACUUM", vec![]),
+        unchanged(r#"DROP TABLE "F""#),
+        unchanged("CREATE TABLE f_data(a)"),
+        ("INSERT INTO f_data VALUES (8)", vec!["+f_data 1: 8"]),
+    ] {
+        replicated.run(sql);
+        assert_eq!(replicated.events_only(), expected, "{sql}");
+    }
+}
+
 /// Changes can be applied in the order reported: no row conflicts with a row that must stay.
 #[test]
 fn keys_change_places() {

@@ -236,6 +236,11 @@ impl Replicated {
         std::mem::take(&mut self.events)
     }
 
+    /// Returns the events since the last call, for a database whose virtual tables the replica cannot fill.
+    pub fn events_only(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.events)
+    }
+
     pub fn compare(&mut self) {
         let objects = "SELECT type, name, tbl_name FROM sqlite_schema WHERE type != 'trigger' AND name NOT LIKE 'sqlite_%' ORDER BY 1, 2";
         assert_eq!(self.source.all(objects), self.copy.all(objects));
