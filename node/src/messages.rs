@@ -16,7 +16,7 @@
 //!   2 domain    u64 failure domain of the sender
 //! ```
 //!
-//! Messages that begin with `H` are described in [`history`].
+//! Messages that begin with `H` are described in [`history`], and those that begin with `U` in [`upgraded`].
 //!
 //! The freshness question with the highest number has another meaning: a leader queries a follower's failure domain. An
 //! older node treats it as a freshness question, which only leaders answer, and ignores it. A newer node responds with
@@ -26,12 +26,14 @@
 //! as [`SUPPORTS_FRESHNESS`]. Other nodes would treat it as corrupt and disconnect.
 
 pub(crate) mod history;
+pub(crate) mod upgraded;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::message::codec;
 use ferrolite_consensus::{Index, Message, NodeId};
 
 use self::history::{HISTORY, HistoryMessage};
+use self::upgraded::{UPGRADED, UpgradedNodes};
 
 /// Capability: the node answers freshness queries.
 pub(crate) const SUPPORTS_FRESHNESS: u16 = 1;
@@ -47,6 +49,8 @@ pub(crate) const SUPPORTS_FEED_HISTORY: u16 = 256;
 pub(crate) const IS_RESPONSE: u16 = 16;
 /// Capability: the node understands [`history`] messages.
 pub(crate) const SUPPORTS_HISTORY_CHECK: u16 = 32;
+/// Capability: the node opens databases with virtual tables, and understands [`upgraded`] messages.
+pub(crate) const SUPPORTS_VIRTUAL_TABLES: u16 = 64;
 
 const PAGE: u8 = b'P';
 const PAGE_VERSION: u8 = 1;
@@ -73,6 +77,8 @@ pub(crate) enum PeerMessage {
     Freshness(FreshnessMessage),
     /// Divergence checks.
     History(HistoryMessage),
+    /// Gossip about the nodes that support virtual tables.
+    Upgraded(UpgradedNodes),
 }
 
 impl PeerMessage {
@@ -81,6 +87,7 @@ impl PeerMessage {
         match self {
             Self::Consensus(message) => codec::encode_vectored(message),
             Self::Page(message) => (message.encode(), Bytes::new()),
+            Self::Upgraded(nodes) => (nodes.encode().into(), Bytes::new()),
             Self::History(message) => (message.encode(), Bytes::new()),
             Self::Freshness(message) => (message.encode(), Bytes::new()),
         }
@@ -95,6 +102,9 @@ impl PeerMessage {
             Some(&FRESHNESS) => FreshnessMessage::decode(&frame)
                 .map(Self::Freshness)
                 .ok_or_else(|| "malformed freshness message".to_owned()),
+            Some(&UPGRADED) => UpgradedNodes::decode(&frame)
+                .map(Self::Upgraded)
+                .ok_or_else(|| "malformed list of upgraded nodes".to_owned()),
             Some(&HISTORY) => HistoryMessage::decode(&frame)
                 .map(Self::History)
                 .ok_or_else(|| "malformed history message".to_owned()),

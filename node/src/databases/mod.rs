@@ -8,3 +8,4 @@ pub(crate) mod freshness;
 pub(crate) mod idle;
 pub(crate) mod live;
 pub(crate) mod read_index;
+pub(crate) mod upgrade_gate;

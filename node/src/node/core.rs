@@ -13,6 +13,7 @@ use crate::databases::checkpoint::Job;
 use crate::databases::follower_reads::FollowerReads;
 use crate::databases::freshness::Freshness;
 use crate::databases::read_index::ReadIndex;
+use crate::databases::upgrade_gate::UpgradeGate;
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::journal::{Journal, Limits};
@@ -79,10 +80,12 @@ impl NodeCore {
         let journal = Journal::open(&store, limits)?;
         let witness = Arc::clone(&journal);
         let _ = store.witness.set(witness);
+        let registry = Arc::default();
         let node = Arc::new(NodeState {
             id,
             journal,
-            registry: Arc::default(),
+            upgrade_gate: UpgradeGate::open(id, store.directory(), Arc::clone(&registry)),
+            registry,
             drain: Default::default(),
             following: Arc::new(FollowerReads::new(options.stale_idle)),
             freshness: Arc::new(Freshness::new(store.process_id())),

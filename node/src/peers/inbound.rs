@@ -16,7 +16,9 @@ use super::framing::{MAX_FRAME_BYTES, holds_frame, put_frame, read_frame_within}
 use super::handshake::{Hello, Identity};
 use super::{Addresses, Connector, HANDSHAKE_TIMEOUT, foreign_cluster};
 use crate::buffers::Buffers;
-use crate::messages::{AUTOMATIC_ROLE, IS_RESPONSE, PageMessage, PeerMessage};
+use crate::messages::{
+    AUTOMATIC_ROLE, IS_RESPONSE, PageMessage, PeerMessage, SUPPORTS_VIRTUAL_TABLES,
+};
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
 
@@ -108,6 +110,7 @@ pub(crate) async fn accept(
     handle.store.note_peer(from, hello.files_done);
     handle.freshness.note_peer(from, hello.capabilities);
     handle.update_name_format();
+    note_version(&handle, &hello, is_genuine);
     let introduction = || Event::PeerAt {
         id: from,
         incarnation: hello.incarnation,
@@ -119,6 +122,7 @@ pub(crate) async fn accept(
         return;
     }
     let replaced = is_genuine.then(|| addresses.adopt(from));
+    handle.upgrade_gate.gossip_again();
     if is_genuine && hello.capabilities & IS_RESPONSE == 0 {
         handle
             .driver
@@ -132,6 +136,32 @@ pub(crate) async fn accept(
     }
     // Messages may have been posted and not handled yet.
     handle.driver.drive();
+}
+
+/// Records whether a peer supports virtual tables.
+fn note_version(handle: &Handle, hello: &Hello, is_genuine: bool) {
+    let has_changed = if hello.capabilities & SUPPORTS_VIRTUAL_TABLES == 0 {
+        log::warn!(
+            peer = hello.from;
+            "a peer runs an older version, which cannot serve databases with virtual tables; upgrade it"
+        );
+        is_genuine && handle.upgrade_gate.remove(hello.from)
+    } else {
+        handle.upgrade_gate.add(&[(hello.from, hello.incarnation)])
+    };
+    if has_changed {
+        save_upgraded(handle);
+    }
+}
+
+/// Saves the list of upgraded nodes in the background, so that a slow disk delays no message.
+fn save_upgraded(handle: &Handle) {
+    let node = Arc::clone(&handle.node);
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = node.upgrade_gate.save(node.store.directory()) {
+            log::warn!(error:%; "cannot save the list of upgraded nodes");
+        }
+    });
 }
 
 /// Passes a peer's messages to the replica until the connection ends.
@@ -185,6 +215,11 @@ async fn receive(
             }
         };
         match message {
+            Ok(PeerMessage::Upgraded(nodes)) => {
+                if handle.upgrade_gate.add(&nodes.0) {
+                    save_upgraded(handle);
+                }
+            }
             Ok(message) => {
                 if matches!(message, PeerMessage::Page(PageMessage::Progress(_))) {
                     // This message is rare, and comes from a node that hears from no leader. This node may have become

@@ -39,7 +39,7 @@ use self::outbound::Outbound;
 use self::send_queue::SendQueue;
 pub(crate) use self::trust_watch::Watched;
 use crate::liveness::Redial;
-use crate::messages::PeerMessage;
+use crate::messages::{PeerMessage, SUPPORTS_VIRTUAL_TABLES};
 use crate::replica::handle::Handle;
 use crate::replica::transport::Transport;
 
@@ -70,6 +70,11 @@ impl Addresses {
         accepted.retain(|_, connection| !connection.is_closed());
         accepted.insert(id, current);
         replaced
+    }
+
+    fn is_connected(&self, id: NodeId) -> bool {
+        let accepted = self.accepted.lock();
+        accepted.get(&id).is_some_and(|it| !it.is_closed())
     }
 
     /// Records that a node is reachable at `address`, while its configured address, if any, is `known`.
@@ -108,6 +113,8 @@ struct Link {
     outgoing: Arc<SendQueue>,
     /// Whether messages were queued since the last flush.
     dirty: bool,
+    /// The revision of the upgrade gate at the last gossip.
+    gossiped: u64,
     task: tokio::task::AbortHandle,
 }
 
@@ -159,6 +166,7 @@ impl Peers {
                 address,
                 outgoing,
                 dirty: false,
+                gossiped: 0,
                 task,
             };
             self.links.insert(to, link);
@@ -167,6 +175,19 @@ impl Peers {
             link.dirty = true;
             if !link.outgoing.push(head, data) {
                 log::trace!(to; "dropped a message: the peer's send queue is full");
+            }
+            let gate = &self.handle.upgrade_gate;
+            let revision = gate.revision();
+            // A handshake describes the peer only while its connection lasts.
+            if std::mem::replace(&mut link.gossiped, revision) != revision
+                && self.addresses.is_connected(to)
+                && self
+                    .handle
+                    .freshness
+                    .has_capability(to, SUPPORTS_VIRTUAL_TABLES)
+            {
+                let (head, data) = PeerMessage::Upgraded(gate.gossip()).encode();
+                link.outgoing.push(head, data);
             }
         }
     }

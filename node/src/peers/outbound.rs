@@ -35,7 +35,7 @@ use crate::certificates::{explain_tls_error, has_certificate};
 use crate::liveness::Redial;
 use crate::messages::{
     AUTOMATIC_ROLE, IS_RESPONSE, SUPPORTS_FEED_HISTORY, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK,
-    SUPPORTS_NAMES, SUPPORTS_USERS,
+    SUPPORTS_NAMES, SUPPORTS_USERS, SUPPORTS_VIRTUAL_TABLES,
 };
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
@@ -237,6 +237,7 @@ impl Outbound {
                 | SUPPORTS_USERS
                 | SUPPORTS_FEED_HISTORY
                 | SUPPORTS_HISTORY_CHECK
+                | SUPPORTS_VIRTUAL_TABLES
                 | role
                 | response,
             cluster: *self.identity.cluster.borrow(),
@@ -268,6 +269,8 @@ impl Outbound {
     ) -> Result<Redial, Error> {
         let socket = Arc::new(socket);
         self.outgoing.connected(Arc::clone(&socket));
+        // Earlier gossip may have been lost with the previous connection.
+        self.handle.upgrade_gate.gossip_again();
         self.handle
             .send(Event::Connection(self.to, Connection::Established));
         let error = tokio::select! {

@@ -229,11 +229,13 @@ impl Handle {
         let database = self.registry.get_or_open(name, &admission, || {
             let sql = self.store.open_engine(name)?;
             sql.set_lowercase_names(!self.all_know_names());
+            sql.set_virtual_tables_allowed(self.upgrade_gate.blocking_member().is_none());
             changed = sql.migrate()?;
             Ok(sql)
         })?;
         // A peer may have connected in the meantime.
         database.sql.set_lowercase_names(!self.all_know_names());
+        self.upgrade_gate.apply(std::slice::from_ref(&database));
         if let Some((lock, transactions)) = changed {
             for transaction in &transactions {
                 self.submit(&database, transaction, None);

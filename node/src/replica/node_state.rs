@@ -8,6 +8,7 @@ use crate::databases::follower_reads::FollowerReads;
 use crate::databases::freshness::Freshness;
 use crate::databases::live::Registry;
 use crate::databases::read_index::ReadIndex;
+use crate::databases::upgrade_gate::UpgradeGate;
 use crate::journal::Journal;
 use crate::replica::drain::Drain;
 use crate::replica::lease::Lease;
@@ -26,6 +27,7 @@ pub(crate) struct NodeState {
     pub(crate) freshness: Arc<Freshness>,
     /// The confirmations of linearizable reads, while it is a follower.
     pub(crate) read_index: ReadIndex,
+    pub(crate) upgrade_gate: UpgradeGate,
     pub(crate) lease: Arc<Lease>,
     /// The sessions that a planned handover waits for.
     pub(crate) drain: Drain,

@@ -48,6 +48,10 @@ impl Replica {
         let behind_bytes = self.raft.uncommitted_bytes();
         let halted = &self.halted;
         let roles = self.roles.targets;
+        let members_changed = self.published.borrow().configuration.as_ref() != configuration;
+        if members_changed {
+            self.node.upgrade_gate.set_members(configuration);
+        }
         self.published.send_if_modified(|status| {
             status.cluster = self.raft.cluster();
             status.bootstrap_token = self.bootstrap_token();
@@ -61,7 +65,6 @@ impl Replica {
             status.peers.clear();
             status.peers.extend(self.raft.peers());
             let known = status.leader.as_ref().map(|(id, _)| *id);
-            let members_changed = status.configuration.as_ref() != configuration;
             let changed = status.term != term
                 || status.leads != leads
                 || status.serves != serves

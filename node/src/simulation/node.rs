@@ -396,6 +396,7 @@ impl SimNode {
         }
         self.handle.store.note_peer(peer.id, peer.files_done);
         self.handle.freshness.note_peer(peer.id, CAPABILITIES);
+        self.handle.upgrade_gate.add(&[(peer.id, peer.incarnation)]);
         self.handle.send(Event::PeerAt {
             id: peer.id,
             incarnation: peer.incarnation,

@@ -81,6 +81,8 @@ impl Replica {
                 self.roles.note_heard(now, from);
             }
             PeerMessage::Freshness(message) => self.peer_freshness(now, from, message),
+            // The transport handles gossip.
+            PeerMessage::Upgraded(_) => {}
         }
     }
 

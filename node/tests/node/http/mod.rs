@@ -14,6 +14,7 @@ mod sql;
 mod state;
 mod statements;
 mod streams;
+mod upgrade_gate;
 use std::path::Path;
 
 use ferrolite_node::{Node, NodeBuilder, Options};
