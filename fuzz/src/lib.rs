@@ -29,6 +29,8 @@ pub mod functions;
 pub mod http;
 #[cfg(feature = "pager")]
 pub mod pager;
+#[cfg(feature = "search")]
+pub mod search;
 #[cfg(feature = "sql")]
 pub mod sql;
 pub mod tape;
@@ -58,6 +60,8 @@ pub fn targets() -> Vec<(&'static str, Target)> {
         http::TARGETS,
         #[cfg(feature = "pager")]
         pager::TARGETS,
+        #[cfg(feature = "search")]
+        search::TARGETS,
         #[cfg(feature = "sql")]
         sql::TARGETS,
         #[cfg(feature = "users")]

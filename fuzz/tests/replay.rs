@@ -168,6 +168,8 @@ replays! {
     "pager" pager_snapshot
     "pager" pager_sums
     "pager" pager_validate
+    "search" search_index
+    "search" search_query
     "sql" sql_functions
     "sql" sql_rewriter
     "users" users_text
