@@ -4,6 +4,7 @@
 mod fts3;
 #[path = "../search/fts3_session.rs"]
 mod fts3_session;
+mod fts5_index;
 mod fts5_queries;
 #[path = "../search/fts5_session.rs"]
 mod fts5_session;

@@ -11,7 +11,7 @@ use super::doclist_index::{Child, DoclistIndex};
 use super::leaf::Leaf;
 use super::positions::{self, Position, position};
 use super::storage::{Separator, Storage};
-use super::structure::{SECURE_DELETE_VERSION, Segment, Structure};
+use super::structure::{Segment, Structure};
 use super::union::Scan;
 use super::{Detail, Index, MAIN_INDEX, ensure, required, tombstones};
 use crate::pending::hash;
@@ -75,7 +75,7 @@ impl Index {
     pub(crate) fn check(&self, store: &dyn Store, expected: Option<Checksum>) -> Result {
         let storage = &self.storage(store);
         let structure = Structure::read(storage)?;
-        let exact = !storage.has_version(SECURE_DELETE_VERSION)?;
+        let exact = !storage.has_secure_deletes()?;
         for segment in structure.segments().filter(|it| it.pages() > 0) {
             check_leaves(storage, segment, exact)?;
             tombstones::check(storage, segment)?;

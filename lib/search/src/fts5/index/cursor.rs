@@ -249,6 +249,21 @@ impl Cursor {
             .transpose()
     }
 
+    /// Tries to do what [`Self::forward`] does, over short entries of the current leaf with rowids below `bound`. If that
+    /// fails, the cursor is still before `target`.
+    #[inline(always)]
+    pub(super) fn forward_near(&mut self, target: i64, bound: i64) -> bool {
+        while let Some(entry) = self.leaf.short_entry(&self.entry, self.next_term.offset)
+            && entry.rowid < bound
+        {
+            self.entry = entry;
+            if entry.rowid >= target {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Moves to the next entry whose rowid is at least `target`. After `false`, only [`Self::next_term`] is valid.
     #[inline(always)]
     pub(super) fn forward(&mut self, storage: &Storage<'_>, target: i64) -> Result<bool> {
@@ -274,17 +289,20 @@ impl Cursor {
     fn forward_far(&mut self, storage: &Storage<'_>, target: i64) -> Result<bool> {
         let detail = storage.layout().detail;
         loop {
-            let (mut offset, mut rowid) = (self.entry.end, self.entry.rowid);
-            while offset < self.next_term.offset {
-                let entry = self
-                    .leaf
-                    .entry(offset, self.next_term.offset, Some(rowid), detail)?;
+            let (mut entry, limit) = (self.entry, self.next_term.offset);
+            while entry.end < limit {
+                entry = match self.leaf.short_entry(&entry, limit) {
+                    Some(next) => next,
+                    None => self
+                        .leaf
+                        .entry(entry.end, limit, Some(entry.rowid), detail)?,
+                };
                 if entry.rowid >= target {
                     self.entry = entry;
                     return Ok(true);
                 }
-                (offset, rowid) = (entry.end, entry.rowid);
             }
+            let rowid = entry.rowid;
             let start = loop {
                 if !self.may_continue() {
                     return Ok(false);
@@ -356,7 +374,7 @@ impl Cursor {
     }
 
     /// Returns the encoded position list of the current entry.
-    #[inline]
+    #[inline(always)]
     pub(super) fn positions(&mut self, storage: &Storage<'_>) -> Result<&[u8]> {
         if self.entry.end <= self.leaf.end {
             return Ok(self.leaf.positions(&self.entry));

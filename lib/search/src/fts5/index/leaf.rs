@@ -185,13 +185,7 @@ impl Leaf {
         detail: Detail,
     ) -> Result<Entry> {
         let mut rest = required(self.bytes.get(start..limit))?;
-        let delta = match *rest {
-            [high @ 0x80..=0xff, low @ 0..0x80, ref tail @ ..] => {
-                rest = tail;
-                u64::from(high & 0x7f) << 7 | u64::from(low)
-            }
-            _ => varint::read(&mut rest)?,
-        };
+        let delta = varint::read(&mut rest)?;
         let rowid = previous.unwrap_or(0).wrapping_add_unsigned(delta);
         ensure(previous.is_none_or(|it| it < rowid))?;
         let (size, live, deleted);
@@ -215,6 +209,32 @@ impl Leaf {
             size,
             flags: Flags { live, deleted },
         })
+    }
+
+    /// Decodes the entry after `previous` if it has the usual form: live, with short numbers and a position list that ends
+    /// by `limit`. This is the inner loop of queries and merges.
+    #[inline(always)]
+    pub(super) fn short_entry(&self, previous: &Entry, limit: usize) -> Option<Entry> {
+        let start = previous.end;
+        let (delta, header, length) = match *self.bytes.get(start..)?.first_chunk()? {
+            [delta @ 1..=0x7f, header @ 2..0x80, _] => (i64::from(delta), header, 2),
+            [high @ 0x81..=0xff, low @ 0..0x80, header @ 2..0x80] => {
+                (i64::from(high & 0x7f) << 7 | i64::from(low), header, 3)
+            }
+            _ => return None,
+        };
+        let entry = Entry {
+            rowid: previous.rowid.checked_add(delta)?,
+            start,
+            end: start + length + usize::from(header >> 1),
+            size: u32::from(header >> 1),
+            flags: Flags {
+                live: true,
+                deleted: header & 1 == 1,
+            },
+        };
+        // A previous position list shows that the format is not that of `detail=none`.
+        (previous.size > 0 && entry.end <= limit).then_some(entry)
     }
 
     /// Visits the entries between two offsets.

@@ -152,11 +152,13 @@ fn copy(
     };
     while scan.term().is_some() {
         let mut begun = false;
-        while let Some(cursor) = scan.entries.current() {
-            let (rowid, flags) = (cursor.entry.rowid, cursor.entry.flags);
-            if (flags.live || flags.deleted && keep_markers)
-                && !cursor.source.has_tombstone(storage, rowid)?
-            {
+        while let Some(rowid) = scan.entries.key() {
+            let is_shadowing = scan.entries.is_shadowing();
+            let cursor = required(scan.entries.current())?;
+            let mut flags = cursor.entry.flags;
+            // A secure delete by SQLite needs this flag on a live entry, or else it uncovers an older one.
+            flags.deleted = keep_markers && (flags.deleted || is_shadowing);
+            if (flags.live || flags.deleted) && !cursor.source.has_tombstone(storage, rowid)? {
                 if !std::mem::replace(&mut begun, true) {
                     builder.begin_term(&cursor.term)?;
                 }

@@ -24,6 +24,8 @@ mod prefix;
 mod reader;
 mod storage;
 mod structure;
+#[cfg(test)]
+mod tests;
 mod tombstones;
 mod union;
 mod writer;

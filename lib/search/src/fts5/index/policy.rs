@@ -39,22 +39,22 @@ impl Merger<'_> {
         self.structure.write_counter = self.structure.write_counter.wrapping_add(amount);
         let or_default = |value, default| if value > 1 { value } else { default };
         let flushed = Budget::work_for(leaves, self.settings);
+        // Only a load of many gigabytes outruns merging for so long that the factor rises.
+        let factor = 2 + (self.structure.segment_count() / (4 * MAX_INPUTS)) as i64;
+        let mut crisis_work = flushed * factor;
         if self.settings.automerge > 0 {
             let threshold = or_default(self.settings.automerge, Settings::default().automerge);
             let leaves = (intervals * INTERVAL * self.structure.levels.len() as u64).cast_signed();
-            self.run(
-                &mut Budget {
-                    leaves,
-                    work: Budget::SLICE.max(flushed * 3 / 2),
-                },
-                |it| it.due_level(threshold),
-            )?;
+            let work = Budget::SLICE.max(flushed * 3 / 2);
+            let mut budget = Budget { leaves, work };
+            self.run(&mut budget, |it| it.due_level(threshold))?;
+            crisis_work -= work - budget.work;
         }
         let threshold = or_default(self.settings.crisismerge, Settings::default().crisismerge);
         self.run(
             &mut Budget {
                 leaves: i64::MAX,
-                work: Budget::SLICE / 4 + flushed * 2,
+                work: Budget::SLICE / 4 + crisis_work,
             },
             |it| {
                 let threshold = if it.structure.segment_count() < CROWDED {
@@ -209,9 +209,37 @@ impl Merger<'_> {
             })
     }
 
-    /// Keeps levels ordered by size after one has received a segment: segments that are no larger than one on a lower
-    /// level join that level, as far as the order of age and unfinished merges allow.
-    fn rebalance(&mut self, level: usize) -> Option<()> {
+    /// Keeps levels ordered by size after one has received a segment, as far as age and unfinished merges allow.
+    fn rebalance(&mut self, level: usize) {
+        self.lower_small_segments(level);
+        let mut level = level;
+        while self.raise_large_segments(level).is_some() {
+            level += 1;
+        }
+    }
+
+    /// Moves the oldest segments of a level to the next one if they dwarf the rest. Otherwise, each level would rewrite
+    /// the result of a bulk load for the sake of a few small transactions.
+    fn raise_large_segments(&mut self, level: usize) -> Option<()> {
+        let source = self
+            .structure
+            .levels
+            .get_mut(level)
+            .filter(|it| it.merging == 0)?;
+        let limit = source.segments.last()?.pages().max(4).saturating_mul(8);
+        let count = source
+            .segments
+            .iter()
+            .take_while(|it| it.pages() > limit)
+            .count();
+        for segment in Vec::from_iter(source.segments.drain(..count)) {
+            self.structure.push(level + 1, segment);
+        }
+        (count > 0).then_some(())
+    }
+
+    /// Moves segments that are no larger than one on a lower level to that level.
+    fn lower_small_segments(&mut self, level: usize) -> Option<()> {
         let levels = &mut self.structure.levels;
         let size = levels.get(level)?.segments.last()?.pages();
         let largest = |(number, it): (usize, &Level)| {

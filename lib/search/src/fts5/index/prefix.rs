@@ -70,7 +70,10 @@ impl Window {
         while first <= last && scan.term().is_some_and(|term| term.starts_with(prefix)) {
             loop {
                 let (a, b) = (orient(first, direction), orient(window.last, direction));
-                scan.entries.seek(storage, a.min(b))?;
+                if scan.entries.key() < Some(a.min(b)) {
+                    scan.entries.seek(storage, a.min(b))?;
+                }
+                scan.entries.skip_deleted(storage)?;
                 let Some(rowid) = scan.entries.key().filter(|&rowid| rowid <= a.max(b)) else {
                     break;
                 };

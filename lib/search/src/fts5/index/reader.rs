@@ -213,12 +213,26 @@ impl Doclist {
         Ok(())
     }
 
+    #[inline(always)]
     fn advance(&mut self, store: &dyn Store, target: Option<i64>) -> Result {
         self.positions.clear();
         (self.key, self.loaded) = (None, false);
         let Some(target) = target.filter(|&key| key <= self.lookup.last) else {
             return Ok(());
         };
+        if self.lookup.reader.generation == store.generation()
+            && let Rows::Term(union) = &mut self.rows
+            && union.key() < Some(target)
+            && let Some(key) = union.advance_near(target)
+        {
+            self.key = Some(key).filter(|&key| key <= self.lookup.last);
+            return Ok(());
+        }
+        self.advance_far(store, target)
+    }
+
+    #[inline(never)]
+    fn advance_far(&mut self, store: &dyn Store, target: i64) -> Result {
         let reader = &mut self.lookup.reader;
         let arrived = !reader.refresh(store)?
             && match &mut self.rows {
@@ -264,12 +278,6 @@ impl Doclist {
             self.loaded = true;
         }
         Ok(&self.positions)
-    }
-
-    /// Returns what [`Self::positions`] has returned for the current row.
-    #[inline]
-    pub(crate) fn loaded_positions(&self) -> &[Position] {
-        &self.positions
     }
 
     /// Counts the current row and those after it.

@@ -17,6 +17,9 @@ pub(super) const STRUCTURE: i64 = 10;
 pub(super) const MAX_PAGE: u32 = (1 << 31) - 1;
 pub(super) const MAX_HEIGHT: u8 = 31;
 
+/// The format version that allows empty leaves and outdated doclist indexes.
+const SECURE_DELETE_VERSION: i64 = 5;
+
 pub(super) fn leaf_id(segment: u16, page: u32) -> i64 {
     i64::from(segment) << 37 | i64::from(page)
 }
@@ -209,14 +212,16 @@ impl Storage<'_> {
         self.store.delete(&self.tables.separators, range)
     }
 
-    /// Returns whether `%_config` declares this format version.
-    pub(super) fn has_version(&self, version: i64) -> Result<bool> {
+    /// Returns whether `%_config` declares [`SECURE_DELETE_VERSION`].
+    pub(super) fn has_secure_deletes(&self) -> Result<bool> {
         let found = self.store.get(&self.tables.config, &[Text("version")])?;
-        Ok(found.is_some_and(|row| row == [crate::Value::Integer(version)]))
+        Ok(found.is_some_and(|row| row == [crate::Value::Integer(SECURE_DELETE_VERSION)]))
     }
 
-    pub(super) fn write_version(&self, version: i64) -> Result {
-        self.store
-            .put(&self.tables.config, &[Text("version"), Integer(version)])
+    pub(super) fn declare_secure_deletes(&self) -> Result {
+        self.store.put(
+            &self.tables.config,
+            &[Text("version"), Integer(SECURE_DELETE_VERSION)],
+        )
     }
 }

@@ -23,11 +23,6 @@ pub(super) const MAX_SEGMENTS: u16 = 2000;
 const ORIGINS_MARKER: &[u8] = &[0xff, 0, 0, 1];
 const TRAILER_MARKER: &[u8] = b"split";
 
-/// The format version in `%_config`.
-pub(super) const VERSION: i64 = 4;
-/// The version after a secure delete, which allows empty leaves and inexact doclist indexes.
-pub(super) const SECURE_DELETE_VERSION: i64 = 5;
-
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Structure {
     /// Changes with `%_config`, which SQLite caches.
@@ -181,15 +176,6 @@ impl Structure {
         }
         storage.tables.writes.fetch_add(1, Ordering::Relaxed);
         storage.write(STRUCTURE, &bytes)
-    }
-
-    /// Declares a format version. The caller writes the structure, whose cookie may have changed.
-    pub(super) fn set_version(&mut self, storage: &Storage<'_>, version: i64) -> Result {
-        if storage.has_version(version)? {
-            return Ok(());
-        }
-        self.cookie = self.cookie.wrapping_add(1);
-        storage.write_version(version)
     }
 
     /// Returns all segments, the newest first.

@@ -92,9 +92,38 @@ impl Union {
         self.cursors.get_mut(self.queue.last()?.1)
     }
 
-    /// Moves to the next rowid, whose entry may be deleted.
+    /// Returns whether an older segment has an entry for the current rowid, too.
     #[inline]
+    pub(super) fn is_shadowing(&self) -> bool {
+        matches!(*self.queue, [.., older, current] if older.0 == current.0)
+    }
+
+    /// The fast path of a move to a later live entry from `target`, within one leaf and ahead of all other segments.
+    /// Returns its key. After `None`, the caller has to complete the move.
+    #[inline(always)]
+    pub(super) fn advance_near(&mut self, target: i64) -> Option<i64> {
+        let ((key, number), others) = self.queue.split_last_mut()?;
+        let cursor = self.cursors.get_mut(*number)?;
+        let applies =
+            self.direction == Direction::Ascending && cursor.source.segment.tombstone_pages == 0;
+        let bound = others.last().map_or(i64::MAX, |other| other.0);
+        (applies && cursor.forward_near(target, bound)).then(|| {
+            self.consumed += (cursor.entry.end - cursor.entry.start) as u64;
+            *key = cursor.entry.rowid;
+            *key
+        })
+    }
+
+    /// Moves to the next rowid, whose entry may be deleted.
+    #[inline(always)]
     pub(super) fn step(&mut self, storage: &Storage<'_>) -> Result {
+        match self.advance_near(i64::MIN) {
+            Some(_) => Ok(()),
+            None => self.step_far(storage),
+        }
+    }
+
+    fn step_far(&mut self, storage: &Storage<'_>) -> Result {
         let key = self.key();
         while let Some((_, number)) = self.queue.pop_if(|front| Some(front.0) == key) {
             self.enqueue(storage, number, i64::MIN)?;
@@ -123,13 +152,13 @@ impl Union {
         while let Some(Cursor { entry, source, .. }) = self.current()
             && (!entry.flags.live || source.has_tombstone(storage, entry.rowid)?)
         {
-            self.step(storage)?;
+            self.step_far(storage)?;
         }
         Ok(())
     }
 
     /// Returns the encoded position list of the current entry.
-    #[inline]
+    #[inline(always)]
     pub(super) fn positions(&mut self, storage: &Storage<'_>) -> Result<&[u8]> {
         required(self.current())?.positions(storage)
     }

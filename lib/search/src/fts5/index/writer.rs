@@ -4,7 +4,7 @@ use super::builder::Builder;
 use super::leaf::Flags;
 use super::policy::Merger;
 use super::storage::{STRUCTURE, Storage, TOTALS};
-use super::structure::{SECURE_DELETE_VERSION, Segment, Structure, VERSION};
+use super::structure::{Segment, Structure};
 use super::{Index, MAIN_INDEX, Settings, Totals, edit, positions, required, tombstones};
 use crate::pending::{Pending, Sorted};
 use crate::{Error, Result, Slicing, Store};
@@ -192,11 +192,10 @@ impl IndexWriter {
         (self.totals, self.origin) = (None, None);
         storage.delete_all()?;
         storage.write(TOTALS, &[])?;
-        let mut structure = Structure {
+        let structure = Structure {
             cookie,
             ..Structure::default()
         };
-        structure.set_version(&storage, VERSION)?;
         structure.write(&storage)
     }
 
@@ -257,7 +256,10 @@ fn remove_deleted(
     if changed {
         // Open iterators detect a rollback by the structure.
         structure.write_counter = structure.write_counter.wrapping_add(1);
-        structure.set_version(storage, SECURE_DELETE_VERSION)?;
+        if !storage.has_secure_deletes()? {
+            storage.declare_secure_deletes()?;
+            structure.cookie = structure.cookie.wrapping_add(1);
+        }
     }
     Ok(())
 }
