@@ -1,5 +1,6 @@
 //! An open database: the engine on top of a page file and a view of the log.
 
+mod private;
 mod schema_copies;
 mod statistics;
 
@@ -31,6 +32,7 @@ use crate::value::ValueRef;
 use crate::virtual_tables::State;
 use statistics::Statistics;
 
+pub(crate) use private::PrivateDatabase;
 pub(crate) use schema_copies::SchemaCopies;
 
 /// The default size of a connection's page cache in KiB, negated as `PRAGMA cache_size` expects it. Sessions get less
@@ -207,6 +209,10 @@ impl Database {
         &self.io.path
     }
 
+    pub(crate) fn registry_path(&self) -> String {
+        self.io.registry_path.clone()
+    }
+
     /// Returns the queue for the write lock.
     #[must_use]
     pub fn write_queue(&self) -> &WriteQueue {
@@ -378,7 +384,7 @@ impl Database {
 
 impl Running {
     fn start(io: &Arc<EngineIo>) -> Result<Self, Error> {
-        let engine = open_engine(Arc::clone(io) as Arc<dyn IO>, &io.path)?;
+        let engine = Engine::open(Arc::clone(io) as Arc<dyn IO>, &io.path, options())?;
         let statistics = Statistics::default();
         let mut connection = statistics.connect(&engine)?;
         if dialect::on_open(&connection)? {
@@ -396,19 +402,24 @@ impl Running {
     }
 }
 
-/// Opens the engine with the options that all databases use.
+/// Opens an engine that cannot be attached.
 pub(crate) fn open_engine(
     io: Arc<dyn IO>,
     path: &str,
 ) -> Result<Arc<Engine>, limbo_core::LimboError> {
+    Engine::do_open(io, path, options())
+}
+
+/// Returns the options that all databases use.
+fn options() -> OpenOptions {
     // The engine only compiles VACUUM; the session runs it.
     let features = DatabaseOpts::new()
+        .with_attach(true)
         .with_vacuum(true)
         .with_without_rowid(true);
-    let options = OpenOptions::new(Arc::new(Dialect))
+    OpenOptions::new(Arc::new(Dialect))
         .flags(OpenFlags::Create)
-        .db_opts(features);
-    Engine::do_open(io, path, options)
+        .db_opts(features)
 }
 
 /// Makes a connection that shares the engine's schema, with whatever [statistics] that has.

@@ -37,6 +37,8 @@ pub mod code {
     pub const CORRUPT_VTAB: u32 = 267;
     /// The database or the disk is full.
     pub const FULL: u32 = 13;
+    /// A database cannot be opened.
+    pub const CANTOPEN: u32 = 14;
     /// The schema changed.
     pub const SCHEMA: u32 = 17;
     /// A value or a transaction is too big.

@@ -114,5 +114,5 @@ pub use page_snapshot::PageSnapshot;
 pub use pragma::{Pragma, Settings, pragma};
 pub use rewriter::Rewriter;
 pub use rule::{RuleInfo, RuleKind};
-pub use session::{Columns, Session, Slice, Statement, Step};
+pub use session::{AttachedDatabase, Columns, Session, Slice, Statement, Step};
 pub use value::{OwnedValue, ValueRef};

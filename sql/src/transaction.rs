@@ -25,9 +25,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use limbo_core::vdbe::insn::Insn;
-use limbo_core::{Connection, LimboError, PreparedProgram, Statement};
+use limbo_core::{Connection, LimboError, PreparedProgram, Statement, TEMP_DB_ID};
 use turso_parser::ast::ResolveType;
 
+use crate::engine::programs::{self, Handle};
 use crate::error::{Error, code};
 use crate::guard::Kind;
 
@@ -141,6 +142,7 @@ impl Transaction {
                 code & 0xff,
                 code::AUTH
                     | code::ERROR
+                    | code::CANTOPEN
                     | code::BUSY
                     | code::LOCKED
                     | code::READONLY
@@ -262,4 +264,26 @@ pub(crate) fn part(connection: &Arc<Connection>, query: &str) -> Result<Statemen
     // The query only reads, so it needs no statement journal.
     journal.store(false, Ordering::Relaxed);
     Ok(statement)
+}
+
+/// Runs a BEGIN statement that is not a client's.
+pub(crate) fn begin(connection: &Arc<Connection>, sql: &str) -> Result<(), LimboError> {
+    without_attached_locks(connection.prepare(sql)?)?.run_ignore_rows()
+}
+
+/// Keeps BEGIN IMMEDIATE from locking attached databases, which would bypass their write queues.
+pub(crate) fn without_attached_locks<S: Handle>(statement: S) -> Result<S, LimboError> {
+    let locks = |insn: &Insn| matches!(insn, Insn::Transaction { db, .. } if *db > TEMP_DB_ID);
+    let program = statement.get().get_program().prepared();
+    if !contains(program, locks) || !contains(program, |it| matches!(it, Insn::AutoCommit { .. })) {
+        return Ok(statement);
+    }
+    programs::with_program(statement, |mut program| {
+        for (insn, _) in &mut Arc::make_mut(&mut program).insns {
+            if locks(insn) {
+                *insn = Insn::Noop;
+            }
+        }
+        Ok(program)
+    })
 }

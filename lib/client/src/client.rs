@@ -106,9 +106,9 @@ impl Client {
         Instant::now() + self.pool.config.retry_deadline
     }
 
-    /// Opens a dedicated session for calls that must share a connection: transactions written in SQL, temporary tables
-    /// and `last_insert_rowid()`. The session does not count towards the connection limit and never changes servers. If
-    /// it is [closed](Session::is_closed), open another.
+    /// Opens a dedicated session for calls that must share a connection: transactions written in SQL, temporary tables,
+    /// ATTACH and `last_insert_rowid()`. The session does not count towards the connection limit and never changes
+    /// servers. If it is [closed](Session::is_closed), open another.
     ///
     /// # Errors
     /// Returns [`Error::NoLeader`] if no leader is found within the retry deadline.

@@ -2,6 +2,7 @@
 
 mod guard;
 
+use std::any::Any;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -35,6 +36,7 @@ pub struct Permit {
     token: Option<Arc<str>>,
     /// None if the rights never change.
     authority: Option<Arc<dyn Authority>>,
+    extension: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl fmt::Debug for Permit {
@@ -67,6 +69,7 @@ impl Permit {
             user,
             token,
             authority: None,
+            extension: None,
         }
     }
 
@@ -77,6 +80,20 @@ impl Permit {
             authority: Some(authority),
             ..self
         }
+    }
+
+    /// The same permit with a value of its issuer, such as the sender's identity for checks on other databases.
+    #[must_use]
+    pub fn with_extension(self, extension: Arc<dyn Any + Send + Sync>) -> Self {
+        Self {
+            extension: Some(extension),
+            ..self
+        }
+    }
+
+    /// The [issuer's value](Self::with_extension), if it has this type.
+    pub fn extension<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        self.extension.clone()?.downcast().ok()
     }
 
     /// The sender's rights when the request arrived.

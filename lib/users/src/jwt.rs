@@ -11,7 +11,7 @@
 //! | `id` | the only database to which the token applies |
 //! | `p` | the readable and writable databases: `{"ro": {"ns": ["a"]}, "rw": {"ns": ["b"]}}` |
 //!
-//! libSQL's `roa` and `rwa` grant the same as `ro` and `rw`, plus the right to ATTACH, which has no use here.
+//! libSQL's `roa` and `rwa` grant the same as `ro` and `rw`, because ATTACH requires only read access here.
 //!
 //! All claims are optional. A token without claims may read and write every database. No JWT grants administrative
 //! rights.

@@ -5,6 +5,7 @@
 //! continues with the new rights.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use ferrolite_users::{Level, schema};
 use ferrolite_wire::{ErrorCode, Request};
@@ -70,6 +71,7 @@ impl Connection {
             }
             database.set_access(level);
             database.set_user(self.access.name().await);
+            database.set_read_rights(Some(Arc::new(self.access.subject().clone())));
         }
         lost.map_or(Ok(()), |(name, level)| Err(Self::revocation(&name, level)))
     }

@@ -371,6 +371,7 @@ impl Connection {
         let mut database =
             ClientDatabase::open(&self.context.handle, options, Create::OnOpen).await?;
         database.set_user(self.access.name().await);
+        database.set_read_rights(Some(Arc::new(self.access.subject().clone())));
         database.client.is(self.access.description());
         let id = u32::try_from(self.databases.len()).unwrap_or(u32::MAX);
         self.databases.push(database);

@@ -102,8 +102,17 @@ impl SessionCounters {
         if !self.shares || !statement.is_session_specific() {
             return Ok(());
         }
-        self.shares = false;
-        if self.total == 0 && self.inherited == 0 {
+        self.stop_sharing(session)
+    }
+
+    /// Records state that the session has received without a statement.
+    pub(super) fn note_session_state(&mut self, session: &Session) -> Result<(), Error> {
+        self.has_state = true;
+        self.stop_sharing(session)
+    }
+
+    fn stop_sharing(&mut self, session: &Session) -> Result<(), Error> {
+        if !std::mem::take(&mut self.shares) || self.total == 0 && self.inherited == 0 {
             return Ok(());
         }
         let total = self.total + session.total_changes();

@@ -16,6 +16,7 @@
 //! acknowledgements. A transaction with many statements thus needs one round trip to the quorum, for its COMMIT, during
 //! which the next transaction already runs.
 
+mod attachments;
 mod deletion;
 mod eviction;
 mod execution;
@@ -87,6 +88,7 @@ pub(crate) struct ClientDatabase {
     /// Delays a planned [`handover`] while a statement, a request or a transaction is in progress.
     ticket: Option<Ticket>,
     keeps_ticket: bool,
+    attachments: attachments::Attachments,
 }
 
 /// The state of a client's engine session.
@@ -208,6 +210,7 @@ impl ClientDatabase {
     /// Closes the session, keeping the client's prepared statements, settings and change counters.
     pub(crate) fn park(&mut self) {
         self.is_placeholder = false;
+        self.attachments.park();
         self.state = match std::mem::replace(&mut self.state, SessionState::Away) {
             SessionState::Open(session) => SessionState::Parked(Box::new(Parked {
                 counters: session.counters.for_new_session(&session.sql),
@@ -229,6 +232,7 @@ impl ClientDatabase {
     /// Whether the session is on a follower and has no transaction or other state that binds it to its engine.
     pub(crate) fn is_idle_follower(&self) -> bool {
         matches!(&self.state, SessionState::Open(session) if session.attached.is_some() && !session.sql.is_bound())
+            && !self.attachments.has_private
     }
 
     /// Runs `work` on a thread that may block.
@@ -326,6 +330,9 @@ impl ClientDatabase {
         loop {
             if !is_unconfirmed {
                 self.ensure_session(&attempt).await?;
+            }
+            if !self.attachments.is_empty() {
+                Box::pin(self.ensure_attachments(None, &attempt)).await?;
             }
             let work = work.clone();
             let prepared = self.run_with_permit(move |session| {

@@ -15,6 +15,7 @@
 //! its cost and concludes it.
 
 mod admission;
+pub(crate) mod attachments;
 mod ending;
 mod rows;
 mod shared_reads;
@@ -29,6 +30,7 @@ use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
 pub(super) use self::admission::{Blocked, LockRequest};
+use self::attachments::Links;
 pub(super) use self::ending::Ending;
 use self::shared_reads::SharedReads;
 use self::transaction::Transaction;
@@ -76,6 +78,10 @@ pub(crate) struct ClientSession {
     pub(super) working: Arc<Working>,
     /// Set on a follower, where everything that is read is committed.
     pub(crate) attached: Option<Attached>,
+    /// The databases of the cluster that the client has added with ATTACH.
+    pub(super) links: Arc<Links>,
+    /// The open transaction is that of an autocommit write, which waits for those databases.
+    pub(super) is_commit_deferred: bool,
     /// Whether reads must be linearizable.
     pub(super) linearizable: bool,
     /// The client may not write.
@@ -155,12 +161,15 @@ impl ClientSession {
         let overflows = Arc::clone(&result_overflowed);
         let working = Arc::new(Working::default());
         let at_work = Arc::clone(&working);
+        let links = Arc::new(Links::default());
+        let linked = Arc::clone(&links);
         sql.interrupt_when(move || {
             at_work.make_way();
             overflows.load(Ordering::Relaxed)
                 || interrupted()
                 || is_too_old(&live, &mine)
                 || live.sql.is_closed()
+                || linked.interrupts()
         });
         Ok(Self {
             shared: GroupCommit::of(&database)?,
@@ -177,6 +186,8 @@ impl ClientSession {
             thresholds: handle.store.thresholds,
             working,
             attached,
+            links,
+            is_commit_deferred: false,
             linearizable: true,
             refuses_writes: true,
             user: None,
@@ -188,7 +199,11 @@ impl ClientSession {
 
     /// The snapshot of the current transaction or statement.
     pub(super) fn held(&self) -> HeldSnapshot {
-        HeldSnapshot::new(&self.database, &self.began)
+        HeldSnapshot::new(&self.database, &self.began).with(self.links.held())
+    }
+
+    fn has_revoked_snapshot(&self) -> bool {
+        is_too_old(&self.database, &self.began) || self.links.has_revoked_snapshot()
     }
 
     /// The mode in which a statement is tried first.
@@ -337,9 +352,10 @@ impl ClientSession {
 
     /// Starts the bookkeeping for a new transaction, unless one is open.
     fn begin(&mut self) {
-        if self.sql.in_transaction() && is_too_old(&self.database, &self.began) {
+        if self.sql.in_transaction() && self.has_revoked_snapshot() {
             self.sql.expire_snapshot(false);
         }
+        self.note_attached_snapshots(true);
         if !self.sql.in_transaction() {
             self.transaction = Transaction::default();
             // A statement that exceeded its inline allowance has kept the write lock.
@@ -374,8 +390,9 @@ impl ClientSession {
         let begun = Instant::now();
         let writes_much = params.is_large() && writes;
         let by_itself = writes_much && !self.sql.in_transaction();
+        let may_defer = writes && self.may_defer_commit(&cached.statement);
         let mut ready = self.counters.before(&self.sql, &cached.statement);
-        if by_itself {
+        if by_itself || may_defer {
             ready = ready.and_then(|()| params::control(&self.sql, "BEGIN IMMEDIATE"));
         }
         let mut result = ready
@@ -400,7 +417,9 @@ impl ClientSession {
         {
             cached.renew(&self.sql);
         }
-        if by_itself {
+        if may_defer {
+            result = self.commit_or_defer(result);
+        } else if by_itself {
             result = params::end(&self.sql, result);
         }
         let changes_schema = cached.statement.may_change_schema();
@@ -444,7 +463,7 @@ impl ClientSession {
     ) -> RunResult<T> {
         match &result {
             Err(Error::AllowanceExceeded) => return Err(Blocked::ExceedsInlineBudget),
-            Err(Error::Interrupted) if is_too_old(&self.database, &self.began) => {
+            Err(Error::Interrupted) if self.has_revoked_snapshot() => {
                 result = Err(Error::SnapshotTooOld);
                 self.sql.expire_snapshot(true);
             }
@@ -477,6 +496,7 @@ impl ClientSession {
         mode: ExecutionMode,
         control: bool,
     ) -> Ended<T> {
+        self.note_attached_snapshots(false);
         Ended {
             result,
             offset,

@@ -27,6 +27,8 @@ pub(crate) struct HeldSnapshot {
     database: Arc<LiveDatabase>,
     /// The value of [`LiveDatabase::snapshots`] before the snapshot was taken.
     began: Arc<AtomicU64>,
+    /// The snapshots of the attached databases.
+    others: Vec<Self>,
 }
 
 impl HeldSnapshot {
@@ -34,7 +36,12 @@ impl HeldSnapshot {
         Self {
             database: Arc::clone(database),
             began: Arc::clone(began),
+            others: Vec::new(),
         }
+    }
+
+    pub(super) fn with(self, others: Vec<Self>) -> Self {
+        Self { others, ..self }
     }
 
     /// The snapshot of an export that is about to start.
@@ -44,11 +51,18 @@ impl HeldSnapshot {
 
     /// Whether the snapshot has been revoked.
     pub(crate) fn is_too_old(&self) -> bool {
-        is_too_old(&self.database, &self.began)
+        is_too_old(&self.database, &self.began) || self.others.iter().any(Self::is_too_old)
     }
 
     /// Waits until the snapshot is revoked.
     pub(crate) async fn revoked(&self) {
+        match self.others.is_empty() {
+            true => self.own_revoked().await,
+            false => any_revoked(vec![self.clone()]).await,
+        }
+    }
+
+    async fn own_revoked(&self) {
         loop {
             let mut notified = pin!(self.database.snapshots_revoked());
             // Register before checking, so that no notification is missed.
@@ -99,8 +113,11 @@ pub(super) async fn forward_parts<F: RowFormat>(
 /// Waits until one of the snapshots is revoked. Never completes if there are none.
 pub(crate) async fn any_revoked(held: Vec<HeldSnapshot>) {
     type Wait<'a> = Pin<Box<dyn Future<Output = ()> + Send + 'a>>;
-    let wait = |held| -> Wait<'_> { Box::pin(HeldSnapshot::revoked(held)) };
-    let mut waits: Vec<Wait<'_>> = held.iter().map(wait).collect();
+    let wait = |held| -> Wait<'_> { Box::pin(HeldSnapshot::own_revoked(held)) };
+    let mut waits: Vec<Wait<'_>> = Vec::new();
+    for one in &held {
+        waits.extend(one.others.iter().chain([one]).map(wait));
+    }
     std::future::poll_fn(|context| {
         let is_over = |wait: &mut Wait<'_>| wait.as_mut().poll(context).is_ready();
         if waits.iter_mut().any(is_over) {
@@ -113,11 +130,12 @@ pub(crate) async fn any_revoked(held: Vec<HeldSnapshot>) {
 }
 
 impl ClientDatabase {
-    /// The snapshot of the open transaction, if that is read-only.
+    /// The snapshot of the open transaction, if that is read-only or may have read attached databases.
     pub(crate) fn held(&self) -> Option<HeldSnapshot> {
         match &self.state {
             SessionState::Open(session)
-                if session.sql.in_transaction() && !session.sql.has_write_lock() =>
+                if session.sql.in_transaction()
+                    && (!session.sql.has_write_lock() || session.sql.has_attachments()) =>
             {
                 Some(session.held())
             }
@@ -128,9 +146,11 @@ impl ClientDatabase {
     /// Ends an idle transaction whose snapshot was revoked. The next statement reports the error.
     pub(crate) fn end_if_revoked(&mut self) {
         if self.held().is_some_and(|held| held.is_too_old())
-            && let SessionState::Open(session) = &self.state
+            && let SessionState::Open(session) = &mut self.state
         {
             session.sql.expire_snapshot(false);
+            session.sql.settle(drop);
+            session.note_attached_snapshots(false);
         }
     }
 }

@@ -93,6 +93,14 @@ impl Setting {
         if let Some(pragma) = pragma
             && pragma.name.eq_ignore_ascii_case(DELETE)
         {
+            if pragma
+                .schema
+                .is_some_and(|it| !it.eq_ignore_ascii_case("main"))
+            {
+                return Err(misuse(
+                    "PRAGMA delete_database can delete only the main database",
+                ));
+            }
             return Ok(Some((Self::Delete, pragma.tail)));
         }
         let Some(pragma) = pragma.filter(|pragma| pragma.name.eq_ignore_ascii_case(PRAGMA)) else {

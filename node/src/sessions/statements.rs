@@ -202,6 +202,21 @@ impl Statements {
         }
     }
 
+    /// Prepares the statements again that have failed to compile in this session.
+    pub(super) fn retry_broken(&mut self, session: &Session) {
+        for slot in &mut self.prepared {
+            if let Slot::Broken(sql, reason) = slot {
+                match session.prepare(sql) {
+                    Ok(Some(statement)) => {
+                        *slot = Slot::Prepared(CachedStatement::new(statement, sql))
+                    }
+                    Ok(None) => {}
+                    Err(error) => *reason = error,
+                }
+            }
+        }
+    }
+
     fn position_of(&self, sql: &str) -> Option<usize> {
         self.texts.iter().rposition(|(text, _)| **text == *sql)
     }

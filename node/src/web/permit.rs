@@ -58,6 +58,10 @@ pub(super) async fn issue(
     caller.end_check(granted != Rights::default());
     let permit = Permit::new(credentials, subject.name().await, forwarded.limit(granted));
     let database = database.to_owned();
+    // The forwarded rights concern one database. On others, only an administrator has the rights of the node.
+    let is_limited = forwarded.rights.is_some_and(|granted| !granted.cluster);
+    let reader = subject.forwarding_for(None).filter(|_| is_limited);
+    let permit = permit.with_extension(Arc::new(reader.unwrap_or_else(|| subject.clone())));
     permit.revocable_by(Arc::new(Sender { subject, database }))
 }
 

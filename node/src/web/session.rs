@@ -20,6 +20,7 @@ use crate::sessions::result_set::{self, Part, ResultSet};
 use crate::sessions::staleness::Staleness;
 use crate::sessions::streaming::Client;
 use crate::sessions::text::{Text, explains, has_tail, may_have_tail};
+use crate::users::Subject;
 
 /// An HTTP session. On drop it returns to the [`Pool`] if it can be reused.
 pub(super) struct WebSession {
@@ -54,6 +55,8 @@ impl PooledSession {
             self.database.set_user(permit.user().cloned());
         }
         self.database.set_access(level(permit.rights()));
+        let subject = permit.extension::<Subject>();
+        self.database.set_read_rights(subject.map(|it| it as _));
         self.database.keep_ticket(true);
         self.permit = permit.clone();
     }

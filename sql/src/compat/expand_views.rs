@@ -75,7 +75,7 @@ pub(crate) fn check_view_size(
     };
     let main = connection.current_schema();
     match crate::context::current() {
-        Some(client) => expansion::check_view(client.temporary.over(main)?.visible(), &name),
+        Some(client) => expansion::check_view(&*client.schema_for_views(main)?, &name),
         None => expansion::check_view(&main, &name),
     }
 }

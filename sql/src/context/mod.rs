@@ -5,6 +5,7 @@
 //! session therefore [registers](SessionContext::enter) itself beforehand for the current thread and the address of the
 //! text. Other texts that the engine parses in the meantime are its own, and are not rewritten.
 
+pub(crate) mod attached;
 pub(crate) mod corrections;
 pub(crate) mod counters;
 pub(crate) mod functions;
@@ -25,6 +26,7 @@ use turso_parser::ast::Stmt;
 
 use crate::rule::Trace;
 use crate::virtual_tables::State;
+use attached::Attachments;
 use counters::{LastRowid, TotalChanges};
 use functions::Functions;
 use pending_keys::PendingKeys;
@@ -49,6 +51,7 @@ pub(crate) struct SessionContext {
     pub(crate) changed: Mutex<Option<ChangedObjects>>,
     pub(crate) last_rowid: LastRowid,
     pub(crate) temporary: Temporary,
+    pub(crate) attached: Attachments,
     pub(crate) total_changes: TotalChanges,
     settings: Mutex<Settings>,
     /// Whether any of the settings affects statements.
@@ -97,6 +100,7 @@ impl SessionContext {
             changed: Mutex::default(),
             last_rowid: LastRowid::default(),
             temporary: Temporary::default(),
+            attached: Attachments::default(),
             total_changes: TotalChanges::default(),
             settings: Mutex::default(),
             settings_matter: AtomicBool::new(false),
@@ -156,6 +160,10 @@ impl SessionContext {
 
     /// The schema that holds the table which a statement changes.
     pub(crate) fn schema_of_target(&self, stmt: &Stmt) -> Arc<Schema> {
+        let home = *self.attached.home.lock();
+        if let Some(private) = home.and_then(|id| self.attached.with_id(id)) {
+            return private.schema;
+        }
         let temporary = self.temporary.of_target(stmt);
         temporary.unwrap_or_else(|| self.connection.current_schema())
     }

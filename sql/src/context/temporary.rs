@@ -91,8 +91,7 @@ impl Temporary {
     /// The schemas for a connection whose main schema is `main`.
     pub(crate) fn over(&self, main: Arc<Schema>) -> Result<Schemas> {
         let Some(own) = self.schema() else {
-            let overlay = None;
-            return Ok(Schemas { main, overlay });
+            return Ok(Schemas::of(main));
         };
         let mut cache = self.cache();
         let visible = match &cache.visible {
@@ -106,6 +105,12 @@ impl Temporary {
 }
 
 impl Schemas {
+    /// A main schema without temporary objects.
+    pub(crate) fn of(main: Arc<Schema>) -> Self {
+        let overlay = None;
+        Self { main, overlay }
+    }
+
     /// The main schema, with the identity by which its version is recognized.
     pub(crate) fn main_version(&self) -> &Arc<Schema> {
         &self.main

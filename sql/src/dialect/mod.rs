@@ -15,6 +15,7 @@
 //! [temporary](crate::context::temporary) objects hide permanent ones. The
 //! [size of the expansion](crate::checks::expansion) is checked before anything is expanded.
 
+mod attached;
 pub(crate) mod changed_objects;
 mod features;
 mod inspect;
@@ -83,7 +84,7 @@ pub(crate) use stored_ast::{
 };
 pub(crate) use temporary_reload::edited;
 pub(crate) use temporary_schema::{
-    before_dropping_column, before_emptying as before_emptying_temporary,
+    before_dropping_column, before_emptying as before_emptying_temporary, private_schema,
     reload as reload_temporary, without_keys as without_temporary_keys,
 };
 
@@ -149,6 +150,10 @@ pub(crate) fn finish<S: Handle>(
     let statement = match info.has_virtual_tables {
         true => flushing::add(statement)?,
         false => statement,
+    };
+    let statement = match client.attached.is_empty() {
+        true => statement,
+        false => attached::program::check(client, statement, info.attached)?,
     };
     temporary_reload::undoable(statement)
 }

@@ -4,12 +4,13 @@
 //! The subquery has passed through the rules up to `upsert_subquery` as part of its statement, and now passes through the
 //! rest. It is not compiled as one of the engine's own statements, which cannot call the functions of the dialect.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
 use limbo_core::{Connection, PrepareContext, QueryMode, Statement};
 use turso_parser::ast::{Cmd, SelectTable, Stmt};
 
+use super::attached::Catalog;
 use super::features::Features;
 use super::pipeline::{FINAL, REWRITE, SESSION};
 use super::schema_features::SchemaFeatures;
@@ -21,6 +22,7 @@ use crate::ast::{from_clause, work_limit};
 use crate::checks::expansion;
 use crate::context::{self, temporary};
 use crate::rule;
+use crate::virtual_tables::State;
 
 /// The number of programs that are kept for the following rows of a statement.
 const MAX_PROGRAMS: usize = 32;
@@ -50,10 +52,12 @@ fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
     let (Some(Cmd::Stmt(mut stmt @ Stmt::Select(_))), _) = stages::parse(sql, None)? else {
         return Ok(None);
     };
-    let schemas = session
-        .temporary
-        .over(session.connection.current_schema())?;
-    let scope = Scope::of(schemas.visible());
+    let catalog = Catalog::of(session, *session.attached.home.lock())?;
+    let schemas = catalog.home_schemas();
+    let overlay = (!session.attached.is_empty())
+        .then(|| catalog.overlay())
+        .transpose()?;
+    let scope = Scope::of(overlay.as_deref().unwrap_or(schemas.visible()));
     let measured = expansion::check(&stmt, scope.schema)?;
     measured.check_rewritten(&stmt, scope.schema)?;
     let mut input = stages::Rewrite {
@@ -61,7 +65,7 @@ fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
         stmt: &mut stmt,
         owner: Owner::Session {
             session,
-            schemas: &schemas,
+            schemas,
             schema_has: SchemaFeatures::UNKNOWN,
             optimizes: session.optimizes() && !temporary::hides_tables(scope.schema),
         },
@@ -78,6 +82,11 @@ fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
         let mut rules = rules.into_iter();
         rules.try_for_each(|rules| rule::run(rules, &mut input, trace))
     })?;
+    if overlay.is_some() {
+        let mut info = StatementInfo::default();
+        catalog.restore(&mut stmt, &mut info)?;
+        session.attached.note_reads(info.attached.databases);
+    }
     let statement = session.connection.prepare_translated_stmt(stmt, sql)?;
     // The query only reads, so it needs no statement journal.
     let program = statement.get_program().prepared();
@@ -88,6 +97,15 @@ fn compile(session: &SessionContext, sql: &str) -> Result<Option<Statement>> {
 
 /// Compiles a statement on a shadow table or on external content. Only a view or a virtual table needs the rules.
 pub(crate) fn for_virtual_table(connection: &Arc<Connection>, sql: &str) -> Result<Statement> {
+    if let Some(session) = State::of(connection)?.session.get().and_then(Weak::upgrade)
+        && let (Some(Cmd::Stmt(mut stmt @ Stmt::Select(_))), _) = stages::parse(sql, None)?
+        && let mut info = StatementInfo::default()
+        && Catalog::of(&session, None)?.reads_attached(&mut stmt)?
+    {
+        stages::for_attached(&session, None, &mut stmt, &mut info)?;
+        let statement = connection.prepare_translated_stmt(stmt, sql)?;
+        return super::adjust(&session, statement, &info);
+    }
     let session = context::current().filter(|it| Arc::ptr_eq(&it.connection, connection));
     if let Some(session) = session
         && let (Some(Cmd::Stmt(Stmt::Select(mut query))), _) = stages::parse(sql, None)?

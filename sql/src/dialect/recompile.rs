@@ -15,7 +15,7 @@ use limbo_core::alloc::TryClone;
 use limbo_core::schema::Schema;
 use limbo_core::{
     Dialect as _, LimboError, MAIN_DB_ID, PreparedProgram, QueryMode, SqliteDialect, Statement,
-    StepResult, TEMP_DB_ID, Value,
+    StepResult, Value,
 };
 use turso_parser::ast::Cmd;
 
@@ -152,12 +152,13 @@ fn recompile(
         budget::compilation::interruptible(|| client.connection.consume_stmt(sql))
     });
     let (compiled, _) = compiled?.ok_or(LimboError::SchemaUpdated)?;
+    *client.attached.home.lock() = findings.as_ref().and_then(|it| it.attached.home);
     let unknown = StatementInfo::default();
     *statement = super::finish(client, compiled, findings.as_ref().unwrap_or(&unknown))?;
     // A check can fail after some rows have changed. Only the session knows whether temporary tables can have a journal.
     let program = statement.get_program().prepared();
     if program.change_cnt_on
-        && !program.write_databases.get(TEMP_DB_ID)
+        && program.write_databases.iter().all(|id| id == MAIN_DB_ID)
         && transaction::needs_journal(program)
     {
         let journal = &program.needs_stmt_subtransactions;

@@ -13,6 +13,7 @@ use limbo_core::{
 };
 use turso_parser::ast::{Cmd, Stmt};
 
+use super::attached::{self, Catalog};
 use super::features::Features;
 use super::pipeline::{
     ANALYSIS, EXPANSION, FINAL, INPUT, PARSE, PREPARATION, PROGRAM, REWRITE, SESSION, TEXT,
@@ -319,6 +320,19 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
         return Ok((cmd, end));
     };
 
+    attached::select_arguments(stmt)?;
+    let home = match session.attached.is_empty() {
+        true => None,
+        false => attached::resolve_target(session, stmt)?,
+    };
+    if home.is_some() {
+        attached::prepare_private(stmt, &sql[..end])?;
+        let mut info = StatementInfo::default();
+        for_attached(session, home, stmt, &mut info)?;
+        statement_info::report(info);
+        return Ok((cmd, end));
+    }
+
     let mut preparation = Preparation {
         stmt,
         session,
@@ -353,12 +367,38 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
         optimizes: session.optimizes() && !temporary::hides_tables(schemas.visible()),
     };
     let scope = Scope::of(schemas.visible());
-    work_limit::interruptible(|| rewrite(owner, stmt, &scope, &mut info, trace))?;
+    if session.attached.is_empty() || !for_attached(session, None, stmt, &mut info)? {
+        work_limit::interruptible(|| rewrite(owner, stmt, &scope, &mut info, trace))?;
+    }
     info.has_virtual_tables = schema_has.virtual_tables
         && (patterns::is_dml(stmt) || matches!(stmt, Stmt::DropTable { .. }));
     info.is_optimized = session.optimizes();
     statement_info::report(info);
     Ok((cmd, end))
+}
+
+/// Rewrites a statement that may use [`attached`] databases. Returns false, and does nothing, if it uses none.
+pub(super) fn for_attached(
+    session: &SessionContext,
+    home: Option<usize>,
+    stmt: &mut Stmt,
+    info: &mut StatementInfo,
+) -> Result<bool> {
+    let catalog = Catalog::of(session, home)?;
+    work_limit::interruptible(|| {
+        let Some(overlay) = catalog.flatten(stmt, info)? else {
+            return Ok(false);
+        };
+        let owner = Owner::Session {
+            session,
+            schemas: catalog.home_schemas(),
+            schema_has: SchemaFeatures::UNKNOWN,
+            optimizes: session.optimizes() && !temporary::hides_tables(&overlay),
+        };
+        rewrite(owner, stmt, &Scope::of(&overlay), info, session.trace.get())?;
+        info.is_optimized = session.optimizes();
+        catalog.restore(stmt, info).map(|()| true)
+    })
 }
 
 /// Parses the first statement of `sql`.

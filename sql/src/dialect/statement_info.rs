@@ -22,6 +22,7 @@ pub(crate) struct StatementInfo {
     pub(crate) declared: Option<Vec<Option<ColumnOrigin>>>,
     /// The statement inserts into a WITHOUT ROWID table, so the session's last rowid does not change.
     pub(crate) keeps_rowid: bool,
+    pub(crate) attached: super::attached::Usage,
     /// The session has not switched the optimizer off.
     pub(crate) is_optimized: bool,
     /// The session has switched `case_sensitive_like` on.

@@ -171,7 +171,7 @@ pub(crate) fn edited<S: Handle>(
 pub(crate) fn undoable<S: Handle>(statement: S) -> Result<S> {
     let program = statement.get().get_program().prepared();
     let written = &program.write_databases;
-    if !written.get(TEMP_DB_ID)
+    if written.is_empty()
         || written.get(MAIN_DB_ID)
         || !program.change_cnt_on
         || statement.get().get_query_mode() != QueryMode::Normal

@@ -476,11 +476,16 @@ impl Temporary {
     }
 }
 
+fn build_schema(rows: &[Vec<Value>]) -> Result<Schema> {
+    let mut schema = private_schema(rows)?;
+    schema.add_namespace(NamespaceId::new(1), COPY);
+    Ok(schema)
+}
+
 /// Builds a schema from the rows of its schema table, as the engine does. An index, trigger or view may have become invalid since it
 /// was created; that must not fail every statement of the session.
-fn build_schema(rows: &[Vec<Value>]) -> Result<Schema> {
+pub(crate) fn private_schema(rows: &[Vec<Value>]) -> Result<Schema> {
     let mut schema = Schema::with_options(false, &crate::dialect::Dialect)?;
-    schema.add_namespace(NamespaceId::new(1), COPY);
     new_objects::add_rows(&mut schema, rows, |schema, row, error| {
         let text = |column: usize| row.get(column).and_then(Value::to_text);
         match (text(0), text(1), text(4)) {

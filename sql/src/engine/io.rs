@@ -11,7 +11,7 @@
 
 use std::io::ErrorKind;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ferrolite_pager::PageFile;
 use ferrolite_pager::auto_vacuum::hide_pointer_map;
@@ -27,6 +27,12 @@ use super::reader;
 use crate::budget::{self, held_files, temp_files};
 
 type Result<T> = std::result::Result<T, LimboError>;
+
+/// The prefix of each [`EngineIo::registry_path`].
+const REGISTERED: &str = "ferrolite-registry/";
+
+/// The number of databases that this process has opened.
+static OPENED: AtomicU64 = AtomicU64::new(0);
 
 /// Creates a temporary file with mode 0600 before the engine would create it with a wider mode.
 fn create_private(path: &str) {
@@ -100,6 +106,8 @@ fn count(n: usize) -> Result<i32> {
 pub(crate) struct EngineIo {
     pub(crate) path: String,
     pub(crate) wal_path: String,
+    /// The path by which ATTACH finds this opening of the database in the engine's process-wide registry.
+    pub(crate) registry_path: String,
     pub(crate) file: Arc<PageFile>,
     pub(crate) view: Arc<WalView>,
     pub(crate) gate: Arc<Gate>,
@@ -118,6 +126,7 @@ impl EngineIo {
         Ok(Self {
             wal_path: format!("{path}-wal"),
             path,
+            registry_path: format!("{REGISTERED}{}", OPENED.fetch_add(1, Ordering::Relaxed)),
             file,
             view,
             gate: Arc::default(),
@@ -187,6 +196,12 @@ impl IO for EngineIo {
             Ok(Arc::new(WalFile {
                 view: Arc::clone(&self.view),
             }))
+        } else if path.starts_with(REGISTERED) {
+            // The engine opens the file before it searches its registry, and the WAL only if that search fails.
+            match path.ends_with("-wal") {
+                true => Err(failure(ErrorKind::NotFound, "attaching a database")),
+                false => limbo_core::MemoryIO::new().open_file(path, OpenFlags::Create, direct),
+            }
         } else {
             if flags.contains(OpenFlags::Create) {
                 create_private(path);
@@ -230,7 +245,9 @@ impl IO for EngineIo {
     }
 
     fn file_id(&self, path: &str) -> Result<limbo_core::io::FileId> {
-        if path == self.path || path == self.wal_path {
+        if path == self.path {
+            Ok(limbo_core::io::FileId::from_path_hash(&self.registry_path))
+        } else if path == self.wal_path || path.starts_with(REGISTERED) {
             Ok(limbo_core::io::FileId::from_path_hash(path))
         } else {
             self.platform.file_id(path)
@@ -249,7 +266,9 @@ impl MainFile {
     /// Reads a page, or the header, as it is in the snapshot of the current [`reader`].
     fn read(&self, pos: u64, bytes: &mut [u8]) -> Result<usize> {
         let page_no = u32::try_from(pos / u64::from(self.view.page_size()) + 1).unwrap_or(0);
-        let is_unindexed = self.view.read_unindexed(page_no, reader::last_frame, bytes);
+        let is_unindexed =
+            self.view
+                .read_unindexed(page_no, || reader::last_frame(&self.view), bytes);
         if is_unindexed.map_err(|error| from_view(&error))? {
             return Ok(bytes.len());
         }

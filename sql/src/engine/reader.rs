@@ -9,15 +9,24 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use limbo_core::Connection;
+use ferrolite_wal::view::WalView;
+use limbo_core::{Connection, LimboError, Statement, StepResult};
+
+/// For a session with attached databases, the connection that holds a snapshot of each database.
+pub(crate) type Readers = Arc<[(Arc<WalView>, Arc<Connection>)]>;
+
+enum Reader {
+    One(Arc<Connection>),
+    Several(Readers),
+}
 
 thread_local! {
-    static CURRENT: RefCell<Option<Arc<Connection>>> = const { RefCell::new(None) };
+    static CURRENT: RefCell<Option<Reader>> = const { RefCell::new(None) };
 }
 
 /// Restores the previous reader when it is dropped.
 #[must_use]
-pub(crate) struct Scope(Option<Arc<Connection>>);
+pub(crate) struct Scope(Option<Reader>);
 
 impl Drop for Scope {
     fn drop(&mut self) {
@@ -27,7 +36,12 @@ impl Drop for Scope {
 
 /// Attributes the reads of this thread to `connection`.
 pub(crate) fn enter(connection: &Arc<Connection>) -> Scope {
-    Scope(CURRENT.replace(Some(Arc::clone(connection))))
+    Scope(CURRENT.replace(Some(Reader::One(Arc::clone(connection)))))
+}
+
+/// Attributes the reads of each database to its connection.
+pub(crate) fn enter_all(readers: Readers) -> Scope {
+    Scope(CURRENT.replace(Some(Reader::Several(readers))))
 }
 
 /// Attributes the reads of this thread to no connection, while the engine creates one.
@@ -36,6 +50,55 @@ pub(crate) fn leave() -> Scope {
 }
 
 /// Returns the last frame of the reader's snapshot, including the frames that it has written itself.
-pub(super) fn last_frame() -> Option<u64> {
-    CURRENT.with_borrow(|reader| Some(reader.as_ref()?.wal_state().ok()?.max_frame))
+pub(super) fn last_frame(view: &Arc<WalView>) -> Option<u64> {
+    CURRENT.with_borrow(|reader| {
+        let connection = match reader.as_ref()? {
+            Reader::One(connection) => connection,
+            Reader::Several(readers) => {
+                let mut readers = readers.iter().filter_map(|(known, connection)| {
+                    let reads =
+                        Arc::ptr_eq(known, view) && connection.get_pager().holds_read_lock();
+                    reads.then_some(connection)
+                });
+                // The snapshots of a database that is attached twice may be on both sides of a VACUUM.
+                let version = |it: &Connection| it.current_schema().schema_version;
+                let first = readers.next()?;
+                readers
+                    .all(|it| version(it) == version(first))
+                    .then_some(first)?
+            }
+        };
+        Some(connection.wal_state().ok()?.max_frame)
+    })
+}
+
+/// Holds a connection's snapshot, by leaving a query unfinished.
+pub(crate) struct Snapshot(Box<Statement>);
+
+impl Snapshot {
+    pub(crate) fn new(connection: &Arc<Connection>) -> Result<Self, LimboError> {
+        let query = connection.prepare("SELECT count(*) FROM sqlite_schema WHERE rowid = 0")?;
+        Ok(Self(Box::new(query)))
+    }
+
+    /// Takes a snapshot and loads its schema, unless one is held.
+    pub(crate) fn take(&mut self) -> Result<(), LimboError> {
+        let _reader = enter(&self.0.get_program().connection);
+        while self.0.row().is_none() {
+            let stepped = self.0.step().and_then(|step| match step {
+                StepResult::Done | StepResult::Busy | StepResult::Interrupt => {
+                    Err(LimboError::Busy)
+                }
+                _ => Ok(()),
+            });
+            stepped.inspect_err(|_| self.0.reset_best_effort())?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn release(&mut self) {
+        if self.0.row().is_some() {
+            self.0.reset_best_effort();
+        }
+    }
 }

@@ -37,8 +37,19 @@ pub(crate) enum Kind {
     Change,
     /// `PRAGMA`.
     Pragma,
+    /// `ATTACH` or `DETACH`.
+    Attach,
     /// Anything else that is allowed.
     Other,
+}
+
+impl Kind {
+    pub(crate) fn is_transaction_control(self) -> bool {
+        matches!(
+            self,
+            Self::Begin | Self::BeginWrite | Self::Control | Self::Commit | Self::Rollback
+        )
+    }
 }
 
 /// Keywords and function names that matter wherever they occur in a statement. An identifier with the same spelling
@@ -170,10 +181,7 @@ fn inspect_words(sql: &str) -> Result<Kind, Error> {
     let allow = |kind| Ok(if explained { Kind::Query } else { kind });
     let refuse = |what: &str, why: &str| Err(Error::not_authorized(what, why));
     match lowercase(first, &mut [0; 9]) {
-        b"attach" | b"detach" => refuse(
-            "ATTACH",
-            "another file would not be replicated; open the other database by its name instead",
-        ),
+        b"attach" | b"detach" => allow(Kind::Attach),
         b"vacuum" => {
             let into = words.any(|word| word.eq_ignore_ascii_case("into"));
             if into {

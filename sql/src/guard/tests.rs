@@ -6,14 +6,12 @@ use super::*;
 #[test]
 fn refuses_what_leaves_the_replicated_world() {
     for sql in [
-        "ATTACH 'x.db' AS x",
-        "  -- hi\n /* there */ attach database ':memory:' as y",
-        "explain attach 'x' as y",
-        "EXPLAIN QUERY PLAN ATTACH 'x' AS y",
+        "  -- hi\n /* there */ vacuum into 'x'",
+        "explain vacuum into 'x'",
+        "EXPLAIN QUERY PLAN VACUUM INTO 'x'",
         "VACUUM main INTO 'x'",
         "BEGIN CONCURRENT",
-        "detach x",
-        " ; /* one */ ; ATTACH 'x' AS x",
+        " ; /* one */ ; VACUUM INTO 'x'",
     ] {
         let error = inspect(sql).unwrap_err();
         assert_eq!(error.code(), code::AUTH, "{sql}");

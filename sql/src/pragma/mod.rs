@@ -7,6 +7,7 @@
 //!
 //! The engine evaluates a PRAGMA at compile time, so the statement is [compiled](Plan) again for each run.
 
+pub(crate) mod attached;
 pub(crate) mod catalog;
 mod defaults;
 pub(crate) mod foreign_key_check;

@@ -17,7 +17,8 @@ use turso_ext::{
 
 use super::names::{self, Kind, Names};
 use super::{
-    catalog, defaults, foreign_key_check, integrity_check, setting_functions, virtual_tables,
+    attached, catalog, defaults, foreign_key_check, integrity_check, setting_functions,
+    virtual_tables,
 };
 use crate::functions::{application, function_exists, guard_functions};
 use crate::transaction::Nested;
@@ -149,6 +150,13 @@ const CHECKS: &[Function] = &[
     },
 ];
 
+/// The engine's own function would show the files of attached databases.
+const DATABASE_LIST: Function = Function {
+    name: "database_list",
+    columns: &["seq", "name", "file"],
+    needs_argument: false,
+};
+
 /// The SQLite compile options that describe this engine.
 const OPTIONS: [&str; 9] = [
     "ENABLE_FTS3",
@@ -187,7 +195,7 @@ pub(super) fn select(name: &str, value: Option<&str>, schema: Option<&str>) -> O
 
 /// Registers the functions in a schema, in place of the engine's own.
 pub(crate) fn register(schema: &mut Schema) -> Result<()> {
-    for function in FUNCTIONS.iter().chain(CHECKS) {
+    for function in FUNCTIONS.iter().chain(CHECKS).chain([&DATABASE_LIST]) {
         schema.register_internal_vtab(Table(function))?;
     }
     setting_functions::register(schema)
@@ -320,20 +328,25 @@ impl InternalVirtualTableCursor for Cursor {
         let (about, schema) = (next(ABOUT), next(SCHEMA));
         self.requested = Arguments { about, schema };
         self.number = 0;
-        self.rows = match self.function.name {
-            "collation_list" => Box::new(Listed::collations()),
-            "compile_options" => Box::new(Listed::names(OPTIONS)),
-            "pragma_list" => Box::new(Listed::pragmas()),
-            "foreign_key_check" => {
-                Box::new(foreign_key_check::find(&self.connection, &self.requested)?)
-            }
-            _ => Box::new(Listed::of(
-                self.function,
-                &self.connection,
-                &self.requested,
-            )?),
+        let open = |connection: &_, requested: &_| self.function.open(connection, requested);
+        self.rows = match attached::rows(self.function.name, &self.requested, &open)? {
+            Some(rows) => Box::new(Listed(rows.into_iter())),
+            None => open(&self.connection, &self.requested)?,
         };
         self.next()
+    }
+}
+
+impl Function {
+    fn open(&self, connection: &Arc<Connection>, requested: &Arguments) -> Result<Box<dyn Rows>> {
+        Ok(match self.name {
+            "collation_list" => Box::new(Listed::collations()),
+            "compile_options" => Box::new(Listed::names(OPTIONS)),
+            "database_list" => Box::new(Listed(attached::database_list(connection).into_iter())),
+            "pragma_list" => Box::new(Listed::pragmas()),
+            "foreign_key_check" => Box::new(foreign_key_check::find(connection, requested)?),
+            _ => Box::new(Listed::of(self, connection, requested)?),
+        })
     }
 }
 

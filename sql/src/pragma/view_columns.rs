@@ -29,7 +29,7 @@ pub(super) fn replace(
     };
     let main = connection.current_schema();
     let outputs = match context::current() {
-        Some(client) => columns_of_view(client.temporary.over(main)?.visible(), name),
+        Some(client) => columns_of_view(&*client.schema_for_views(main)?, name),
         None => columns_of_view(&main, name),
     };
     let Some(outputs) = outputs else {

@@ -60,12 +60,18 @@ pub(super) fn show_modules(rows: &mut Vec<Vec<Value>>) {
 }
 
 /// Adds the virtual tables to the rows of `table_list`, marks their shadow tables and removes their stand-ins.
-pub(super) fn show_tables(rows: &mut Vec<Vec<Value>>, about: Option<&str>, connection: &Connection) {
+pub(super) fn show_tables(
+    rows: &mut Vec<Vec<Value>>,
+    about: Option<&str>,
+    connection: &Connection,
+) {
     for database in ["main", "temp"] {
         let Some(schema) = schema_of(database, connection) else {
             continue;
         };
-        let shadows: HashSet<String> = virtual_tables::all(&schema).flat_map(|it| reserved_names(&it)).collect();
+        let shadows: HashSet<String> = virtual_tables::all(&schema)
+            .flat_map(|it| reserved_names(&it))
+            .collect();
         rows.retain_mut(|row| match row.as_mut_slice() {
             [owner, name, kind, ..] if owner.to_text() == Some(database) => {
                 let name = name.to_string().to_ascii_lowercase();
@@ -95,24 +101,38 @@ pub(super) fn show_tables(rows: &mut Vec<Vec<Value>>, about: Option<&str>, conne
 
 /// SQLite lists a table as a shadow table by its name, even if the virtual table does not use it.
 fn reserved_names(table: &Hosted) -> Vec<String> {
-    let (name, module) = (literal::identifier(&table.definition.name), &table.definition.module);
+    let (name, module) = (
+        literal::identifier(&table.definition.name),
+        &table.definition.module,
+    );
     let sql = format!("CREATE VIRTUAL TABLE {name} USING {module}").to_ascii_lowercase();
-    VirtualTable::parse(&sql).iter().flat_map(VirtualTable::reserved_names).collect()
+    VirtualTable::parse(&sql)
+        .iter()
+        .flat_map(VirtualTable::reserved_names)
+        .collect()
 }
 
 /// Returns the problems of the virtual tables of one database, or of one of them.
-pub(super) fn check(connection: &Arc<Connection>, database: &str, table: Option<&str>) -> Result<Vec<String>> {
+pub(super) fn check(
+    connection: &Arc<Connection>,
+    database: &str,
+    table: Option<&str>,
+) -> Result<Vec<String>> {
     let mut problems = Vec::new();
     let schema = schema_of(database, connection);
     for hosted in schema.iter().flat_map(|schema| tables(schema, table)) {
         let store = SessionStore::new(connection)?;
-        State::of(connection)?.flush(&store, &hosted).map_err(engine_error)?;
+        State::of(connection)?
+            .flush(&store, &hosted)
+            .map_err(engine_error)?;
         match hosted.table.check(&store) {
             Ok(found) => problems.extend(found),
             Err(error @ Error::Store(_)) => return Err(engine_error(error)),
             Err(error) => {
                 let name = &hosted.definition.name;
-                problems.push(format!("unable to validate virtual table {database}.{name}: {error}"));
+                problems.push(format!(
+                    "unable to validate virtual table {database}.{name}: {error}"
+                ));
             }
         }
     }

@@ -245,7 +245,7 @@ pub(crate) fn begun<T>(
     if !connection.get_auto_commit() {
         return act();
     }
-    connection.execute(begin)?;
+    crate::transaction::begin(connection, begin)?;
     let done = act().and_then(|done| {
         if !connection.get_auto_commit() {
             connection.execute("COMMIT")?;

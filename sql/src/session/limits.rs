@@ -71,7 +71,10 @@ impl Session {
         let max_value_bytes = self.max_value_bytes.load(Ordering::Relaxed);
         (
             self.budget.enter(max_value_bytes),
-            reader::enter(&self.connection),
+            match self.has_attachments().then(|| self.readers.lock().clone()) {
+                Some(Some(readers)) => reader::enter_all(readers),
+                _ => reader::enter(&self.connection),
+            },
             self.client.functions.enter(),
         )
     }
@@ -167,6 +170,7 @@ impl Session {
         };
         let pages = (bytes / u64::from(self.database.view().page_size())).clamp(16, 1 << 30);
         let bound = || {
+            self.bound_private_databases(pages)?;
             self.connection
                 .execute(format!("PRAGMA temp.max_page_count = {pages}"))
         };

@@ -6,6 +6,7 @@
 //! committed and only then releases the lock, so transactions reach the log in the order in which the engine committed
 //! them.
 
+mod attach;
 mod cascades;
 mod change_counts;
 mod drop_table;
@@ -31,6 +32,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
 
 use limbo_core::{Connection, LimboError, StepResult};
+use parking_lot::Mutex;
 
 use crate::budget::{self, Budget};
 use crate::database::Database;
@@ -47,6 +49,7 @@ use savepoints::Savepoints;
 use settings::Versions;
 
 pub use crate::step::Step;
+pub use attach::AttachedDatabase;
 pub use statement::{Columns, Statement};
 pub use virtual_tables::Slice;
 
@@ -66,6 +69,8 @@ pub struct Session {
     transaction: Transaction,
     savepoints: Savepoints,
     versions: Versions,
+    readers: Mutex<Option<reader::Readers>>,
+    sources: Box<Mutex<attach::Sources>>,
     /// The engine must not be called again.
     abandoned: bool,
 }
@@ -93,6 +98,8 @@ impl Session {
             lock: None,
             transaction: Transaction::default(),
             savepoints: Savepoints::default(),
+            readers: Mutex::default(),
+            sources: Box::default(),
             abandoned: false,
         };
         session.set_limits(session.database.limits());
@@ -143,12 +150,18 @@ impl Session {
         self.admit_text(sql, is_urgent)?;
         let edited = dialect::edit_input(&self.client, sql)?;
         let sql = edited.as_ref().map_or(sql, |edited| &edited.text);
-        let prepared = if kind == Kind::Pragma {
-            self.prepare_pragma(sql, marks)
-        } else if let Some(definition) = self.registered_definition(sql) {
-            self.prepare_registration(&definition, sql)
-        } else {
-            self.compile(sql, kind, marks)
+        let compile = || {
+            if kind == Kind::Pragma {
+                self.prepare_pragma(sql, marks)
+            } else if let Some(definition) = self.registered_definition(sql) {
+                self.prepare_registration(&definition, sql)
+            } else {
+                self.compile(sql, kind, marks)
+            }
+        };
+        let prepared = match self.has_attachments() {
+            true => self.compile_attached(kind, compile),
+            false => compile(),
         };
         Ok(prepared?.map(|statement| {
             let tail = edited.map_or(statement.tail, |edited| edited.origin(statement.tail));
@@ -182,7 +195,8 @@ impl Session {
                     sql.get(..tail).unwrap_or(sql),
                     inner.parameters_count(),
                 ),
-                inner: dialect::finish(&self.client, inner, &findings)?,
+                inner: dialect::finish(&self.client, inner, &findings)
+                    .map_err(|error| self.explain_attached(error.into()))?,
                 kind,
                 marks,
                 tail,
@@ -202,6 +216,7 @@ impl Session {
 
     /// Returns the error of a statement as SQLite reports it.
     fn refine_error(&self, sql: &str, error: Error) -> Error {
+        let error = self.explain_attached(error);
         let error = unique::refine(&self.connection, error);
         error_messages::refine(&self.connection, sql, error)
     }
@@ -283,7 +298,11 @@ impl Session {
         self.cache.wake(&self.connection);
         let _current = self.enter();
         let begins_write = needs_lock && statement.inner.row().is_none();
-        let stepped = match self.step_admitted(statement, needs_lock) {
+        let stepped = match self.has_attachments() && statement.inner.row().is_none() {
+            true => self.start_attached(statement, needs_lock),
+            false => self.step_admitted(statement, needs_lock),
+        };
+        let stepped = match stepped {
             Err(error) if begins_write => self.retry_after_checkpoint(statement, error),
             stepped => stepped,
         };
@@ -322,6 +341,12 @@ impl Session {
         let result = if is_query {
             let _nested = was_open.then(|| Nested::query(&self.connection));
             self.advance(statement)
+        } else if statement.kind == Kind::Attach {
+            self.attach_or_detach(statement)
+        } else if let Some(id) = statement.findings.attached.home
+            && statement.may_change_schema()
+        {
+            self.uncounted(|| self.change_private_schema(id, statement))
         } else if statement.is_vacuum() {
             self.vacuum()
         } else if let Some((table, is_temporary)) = self.to_be_emptied(statement) {
@@ -403,7 +428,7 @@ impl Session {
         let was_open = self.in_transaction();
         let run_view_trigger_ddl = || {
             if !was_open {
-                self.connection.execute("BEGIN IMMEDIATE")?;
+                transaction::begin(&self.connection, "BEGIN IMMEDIATE")?;
             }
             triggers.run(&self.client)?;
             if !was_open {

@@ -107,9 +107,14 @@ impl Session {
         sql: &str,
         marks: Marks,
     ) -> Result<Option<Statement>, Error> {
-        let Some(pragma) = pragma::pragma(sql) else {
+        let Some(mut pragma) = pragma::pragma(sql) else {
             return self.explain_pragma(sql, marks);
         };
+        let attached = pragma.schema.and_then(|it| self.client.attached.named(it));
+        if let Some(attached) = &attached {
+            pragma::attached::check(&pragma, attached)?;
+            pragma.schema = Some(&attached.alias);
+        }
         let plan = {
             let settings = self.client.settings();
             Plan::new(sql, &pragma, &settings, || self.data_version())?
@@ -120,8 +125,18 @@ impl Session {
             Kind::Pragma
         };
         let has_temporary = self.client.temporary.schema().is_some();
-        let all_checks = pragma::integrity_check::select(&pragma, has_temporary, &self.connection);
-        let prepared = self.compile(all_checks.as_deref().unwrap_or(&plan.text), kind, marks)?;
+        let all_checks = pragma::integrity_check::select(
+            &pragma,
+            has_temporary || attached.is_some(),
+            &self.connection,
+        );
+        let lists_attached =
+            self.has_attachments() && pragma.name.eq_ignore_ascii_case("database_list");
+        let text = match lists_attached {
+            true => "SELECT * FROM pragma_database_list",
+            false => all_checks.as_deref().unwrap_or(&plan.text),
+        };
+        let prepared = self.compile(text, kind, marks)?;
         Ok(prepared.map(|statement| Statement {
             tail: pragma.tail,
             pragma: Some(Pragma {

@@ -138,9 +138,10 @@ impl Statement {
         !self.is_transaction_control() && self.needs_write_lock() || self.writes_temporary()
     }
 
+    /// Whether the statement changes temporary tables or a private attached database.
     pub(super) fn writes_temporary(&self) -> bool {
         let written = &self.inner.get_program().prepared().write_databases;
-        !self.is_transaction_control() && written.get(TEMP_DB_ID)
+        !self.is_transaction_control() && written.iter().any(|id| id != MAIN_DB_ID)
     }
 
     /// Returns whether running this statement needs the write lock.
@@ -150,6 +151,7 @@ impl Statement {
         let definition = self.findings.definition.as_ref();
         match self.kind {
             Kind::BeginWrite => true,
+            Kind::Attach => false,
             _ if self.findings.triggers.is_some() => true,
             _ if definition.is_some_and(|definition| definition.replaces_statement()) => true,
             // The engine does not consider a query read-only if it fills an ephemeral table.
@@ -170,17 +172,17 @@ impl Statement {
     /// Returns whether the statement only controls a transaction or a savepoint, and therefore exposes no data.
     #[must_use]
     pub fn is_transaction_control(&self) -> bool {
-        matches!(
-            self.kind,
-            Kind::Begin | Kind::BeginWrite | Kind::Control | Kind::Commit | Kind::Rollback
-        )
+        self.kind.is_transaction_control()
     }
 
     /// Returns whether the statement queries or changes rows, or controls a transaction. The running time of such a
     /// statement is reflected in its [instructions](Self::instructions), and it can be interrupted at any of them.
     #[must_use]
     pub fn is_ordinary(&self) -> bool {
-        !matches!(self.kind, Kind::Vacuum | Kind::Pragma | Kind::Other)
+        !matches!(
+            self.kind,
+            Kind::Vacuum | Kind::Pragma | Kind::Attach | Kind::Other
+        )
     }
 
     /// Returns whether the statement is eligible for group commit: it changes rows of permanent tables, returns only a
@@ -224,10 +226,12 @@ impl Statement {
         observes || conflict || self.has_session_state()
     }
 
-    /// Returns whether the statement involves temporary objects or a setting, which would be lost with its session.
+    /// Returns whether the statement involves temporary objects, attachments or a setting, which would be lost with its
+    /// session.
     #[must_use]
     pub fn has_session_state(&self) -> bool {
         self.marks.temporary
+            || self.kind == Kind::Attach
             || self
                 .pragma
                 .as_ref()
@@ -267,7 +271,10 @@ impl Statement {
         {
             return Arc::clone(columns);
         }
-        let count = self.inner.num_columns();
+        let count = match self.kind {
+            Kind::Attach => 0,
+            _ => self.inner.num_columns(),
+        };
         let name = |nth| self.inner.get_column_name(nth).into_owned();
         let columns = Arc::new(Columns {
             names: (0..count).map(name).collect(),

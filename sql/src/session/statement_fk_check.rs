@@ -114,7 +114,7 @@ impl Session {
             return self.retry_returning(statement, is_immediate);
         }
         if is_autocommit {
-            let begun = self.connection.execute("BEGIN IMMEDIATE");
+            let begun = crate::transaction::begin(&self.connection, "BEGIN IMMEDIATE");
             begun.map_err(|error| self.explain_write(error))?;
         }
         let checked = self.run_counted(statement, error, is_asked);

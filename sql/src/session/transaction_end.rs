@@ -58,6 +58,7 @@ impl Session {
         if !self.connection.get_auto_commit() {
             self.end_in_engine();
             self.transaction.outdate(is_notified);
+            self.release_attached();
         }
     }
 
@@ -83,6 +84,7 @@ impl Session {
     /// is a bug, which would otherwise corrupt the index on all nodes.
     pub fn settle(&mut self, submit: impl FnOnce(TakenTransaction)) {
         self.budget.end_run();
+        self.release_attached();
         if self.transaction.is_lost() {
             // The transaction has no state left that another writer could disturb.
             self.lock = None;
@@ -118,6 +120,7 @@ impl Session {
     pub fn roll_back(&mut self) {
         self.end_in_engine();
         self.transaction.end();
+        self.release_attached();
         // The next transaction overwrites the frames that the engine staged for this one.
         self.lock = None;
     }

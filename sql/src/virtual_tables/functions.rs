@@ -96,10 +96,11 @@ impl ScalarCall for Native {
 }
 
 fn check(connection: &Arc<Connection>, schema: &str, table: &str) -> Result<Value> {
+    let attachment = super::State::of(connection)?.attachment(schema)?;
     let hosted = super::find(connection, schema, table)
         .filter(|it| (&*it.table as &dyn Any).is::<RTree>())
         .ok_or_else(|| LimboError::ExtensionError("SQL logic error".to_owned()))?;
-    let store = SessionStore::new(connection)?;
+    let store = SessionStore::new(connection)?.within(attachment.as_ref());
     let lines = store
         .flush(&hosted)
         .and_then(|()| hosted.table.check(&store));

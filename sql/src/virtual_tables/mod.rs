@@ -125,14 +125,18 @@ pub(crate) fn exist(connection: &Connection) -> bool {
     schemas.any(|schema| all(&schema).next().is_some())
 }
 
-/// Returns a virtual table of the database `main` or `temp` of a connection.
+/// Returns a virtual table of a database of a connection.
 pub(crate) fn find(connection: &Connection, database: &str, name: &str) -> Option<Arc<Hosted>> {
     let schema = if database.eq_ignore_ascii_case("main") {
         connection.current_schema()
     } else if database.eq_ignore_ascii_case("temp") {
         State::of(connection).ok()?.temporary.lock().clone()?
     } else {
-        return None;
+        State::of(connection)
+            .ok()?
+            .attachment(database)
+            .ok()??
+            .schema
     };
     named(&schema, name)
 }

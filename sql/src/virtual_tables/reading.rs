@@ -18,13 +18,14 @@ use turso_ext::{
     ConstraintInfo, ConstraintOp, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode,
 };
 
-use super::Hosted;
 use super::request::{self, Request};
 use super::scan::Scan;
 use super::statements::quoted;
 use super::store::{SessionStore, borrowed, engine_error, owned};
+use super::{Hosted, State};
 use crate::budget;
 use crate::context::Result;
+use crate::context::attached::Attachment;
 use crate::engine::packed;
 
 pub(crate) const REQUEST: &str = "ferrolite_request";
@@ -77,6 +78,7 @@ impl VirtualTable for Reader {
             request: Value::Null,
             scan: Scan::default(),
             rowid: 0,
+            attachment: None,
         })
     }
 
@@ -111,11 +113,12 @@ pub(crate) struct Cursor {
     request: Value,
     scan: Scan,
     rowid: i64,
+    attachment: Option<Attachment>,
 }
 
 impl Cursor {
     fn count(&mut self) -> Result<i64> {
-        let store = SessionStore::new(&self.connection)?;
+        let store = SessionStore::new(&self.connection)?.within(self.attachment.as_ref());
         let mut count = 0;
         while self
             .scan
@@ -131,8 +134,9 @@ impl Cursor {
 
     fn position(&self) -> Result<Value> {
         let definition = &self.hosted.definition;
+        let database = self.scan.request.database.as_ref();
         packed::pack(&[
-            Value::build_text(definition.schema.clone()),
+            Value::build_text(database.unwrap_or(&definition.schema).clone()),
             Value::build_text(definition.name.clone()),
             self.request.clone(),
             Value::from_i64(self.rowid),
@@ -144,7 +148,7 @@ impl Cursor {
         let Some(cursor) = &mut self.scan.cursor else {
             return Ok(Value::Null);
         };
-        let store = SessionStore::new(&self.connection)?;
+        let store = SessionStore::new(&self.connection)?.within(self.attachment.as_ref());
         let columns = self.hosted.table.columns();
         match columns.get(column).map(|it| it.role) {
             Some(Role::Rowid) => Ok(Value::from_i64(self.rowid)),
@@ -173,6 +177,10 @@ impl VirtualTableCursor for Cursor {
         self.request = arguments.first().cloned().unwrap_or(Value::Null);
         let request = Request::decode(borrowed(&self.request), &*self.hosted.table);
         self.scan = Scan::new(request.ok_or_else(|| misuse("MATCH"))?);
+        if let (Some(alias), None) = (&self.scan.request.database, &self.attachment) {
+            let found = State::of(&self.connection)?.attachment(alias)?;
+            self.attachment = Some(found.ok_or_else(|| misuse("MATCH"))?);
+        }
         if !self.scan.request.counts {
             return self.next();
         }
@@ -181,7 +189,7 @@ impl VirtualTableCursor for Cursor {
     }
 
     fn next(&mut self) -> IOResultOr<bool> {
-        let store = SessionStore::new(&self.connection)?;
+        let store = SessionStore::new(&self.connection)?.within(self.attachment.as_ref());
         let rowid = self.scan.next(&store, &self.hosted).map_err(engine_error)?;
         self.rowid = rowid.unwrap_or(self.rowid);
         Ok(IOResult::Done(rowid.is_some()))
@@ -233,13 +241,14 @@ pub(crate) fn call_at(
         let mut request = Request::decode(values.next()?, &*hosted.table)?;
         request.common.lists = vec![vec![values.next()?.to_integer()]];
         request.order = None;
+        let attachment = State::of(connection).ok()?.attachment(&schema).ok()?;
         connection
             .get_pager()
             .holds_read_lock()
-            .then(|| (hosted, Scan::new(request)))
+            .then(|| (hosted, attachment, Scan::new(request)))
     });
-    let (hosted, mut scan) = decoded.ok_or_else(|| misuse(name))?;
-    let store = SessionStore::new(connection)?;
+    let (hosted, attachment, mut scan) = decoded.ok_or_else(|| misuse(name))?;
+    let store = SessionStore::new(connection)?.within(attachment.as_ref());
     scan.next(&store, &hosted).map_err(engine_error)?;
     let mut cursor = scan.cursor.ok_or_else(|| misuse(name))?;
     admitted(cursor.call(&store, name, arguments))

@@ -10,6 +10,7 @@
 //! | [`BRANCH`] | the following constraints form one side of an OR |
 //! | one of [`ORDERS`] | the order of the rows |
 //! | [`CALL`], a function name, its packed arguments | the next result column returns this auxiliary function |
+//! | [`DATABASE`], a schema name | the table is in this attached database |
 //! | [`COUNT`] | there is a single row, whose rowid is the number of matches |
 //!
 //! A request is never stored. A client can forge one, so it is validated.
@@ -22,6 +23,7 @@ use crate::engine::packed;
 pub(crate) const ROWIDS: &str = "in";
 pub(crate) const BRANCH: &str = "or";
 pub(crate) const CALL: &str = "call";
+pub(crate) const DATABASE: &str = "database";
 pub(crate) const COUNT: &str = "count";
 
 pub(crate) const OPERATORS: [(&str, Operator); 8] = [
@@ -58,6 +60,7 @@ pub(super) struct Request {
     pub(super) order: Option<Order>,
     pub(super) calls: Vec<(String, Vec<Value>)>,
     pub(super) counts: bool,
+    pub(super) database: Option<String>,
 }
 
 impl Request {
@@ -73,6 +76,7 @@ impl Request {
             match &*item.to_text()? {
                 ROWIDS => conjunction.lists.push(rowids(values.next()?)?),
                 BRANCH => request.branches.push(Conjunction::default()),
+                DATABASE => request.database = Some(values.next()?.to_text()?.into_owned()),
                 COUNT => request.counts = true,
                 CALL => {
                     let name = values.next()?.to_text()?.into_owned();

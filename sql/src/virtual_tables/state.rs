@@ -1,8 +1,8 @@
 //! The state that a connection keeps for virtual tables. It is the engine's *context* of the connection, so that cursors
 //! and functions can reach it.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 
 use ferrolite_search::{Slicing, Store};
 use limbo_core::schema::Schema;
@@ -13,6 +13,8 @@ use super::Hosted;
 use super::statements::Statements;
 use super::store::{SessionStore, engine_error};
 use super::writers::Writers;
+use crate::context::SessionContext;
+use crate::context::attached::Attachment;
 
 #[derive(Default)]
 pub(crate) struct State {
@@ -20,6 +22,8 @@ pub(crate) struct State {
     pub(crate) statements: Statements,
     /// The session's copy of its temporary schema.
     pub(crate) temporary: Mutex<Option<Arc<Schema>>>,
+    /// Set by the first ATTACH.
+    pub(crate) session: OnceLock<Weak<SessionContext>>,
     generation: AtomicUsize,
     /// The table that the engine is about to load into a schema.
     pub(crate) loading: Mutex<Option<Arc<Hosted>>>,
@@ -52,6 +56,19 @@ impl State {
     pub(crate) fn of(connection: &Connection) -> Result<&Self, LimboError> {
         let missing = || LimboError::InternalError("a connection has no context".to_owned());
         connection.context().ok_or_else(missing)
+    }
+
+    /// Returns the attached database with this schema name, which the running statement is about to read.
+    pub(crate) fn attachment(&self, alias: &str) -> Result<Option<Attachment>, LimboError> {
+        let Some(session) = self.session.get().and_then(Weak::upgrade) else {
+            return Ok(None);
+        };
+        let found = session.attached.named(alias);
+        found
+            .as_ref()
+            .map(|it| session.attached.read(it))
+            .transpose()?;
+        Ok(found)
     }
 
     /// Sets whether the next statement may leave its changes buffered.

@@ -18,6 +18,7 @@ use parking_lot::Mutex;
 use super::store::owned;
 use crate::budget;
 use crate::context::Result;
+use crate::context::attached::Attachment;
 use crate::engine::programs;
 use crate::transaction::Nested;
 
@@ -49,6 +50,8 @@ impl From<Direction> for Action {
 /// The part of a request that determines its SQL.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Shape {
+    /// The number of the attached database.
+    database: Option<usize>,
     action: Action,
     prefix: usize,
     /// For the lower and the upper bound, if present: whether it is inclusive.
@@ -68,8 +71,8 @@ pub(super) fn quoted(name: &str) -> String {
 }
 
 impl Shape {
-    fn sql(self, relation: &Relation) -> String {
-        let table = format!("{}.{}", quoted(&relation.schema), quoted(&relation.table));
+    fn sql(self, schema: &str, relation: &Relation) -> String {
+        let table = format!("{}.{}", quoted(schema), quoted(&relation.table));
         let columns = relation.key.iter().chain(&relation.columns);
         // Without a qualifier, a missing column would be read as a string.
         let qualified = |name: &String| format!("T.{}", quoted(name));
@@ -146,6 +149,7 @@ impl Statements {
     pub(super) fn run(
         &self,
         connection: &Arc<Connection>,
+        attachment: Option<&Attachment>,
         relation: &Arc<Relation>,
         action: Action,
         range: KeyRange<'_>,
@@ -153,6 +157,7 @@ impl Statements {
     ) -> Result {
         let bounds = [range.lower, range.upper].map(limit);
         let shape = Shape {
+            database: attachment.and_then(Attachment::id),
             action,
             prefix: range.prefix.len(),
             bounds: bounds.map(|bound| bound.map(|it| it.1)),
@@ -187,7 +192,14 @@ impl Statements {
         // A program checks the schema version before it reads or writes a row.
         match cached.map(&mut attempt) {
             None | Some(Err(LimboError::SchemaUpdated)) => {
-                attempt(self.compile(connection, &shape.sql(relation))?)
+                let schema = attachment.map_or(&*relation.schema, |it| &it.alias);
+                match attempt(self.compile(connection, &shape.sql(schema, relation))?) {
+                    // The engine compiles for the newest schema of an attached database, and would restart the outer statement.
+                    Err(LimboError::SchemaUpdated) if attachment.is_some() => {
+                        Err(LimboError::BusySnapshot)
+                    }
+                    done => done,
+                }
             }
             Some(done) => done,
         }

@@ -9,6 +9,7 @@ use limbo_core::{Connection, LimboError, Row};
 
 use super::State;
 use super::statements::Action;
+use crate::context::attached::Attachment;
 use crate::{budget, context, error};
 
 /// The cost of starting a nested statement, in instructions.
@@ -20,17 +21,31 @@ const INLINE_COLUMNS: usize = 4;
 pub(crate) struct SessionStore<'a> {
     connection: &'a Arc<Connection>,
     state: &'a State,
+    /// The database that replaces `main`, for reading.
+    attachment: Option<&'a Attachment>,
 }
 
 impl<'a> SessionStore<'a> {
     pub(crate) fn new(connection: &'a Arc<Connection>) -> context::Result<Self> {
         let state = State::of(connection)?;
-        Ok(Self { connection, state })
+        Ok(Self {
+            connection,
+            state,
+            attachment: None,
+        })
+    }
+
+    /// Returns the store for the tables of an attached database, whose definitions call it `main`.
+    pub(super) fn within(self, attachment: Option<&'a Attachment>) -> Self {
+        Self { attachment, ..self }
     }
 
     /// Makes the buffered changes of a table visible to a search.
     pub(crate) fn flush(&self, hosted: &super::Hosted) -> Result {
-        self.state.flush(self, hosted)
+        match self.attachment {
+            Some(_) => Ok(()),
+            None => self.state.flush(self, hosted),
+        }
     }
 
     fn run(
@@ -42,7 +57,14 @@ impl<'a> SessionStore<'a> {
     ) -> Result {
         self.charge(STATEMENT_WORK)?;
         let statements = &self.state.statements;
-        let done = statements.run(self.connection, relation, action, range, visit);
+        let done = statements.run(
+            self.connection,
+            self.attachment,
+            relation,
+            action,
+            range,
+            visit,
+        );
         done.map_err(store_error)
     }
 }
@@ -90,6 +112,7 @@ impl Store for SessionStore<'_> {
     }
 
     fn table(&self, schema: &str, name: &str) -> Result<Option<Arc<dyn Table>>> {
+        let schema = self.attachment.map_or(schema, |it| &it.alias);
         let Some(hosted) = super::find(self.connection, schema, name) else {
             return Ok(None);
         };

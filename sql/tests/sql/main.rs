@@ -8,6 +8,7 @@
 )]
 
 mod atomicity;
+mod attach;
 mod engine_bugs;
 mod errors;
 mod foreign_keys;

@@ -19,9 +19,9 @@ use crate::support::{open, run};
 const SKIPPED_CASES: usize = 10;
 
 /// A case: its header line and the lines of its statements, as `tests/sql/recording.py` writes them.
-struct Case {
+pub struct Case {
     header: Value,
-    statements: Vec<Value>,
+    pub statements: Vec<Value>,
 }
 
 impl Case {
@@ -42,7 +42,7 @@ enum Difference {
     OtherOrder,
 }
 
-fn case_files() -> Vec<PathBuf> {
+pub fn case_files() -> Vec<PathBuf> {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/sql");
     let mut files: Vec<PathBuf> = fs::read_dir(directory)
         .unwrap()
@@ -54,7 +54,7 @@ fn case_files() -> Vec<PathBuf> {
 }
 
 /// Reads the recording of a file of cases. Panics if the file has changed since it was recorded.
-fn read_cases(source: &Path) -> Vec<Case> {
+pub fn read_cases(source: &Path) -> Vec<Case> {
     let stale = format!("{source:?} has no current recording; run tests/sql/run --record");
     let recording = source.with_file_name("recorded");
     let recording = recording.join(source.file_name().unwrap());
@@ -107,7 +107,7 @@ fn recorded_rows(statement: &Value) -> Vec<String> {
 }
 
 /// Runs one statement and returns its rows, each as a JSON string. The column names come first, unless there are no rows.
-fn query(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
+pub fn query(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
     let mut rows = Vec::new();
     let result = session.prepare(sql).and_then(|statement| {
         let Some(mut statement) = statement else {

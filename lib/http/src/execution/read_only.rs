@@ -64,6 +64,8 @@ impl Effect {
             "begin",
             "savepoint",
             "rollback",
+            "attach",
+            "detach",
         ]) || is(&["with"]) && classify(statement()).is_read_only
             || is(&["pragma"]) && pragma_only_reads(statement())
         {

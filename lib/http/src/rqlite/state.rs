@@ -88,6 +88,7 @@ pub(super) struct State {
     unused_settings: Vec<Setting>,
     unused_tables: BTreeMap<String, &'static str>,
     unused_trigger: Option<String>,
+    has_unused_attachment: bool,
     /// The request creates state of any kind, so it needs a session of its own.
     pub(super) is_stateful: bool,
 }
@@ -136,11 +137,14 @@ impl State {
         };
         let is = |keyword| first.is_keyword(sql, keyword);
         if is("pragma") {
+            self.has_unused_attachment = false;
             return self.pragma(sql);
         }
         if is("begin") {
             // The engine reports a nested BEGIN.
             self.has_begun |= !self.in_transaction();
+        } else if is("attach") {
+            self.has_unused_attachment = true;
         } else if is("savepoint") {
             self.savepoints.push((last_name(sql), false));
         } else if is("release") {
@@ -177,6 +181,11 @@ impl State {
         if let Some(Setting { name, .. }) = self.unused_settings.first() {
             return Err(refused(format!(
                 "PRAGMA {name} lasts for one request only: {SAME_REQUEST}"
+            )));
+        }
+        if self.has_unused_attachment {
+            return Err(refused(format!(
+                "ATTACH lasts for one request only: {SAME_REQUEST}"
             )));
         }
         let table = self.unused_tables.iter().map(|(name, kind)| (name, *kind));
@@ -254,6 +263,7 @@ impl State {
         if !self.is_stateful {
             return Ok(());
         }
+        self.has_unused_attachment = false;
         let writes = drops_or_alters || classify(sql).counts_changes;
         if writes {
             if self.has_ignored_on {

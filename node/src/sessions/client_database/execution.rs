@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{ClientDatabase, SessionState};
 use crate::sessions::client_session::{
-    ClientSession, Effect, Ended, Ending, ExecutionMode, Grants, RunResult,
+    ClientSession, Effect, Ended, Ending, ExecutionMode, Grants, RunResult, attachments,
 };
 use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
@@ -47,7 +47,8 @@ impl ClientDatabase {
                     work.resume(slice);
                     continue;
                 }
-                Ok(ended) => ended,
+                Ok(ended) if self.attachments.is_empty() => ended,
+                Ok(ended) => Box::pin(self.wait_for_attachments(&text, ended)).await?,
                 Err(blocked) => {
                     Box::pin(work.wait(blocked)).await?;
                     continue;
@@ -94,7 +95,8 @@ impl ClientDatabase {
                     work.resume(slice);
                     continue;
                 }
-                Ok(ended) => ended,
+                Ok(ended) if self.attachments.is_empty() => ended,
+                Ok(ended) => Box::pin(self.wait_for_attachments(&text, ended)).await?,
                 Err(blocked) => {
                     Box::pin(work.wait(blocked)).await?;
                     continue;
@@ -128,6 +130,7 @@ impl ClientDatabase {
         let (observed, observes) = oneshot::channel::<CommitWait>();
         let (handle, database) = (self.handle.clone(), Arc::clone(&self.session()?.database));
         let held = self.session()?.held();
+        let links = self.session()?.links.all();
         let job = self.run(move |session| {
             session.with_statement(
                 &text,
@@ -157,6 +160,8 @@ impl ClientDatabase {
         let stream = async {
             // For a result that fits in one part, the sender is dropped unused.
             if let Ok(release) = observes.await {
+                let committed = attachments::wait_for_commits(links).await;
+                committed.map_err(|_| Failure::not_leader())?;
                 wait_for_commit(&handle, &database, release).await?;
                 released = Some(Instant::now());
             }

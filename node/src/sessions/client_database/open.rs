@@ -6,6 +6,7 @@ use std::time::Duration;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 
+use super::attachments::Attachments;
 use super::{ClientDatabase, SessionState};
 use crate::metrics::Client;
 use crate::replica::handle::Handle;
@@ -75,6 +76,7 @@ impl ClientDatabase {
             is_stateless: true,
             ticket: None,
             keeps_ticket: false,
+            attachments: Attachments::default(),
         }
     }
 

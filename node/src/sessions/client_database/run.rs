@@ -113,6 +113,9 @@ impl ClientDatabase {
             if !self.touch_leader_session() && !self.skips_read_index(text) {
                 Box::pin(self.ensure_session(&attempt)).await?;
             }
+            if !self.attachments.is_empty() {
+                Box::pin(self.ensure_attachments(Some(text), &attempt)).await?;
+            }
             if D::GROUP_COMMIT && !self.in_transaction() {
                 match Box::pin(self.try_group_commit(text, params)).await? {
                     Ok((effect, end)) => {
@@ -121,7 +124,15 @@ impl ClientDatabase {
                     Err(returned) => params = returned,
                 }
             }
-            match delivery.run(self, text.clone(), Arc::clone(&params)).await {
+            let done = delivery.run(self, text.clone(), Arc::clone(&params)).await;
+            let failure = done.as_ref().err().map(|failure| failure.code);
+            if (failure.is_some() || self.has_attachments())
+                && Box::pin(self.update_attachments(failure, &attempt)).await?
+                && !delivery.has_output()
+            {
+                continue;
+            }
+            match done {
                 Err(_) if !delivery.has_output() && self.may_retry(&attempt) => {}
                 done => return done,
             }

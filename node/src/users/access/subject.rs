@@ -3,12 +3,14 @@
 //! Rights change for two reasons: the users are reloaded, or a token expires. Waiting needs one watch channel and at most one timer,
 //! so nothing polls.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_users::schema::DATABASE;
 use ferrolite_users::{Credentials, Level, Principal, Rights};
 
+use crate::sessions::client_session::attachments::ReadRights;
 use crate::users::{Caller, LoadedUsers, Users, name_in, now};
 
 /// How long a connection may remain unauthenticated on a cluster that requires authentication.
@@ -135,6 +137,16 @@ impl Subject {
                 return;
             }
         }
+    }
+}
+
+impl ReadRights for Subject {
+    fn may_read<'a>(&'a self, name: &'a str) -> Pin<Box<dyn Future<Output = bool> + Send + 'a>> {
+        Box::pin(async { self.rights(name).await.database >= Level::Read })
+    }
+
+    fn is_revoked(&self, name: &str) -> bool {
+        self.loaded_rights(name).database < Level::Read
     }
 }
 

@@ -65,8 +65,12 @@ async fn streams_follow_the_forwarded_user() {
     let (mut app, mut users) = (as_node().await, as_node().await);
     assert_eq!(app.opens("app").await, None);
     assert_eq!(app.runs("CREATE TABLE t(a)", vec![]).await, None);
+    assert_eq!(as_node().await.opens("secret").await, None);
     found(as_node().await).await;
     assert_eq!(users.opens(DATABASE).await, None);
+
+    let (_, refused) = hrana(&follower, &ann, &Value::Null, &["ATTACH secret AS s"]).await;
+    assert_eq!(refused["results"][0]["error"]["code"], "SQLITE_AUTH");
 
     let insert = "INSERT INTO t VALUES (1)";
     let (_, refused) = hrana(&follower, &bob, &Value::Null, &[insert]).await;

@@ -1,5 +1,6 @@
 //! Authentication and authorization on a three-node cluster, over dqlite's protocol.
 
+mod attach;
 mod forwarding;
 mod reserved;
 mod revocation;

@@ -171,7 +171,8 @@ impl Syntax {
     fn table(&self, name: &QualifiedName) -> Result {
         let database = name.namespace.as_ref().map_or("main", Name::as_str);
         let is = |name: &str| database.eq_ignore_ascii_case(name);
-        if is("main") || self.is_temporary && is("temp") || self.object.is_empty() {
+        let reads_any = self.object.starts_with("view");
+        if is("main") || self.is_temporary && (reads_any || is("temp")) || self.object.is_empty() {
             return Ok(());
         }
         refuse(format!(

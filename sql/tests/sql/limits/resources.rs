@@ -305,6 +305,21 @@ fn a_sort_with_a_large_limit_uses_the_memory_of_its_statement() {
 }
 
 #[test]
+fn a_private_database_has_the_limit_of_temporary_tables() {
+    let (_directory, _database, mut session) = open();
+    let mut limits = limited(u64::MAX);
+    limits.temporary_bytes = 8 * MIB;
+    session.set_limits(limits);
+    run(&mut session, "ATTACH ':memory:' AS mem").unwrap();
+    run(&mut session, "CREATE TABLE mem.t(a)").unwrap();
+    let insert = "INSERT INTO t SELECT zeroblob(100000) FROM generate_series(1, 50)";
+    run(&mut session, insert).unwrap();
+    run(&mut session, "PRAGMA mem.max_page_count = 1000000").unwrap();
+    assert!(run(&mut session, insert).unwrap_err().is_full());
+    assert_eq!(run(&mut session, "SELECT count(*) FROM t").unwrap(), "50");
+}
+
+#[test]
 fn temporary_space_is_bounded_and_released() {
     let wide = format!("{ENDLESS}, wide AS (SELECT printf('%01000d', x) AS w FROM c)");
     let spills = [

@@ -637,7 +637,7 @@ fn result_codes() {
         ),
         ("SELEKT", code::ERROR),
         ("SELECT * FROM nowhere", code::ERROR),
-        ("ATTACH 'x' AS y", code::AUTH),
+        ("ATTACH '/x' AS y", code::AUTH),
     ] {
         let error = pair.run(&mut session, sql).unwrap_err();
         assert_eq!(error.code(), wanted, "{sql}: {error:?}");

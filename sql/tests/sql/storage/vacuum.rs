@@ -358,6 +358,32 @@ fn snapshots_of_several_copies_coexist_with_checkpoints() {
 }
 
 #[test]
+fn attachments_read_the_pages_of_their_own_snapshot() {
+    const SUMS: &str = "SELECT count(*), sum(rowid) FROM t";
+    let mut node = Spilling::new();
+    node.run("DELETE FROM t WHERE rowid < 9");
+    let (_directory, main, mut early) = open();
+    let mut late = main.connect().unwrap();
+    for session in [&early, &late] {
+        session
+            .set_attachment("aux", "a", Ok(&node.database))
+            .unwrap();
+    }
+    let mut query = early.prepare(SUMS).unwrap().unwrap();
+    run(&mut early, "BEGIN").unwrap();
+    run(&mut early, "SELECT * FROM aux.sqlite_schema").unwrap();
+    node.run("VACUUM");
+    node.run("DELETE FROM t WHERE rowid = 99");
+    assert_eq!(run(&mut late, SUMS).unwrap(), node.run(SUMS));
+    assert_eq!(early.step(&mut query), Ok(Step::Row));
+    assert!(
+        query
+            .row()
+            .eq([292, (9..=300).sum()].map(ValueRef::Integer))
+    );
+}
+
+#[test]
 fn one_checkpoint_copies_a_vacuum_and_later_changes() {
     let mut node = Spilling::new();
     node.run("VACUUM");

@@ -1,0 +1,57 @@
+//! Checks the compiled program of a session that has attached databases.
+
+use limbo_core::vdbe::insn::Insn;
+use limbo_core::{LimboError, PreparedProgram, TEMP_DB_ID};
+
+use super::Usage;
+use crate::ast::visit::Result;
+use crate::context::SessionContext;
+use crate::engine::programs::{self, Handle};
+use crate::error::{Error, code};
+use crate::transaction;
+
+/// Ensures that a statement neither writes nor locks a database of the cluster, and that the engine has compiled it
+/// for the schemas that the rules have seen.
+pub(in crate::dialect) fn check<S: Handle>(
+    session: &SessionContext,
+    statement: S,
+    usage: Usage,
+) -> Result<S> {
+    let statement = transaction::without_attached_locks(statement)?;
+    let (program, attached) = (statement.get().get_program().prepared(), &session.attached);
+    // A temporary trigger can reach an attached table through a temporary view, which the rules would not see.
+    let reads_unnamed = |program: &PreparedProgram| {
+        let is_named = |id| usage.databases.contains(id) || usage.home == Some(id);
+        let mut ids = program.read_databases.iter();
+        ids.any(|id| id > TEMP_DB_ID && (program.is_subprogram || !is_named(id)))
+    };
+    if program.change_cnt_on && programs::any(program, &reads_unnamed) {
+        let message = "a trigger cannot read an attached database";
+        return Err(LimboError::ParseError(message.to_owned()));
+    }
+    for attachment in attached.list().iter().filter(|it| !it.is_private()) {
+        let Some(id) = attachment.id() else {
+            continue;
+        };
+        if programs::any(program, &|it| it.write_databases.get(id)) {
+            return Err(attached.refuse(attachment.read_only()));
+        }
+        // The engine always uses the newest schema of an attached database, whatever the transaction's snapshot.
+        let version = attachment.schema.schema_version;
+        if !programs::instructions(program).any(
+            |it| matches!(*it, Insn::Transaction { db, schema_cookie, .. } if db == id && schema_cookie != version),
+        ) {
+            continue;
+        }
+        if session.connection.get_auto_commit() || !attached.has_read(id) {
+            return Err(attached.refuse(Error::Busy));
+        }
+        let message = format!(
+            "database is locked: the schema of the attached database {} changed during this transaction; retry the \
+             transaction",
+            attachment.alias
+        );
+        return Err(attached.refuse(Error::statement(code::BUSY_SNAPSHOT, message)));
+    }
+    Ok(statement)
+}
