@@ -113,10 +113,10 @@ fn long_work_can_be_interrupted() {
         session
             .store
             .work_limit
-            .set(Some(session.store.work.get() + 500));
+            .set(Some(session.store.work.get() + 1000));
         let result = match command {
             Some(command) => session.command(command),
-            None => session.select("1* OR 2* OR 3*", None, &[]).map(drop),
+            None => session.select("1x* OR 2x*", None, &[]).map(drop),
         };
         assert!(matches!(result, Err(Error::Store(_))), "{command:?}");
     }

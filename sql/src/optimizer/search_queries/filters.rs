@@ -254,6 +254,8 @@ impl<'j, 'a> Finder<'j, 'a> {
             kind = match (support, operator, role) {
                 (Support::Required, Operator::Match, Role::Rank) => Kind::Bounds(0),
                 (Support::Required, Operator::Match, _) => Kind::Match,
+                // The `input` of fts3tokenize.
+                (Support::Required, Operator::Equal, Role::Data) => Kind::Match,
                 // An `=` that means MATCH was replaced before the optimizer ran. This one compares values.
                 (Support::None | Support::Required, ..) => return None,
                 (_, Operator::Equal, Role::Rowid) => Kind::Lookup,
