@@ -446,6 +446,14 @@ pub(crate) fn restart_now() -> Result<(), LimboError> {
     })
 }
 
+/// Stops a statement that has an allowance at once, because it is about to call a function that may block.
+pub(crate) fn refuse_blocking() -> Result<(), LimboError> {
+    enforce(|state| match state.run.allowance {
+        Some(_) if state.run.kind != Stoppable::Never => Err(Error::AllowanceExceeded),
+        _ => Ok(()),
+    })
+}
+
 /// Accounts for a database page that was read. A long chain of overflow pages is a large value that the engine is assembling.
 pub(crate) fn note_page(page: &[u8]) -> Result<(), LimboError> {
     // An overflow page starts with the number of the next one, which is zero at the end of the chain. A b-tree page starts with

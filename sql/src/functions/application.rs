@@ -16,6 +16,7 @@ use crate::context::functions::{Function, Functions};
 use crate::engine::packed;
 use crate::engine::programs;
 use crate::error::Error;
+use crate::virtual_tables::functions::OVERLOADED;
 
 pub(crate) use crate::context::functions::find;
 
@@ -101,7 +102,7 @@ fn is_reserved(name: &str) -> bool {
             || !matches!(super::resolve_built_in(name, count), Ok(None))
     };
     table::exists(name)
-        || (0..=3).any(is_known)
+        || (0..=3).any(is_known) && !OVERLOADED.contains(&name)
         || RESERVED_NAMES.contains(&name)
         || RESERVED_PREFIXES.iter().any(|it| name.starts_with(it))
 }

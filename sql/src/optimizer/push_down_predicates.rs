@@ -19,22 +19,24 @@
 //! All arms of a compound query must apply the [same affinity](super::affinity) to the values of the condition. Strings
 //! use the collation of the first arm, which a COLLATE passes to the others.
 //!
-//! The condition also remains in the outer query. Names must be [qualified](super::qualify_names).
+//! The condition also remains in the outer query, except for a MATCH in WHERE, which only its table can evaluate. Names
+//! must be [qualified](super::qualify_names).
 
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
-    CompoundOperator, Distinctness, Expr, FromClause, JoinConstraint, Literal, Name, OneSelect,
-    Over, ResultColumn, Select, SelectBody, SelectTable,
+    CompoundOperator, Distinctness, Expr, FromClause, JoinConstraint, LikeOperator, Literal, Name,
+    OneSelect, Operator, Over, ResultColumn, Select, SelectBody, SelectTable,
 };
 
 use super::affinity::{self, Kind, Tables, Values};
 use super::compounds::push_down_limit;
 use super::subquery_to_lateral;
 use super::value_ranges::Ranges;
-use crate::ast::from_clause;
 use crate::ast::properties::{self, ExprProperties, nothing};
+use crate::ast::row_values::unwrapped;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::{chains, from_clause};
 use crate::rule::Trace;
 
 /// The maximum number of operators, names and values by which a condition may grow when it moves down one level.
@@ -205,6 +207,26 @@ impl PushDown<'_> {
             }
         }
         subquery_to_lateral::correlate(self, from, Some(&known))?;
+        let moved = known
+            .iter()
+            .zip(&has_moved)
+            .filter_map(|(it, has_moved)| has_moved.then_some(it));
+        let matches: Vec<_> = moved
+            .filter(|it| {
+                matches!(
+                    it,
+                    Expr::Like {
+                        op: LikeOperator::Match,
+                        ..
+                    }
+                )
+            })
+            .collect();
+        if let Some(condition) = where_clause.take_if(|_| !matches.is_empty()) {
+            let mut terms = chains::terms(*condition, Operator::And);
+            terms.retain(|term| !matches.contains(&unwrapped(term)));
+            *where_clause = chains::chain(terms, Operator::And).map(Box::new);
+        }
         Ok(has_moved.into_iter().all(|has_moved| has_moved))
     }
 

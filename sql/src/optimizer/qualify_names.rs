@@ -476,7 +476,7 @@ impl Visitor for Resolve<'_, '_, '_> {
 }
 
 /// Replaces a function call in the ORDER BY of a compound query with the position of the column that is written alike.
-fn expression_to_position(term: &mut Expr, first_arm: &OneSelect) {
+pub(super) fn expression_to_position(term: &mut Expr, first_arm: &OneSelect) {
     if let (Expr::FunctionCall { .. }, OneSelect::Select { columns, .. }) = (&*term, first_arm)
         && let Some(at) = columns.iter().map_while(column).position(|it| it == term)
     {

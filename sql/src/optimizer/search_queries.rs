@@ -17,6 +17,7 @@ mod filters;
 mod join;
 mod join_order;
 pub(crate) mod match_spellings;
+mod normalize;
 mod sort_order;
 
 use turso_parser::ast::{
@@ -25,9 +26,12 @@ use turso_parser::ast::{
 };
 
 use super::qualify_names;
+use super::subqueries::subqueries_of_changes;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{from_clause, properties};
+use crate::checks::expansion::Measured;
+use crate::context::temporary;
 use crate::functions;
 use crate::virtual_tables::{self, request};
 use join::Join;
@@ -53,6 +57,19 @@ pub(crate) fn may_apply(expr: &Expr) -> bool {
             ..
         }
     ) || calls::is_check(expr)
+}
+
+/// Runs the optimizer although it is off, if a MATCH reaches its table only once a subquery is flattened.
+pub(crate) fn flatten(stmt: &mut Stmt, scope: &Scope<'_>, measured: Measured) -> Result {
+    let mut found = match_spellings::IndirectMatch(false);
+    visit::statement(stmt, scope, &mut found)?;
+    if !found.0 || temporary::hides_tables(scope.schema) {
+        return Ok(());
+    }
+    match subqueries_of_changes::may_apply(stmt) {
+        true => subqueries_of_changes::rewrite(stmt, scope, measured, None),
+        false => super::rewrite(stmt, scope, measured, None),
+    }
 }
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
@@ -91,6 +108,12 @@ impl Visitor for Planner {
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         if !from_clause::froms(select).any(|from| has_searched(from, outer)) {
             return Ok(());
+        }
+        if !select.body.compounds.is_empty() {
+            // The term would no longer equal its result column.
+            for term in &mut select.order_by {
+                qualify_names::expression_to_position(&mut term.expr, &select.body.select);
+            }
         }
         let scope = Scope::for_query(select, outer);
         properties::sorted_members(select).try_for_each(|(one, order_by)| {
@@ -135,7 +158,7 @@ fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Sc
     if !has_searched(from, outer) {
         return Ok(());
     }
-    join::remove_parentheses(from);
+    normalize::remove_parentheses(from);
     let written = columns.clone();
     let mut scope = Scope::within(outer);
     scope.add_from(from);
@@ -158,7 +181,9 @@ fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Sc
         return Ok(());
     };
     join.analyze(from, where_clause.as_deref())?;
-    let steps = join_order::choose(&join, expanded.is_some())?;
+    let steps = join_order::choose(&join)?;
+    // The engine then finds an order that provides the values of the requests.
+    join.is_fixed |= expanded.is_none() && !steps.is_sorted_by_key(|step| step.table);
     join.push_filters(&steps);
     if let Some(order) = order
         && sort_order::push(order, &mut join, &steps)?
@@ -173,6 +198,7 @@ fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Sc
     {
         *columns = expanded;
     }
+    join.prevent_hash_joins(None)?;
     join.finish(&steps, from, where_clause);
     Ok(())
 }
@@ -184,7 +210,7 @@ fn plan_update(update: &mut Update, outer: &Scope<'_>) -> Result {
     if !has_searched(from, outer) {
         return Ok(());
     }
-    join::remove_parentheses(from);
+    normalize::remove_parentheses(from);
     let mut scope = Scope::within(outer);
     update.with.iter().for_each(|with| scope.define(with));
     scope.add_from(from);
@@ -195,7 +221,7 @@ fn plan_update(update: &mut Update, outer: &Scope<'_>) -> Result {
         calls::rewrite(expr, &mut join)?;
     }
     properties::conditions(from, &mut |expr, _| calls::rewrite(expr, &mut join))?;
-    join.plan(from, &mut update.where_clause)
+    join.plan(from, Some(&mut update.where_clause))
 }
 
 /// Returns the result columns without `*`, whose meaning depends on the order of the tables, if that is possible.
@@ -217,7 +243,6 @@ fn push_count(columns: &mut [ResultColumn], join: &mut Join<'_>) {
     if let ([ResultColumn::Expr(expr, Some(_))], [table]) = (columns, &mut *join.tables)
         && let Expr::FunctionCallStar { name, filter_over } = &**expr
         && name.as_str().eq_ignore_ascii_case("count")
-        && functions::application::find("count").is_none()
         && (&filter_over.filter_clause, &filter_over.over_clause) == (&None, &None)
         && join.terms.iter().all(|term| term.condition.is_none())
         && let Some(rowid) = table.rowid()

@@ -21,8 +21,8 @@ pub(crate) const CHECK: &str = "rtreecheck";
 /// `ferrolite_rtreecheck(schema, table, subquery)`.
 pub(crate) const CHECK_IN_SNAPSHOT: &str = "ferrolite_rtreecheck";
 
-/// These functions exist, but fail unless a rule has replaced their call.
-const OVERLOADED: [&str; 8] = [
+/// These functions exist, but fail unless a rule has replaced their call. An application may define them as well.
+pub(crate) const OVERLOADED: [&str; 8] = [
     "bm25",
     "fts5_get_locale",
     "highlight",

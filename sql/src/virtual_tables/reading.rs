@@ -3,8 +3,8 @@
 //! It has the columns of the hosted table, and further hidden ones:
 //!
 //! - [`REQUEST`] is the first hidden column, so the argument of the table-valued form passes it the
-//!   [request](super::request). When read, it returns the row's *position*: the packed schema, table name, request and
-//!   rowid, from which [`call_at`] can find the row again.
+//!   [request](super::request). The engine may compare the column with the argument again.
+//! - [`POSITION`] returns the packed schema, table name, request and rowid, from which [`call_at`] finds the row again.
 //! - Each [result column](result_column) returns a call of an auxiliary function with constant arguments. Its value
 //!   passes through sorters, groups and windows like that of any column.
 
@@ -29,6 +29,7 @@ use crate::context::attached::Attachment;
 use crate::engine::packed;
 
 pub(crate) const REQUEST: &str = "ferrolite_request";
+pub(crate) const POSITION: &str = "ferrolite_position";
 pub(crate) const RESULT_COLUMNS: usize = 8;
 /// The engine's estimate for a request. It is large enough that an inner table without an index gets an automatic one.
 const ESTIMATED_ROWS: u32 = 100;
@@ -54,6 +55,7 @@ pub(crate) fn columns(hosted: &Hosted) -> Vec<String> {
     });
     let results = (0..RESULT_COLUMNS).map(|nth| result_column(nth) + " HIDDEN");
     let mut columns: Vec<_> = own.chain(results).collect();
+    columns.push(format!("{POSITION} HIDDEN"));
     columns.insert(request_column(hosted), format!("{REQUEST} HIDDEN"));
     columns
 }
@@ -143,7 +145,7 @@ impl Cursor {
         ])
     }
 
-    /// Returns a column of the hosted table, or one of the result columns that follow them.
+    /// Returns a column of the hosted table, or one of the hidden columns that follow them.
     fn value(&mut self, column: usize) -> Result<Value> {
         let Some(cursor) = &mut self.scan.cursor else {
             return Ok(Value::Null);
@@ -161,6 +163,7 @@ impl Cursor {
                 .column(&store, column)
                 .map(owned)
                 .map_err(engine_error),
+            None if column == columns.len() + RESULT_COLUMNS => self.position(),
             None => match self.scan.request.calls.get(column - columns.len()) {
                 Some((name, arguments)) => {
                     let arguments: Vec<_> = arguments.iter().map(|it| it.as_ref()).collect();
@@ -197,7 +200,7 @@ impl VirtualTableCursor for Cursor {
 
     fn column(&mut self, column: usize) -> IOResultOr<Value> {
         Ok(IOResult::Done(match column == self.request_column {
-            true => self.position()?,
+            true => self.request.clone(),
             false => self.value(column - usize::from(column > self.request_column))?,
         }))
     }

@@ -19,6 +19,7 @@ use super::store::owned;
 use crate::budget;
 use crate::context::Result;
 use crate::context::attached::Attachment;
+use crate::context::functions::Functions;
 use crate::engine::programs;
 use crate::transaction::Nested;
 
@@ -165,6 +166,9 @@ impl Statements {
         let key = (Arc::as_ptr(relation).addr(), shape);
         let _nested = Nested::part(connection);
         let mut attempt = |mut statement: Compiled| {
+            if Functions::current().may_block(statement.get_program()) {
+                budget::refuse_blocking()?;
+            }
             let bounds = bounds.into_iter().flatten().map(|it| it.0);
             let values = range.prefix.iter().copied().chain(bounds);
             for (index, value) in (1..).filter_map(NonZero::new).zip(values) {

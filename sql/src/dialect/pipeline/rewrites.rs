@@ -592,6 +592,9 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Compatibility,
         applies: |it| it.searches(),
         apply: |it| {
+            if it.features.subqueries && !it.optimizes() {
+                search_queries::flatten(it.stmt, it.scope, it.measured)?;
+            }
             search_queries::rewrite(it.stmt, it.scope)?;
             it.features = it.features.extended(it.stmt, it.scope)?;
             Ok(())

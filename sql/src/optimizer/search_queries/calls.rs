@@ -56,7 +56,7 @@ impl Visitor for Calls<'_, '_> {
                     Box::new(qualified(table, &reading::result_column(nth))),
                 ),
                 None => {
-                    let leading = [qualified(table, reading::REQUEST), string(name)];
+                    let leading = [qualified(table, reading::POSITION), string(name)];
                     functions::expr(CALL_AT, leading.into_iter().chain(arguments).collect())
                 }
             };

@@ -11,7 +11,7 @@ use super::join::{self, Join, Member, Set, bit};
 use super::{qualified, string};
 use crate::ast::chains;
 use crate::ast::properties::{self, ExprProperties};
-use crate::ast::row_values::unwrapped;
+use crate::ast::row_values::{self, unwrapped};
 use crate::ast::visit::Result;
 use crate::engine::packed;
 use crate::functions;
@@ -82,12 +82,11 @@ pub(super) fn readings(condition: &Expr) -> Vec<Reading<'_>> {
             rhs,
             escape: None,
         } => {
-            let is_built_in = |name| functions::application::find(name).is_none();
             let operator = match op {
                 LikeOperator::Match => Operator::Match,
-                LikeOperator::Like if is_built_in("like") => Operator::Like,
-                LikeOperator::Glob if is_built_in("glob") => Operator::Glob,
-                _ => return Vec::new(),
+                LikeOperator::Like => Operator::Like,
+                LikeOperator::Glob => Operator::Glob,
+                LikeOperator::Regexp => return Vec::new(),
             };
             vec![(lhs, vec![(operator, rhs)])]
         }
@@ -216,7 +215,26 @@ impl<'j, 'a> Finder<'j, 'a> {
         join::target(&column, self.hosted)
     }
 
+    fn is_rowid(&self, operand: &Expr) -> bool {
+        matches!(self.target(operand), Some((Target::Rowid, _)))
+    }
+
     fn simple(&self, condition: &Expr) -> Result<Option<Filter>> {
+        // A rowid is NULL only in an outer join.
+        if let Expr::Binary(left, ast::Operator::Is, right) = condition
+            && self.is_rowid(left)
+            && !matches!(
+                row_values::core(right),
+                Expr::Literal(Literal::True | Literal::False)
+            )
+            && !self.join.sees_null_row(None, self.at)
+        {
+            return self.simple(&Expr::Binary(
+                left.clone(),
+                ast::Operator::Equals,
+                right.clone(),
+            ));
+        }
         let found = self.list(condition).or_else(|| {
             readings(condition)
                 .iter()
@@ -253,10 +271,12 @@ impl<'j, 'a> Finder<'j, 'a> {
             let support = self.hosted.table.support(target, operator);
             kind = match (support, operator, role) {
                 (Support::Required, Operator::Match, Role::Rank) => Kind::Bounds(0),
-                (Support::Required, Operator::Match, _) => Kind::Match,
                 // The `input` of fts3tokenize.
                 (Support::Required, Operator::Equal, Role::Data) => Kind::Match,
-                // An `=` that means MATCH was replaced before the optimizer ran. This one compares values.
+                (Support::Required, Operator::Match, _) | (Support::Required, _, Role::Handle) => {
+                    Kind::Match
+                }
+                // A `rank =` that means MATCH was replaced before the optimizer ran. This one compares values.
                 (Support::None | Support::Required, ..) => return None,
                 (_, Operator::Equal, Role::Rowid) => Kind::Lookup,
                 (_, Operator::Equal | Operator::Like | Operator::Glob, _) => Kind::Bounds(3),
@@ -271,13 +291,12 @@ impl<'j, 'a> Finder<'j, 'a> {
     }
 
     fn list(&self, condition: &Expr) -> Option<(Kind, Support, Vec<Expr>)> {
-        let is_rowid = |operand| matches!(self.target(operand), Some((Target::Rowid, _)));
         let list = match condition {
             Expr::InList {
                 lhs,
                 not: false,
                 rhs,
-            } if is_rowid(lhs) => functions::expr(
+            } if self.is_rowid(lhs) => functions::expr(
                 packed::FUNCTION,
                 rhs.iter().map(|it| (**it).clone()).collect(),
             ),
@@ -285,7 +304,7 @@ impl<'j, 'a> Finder<'j, 'a> {
                 lhs,
                 not: false,
                 rhs,
-            } if is_rowid(lhs) => self.concatenated(Select::clone(rhs))?,
+            } if self.is_rowid(lhs) => self.concatenated(Select::clone(rhs))?,
             _ => return None,
         };
         Some((
@@ -335,6 +354,19 @@ impl<'j, 'a> Finder<'j, 'a> {
             choice.items.push(string(request::BRANCH));
             let start = choice.items.len();
             for part in &mut parts {
+                if let nested @ Expr::Binary(_, ast::Operator::Or, _) = unwrapped(part) {
+                    // A request has only one level of OR.
+                    if let Some(filter) = self
+                        .choice(nested)?
+                        .filter(|it| it.support == Support::Required)
+                        && let Some(test) = self.membership(&filter)
+                    {
+                        choice.support = Support::Required;
+                        *part = filter.residual.unwrap_or(test);
+                    }
+                    is_exact = false;
+                    continue;
+                }
                 let Some(filter) = self.simple(unwrapped(part))? else {
                     is_exact = false;
                     continue;

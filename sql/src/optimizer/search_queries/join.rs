@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use ferrolite_search::{Role, Support, Target};
+use limbo_core::LimboError;
 use turso_parser::ast::{
-    Expr, FromClause, JoinConstraint, JoinOperator, Operator, QualifiedName, SelectTable,
+    Expr, FromClause, Indexed, JoinConstraint, JoinOperator, Operator, QualifiedName, SelectTable,
 };
 
 use super::filters::{self, Filter, Kind};
 use super::join_order::{self, Step};
-use super::qualified;
+use super::{normalize, qualified};
 use crate::ast::aggregates::contents;
+use crate::ast::properties::ExprProperties;
 use crate::ast::row_values::unwrapped;
 use crate::ast::scope::{ROWID, ResolvedColumn, Scope, Source};
 use crate::ast::visit::{self, Descend, Result, Visitor};
@@ -18,6 +20,7 @@ use crate::ast::{chains, properties};
 use crate::engine::packed;
 use crate::functions;
 use crate::virtual_tables::{self, Hosted};
+use crate::workarounds::queries::right_join_hash_input::reading;
 
 /// A bit set of tables, by their written position.
 pub(super) type Set = u128;
@@ -92,34 +95,6 @@ pub(super) fn target_at(column: usize, role: Role) -> Target {
     }
 }
 
-/// Removes the parentheses around the first joins, and around inner joins among inner joins.
-pub(super) fn remove_parentheses(from: &mut FromClause) {
-    if !properties::tables(from).any(|(it, _)| matches!(it, SelectTable::Sub(_, None))) {
-        return;
-    }
-    let is_inner = |from: &FromClause| {
-        !properties::has_outer(from) && properties::all_parts(from, None).is_some()
-    };
-    let all_inner = is_inner(from);
-    let mut tables = Vec::new();
-    for mut table in properties::flatten_joins(from.clone()) {
-        match &mut *table.table {
-            SelectTable::Sub(inner, None) if tables.is_empty() || all_inner && is_inner(inner) => {
-                remove_parentheses(inner);
-                tables.extend(properties::flatten_joins(inner.clone()));
-                if let Some((last, on)) = tables.last_mut().zip(properties::on(table.constraint)) {
-                    let both = properties::both(properties::on(last.constraint.take()), Some(on));
-                    last.constraint = both.map(JoinConstraint::On);
-                }
-            }
-            _ => tables.push(table),
-        }
-    }
-    if let Some(joined) = properties::joined(tables) {
-        *from = joined;
-    }
-}
-
 fn source_count(table: &mut SelectTable) -> usize {
     match table {
         SelectTable::Sub(inner, None) => {
@@ -172,18 +147,46 @@ impl<'a> Join<'a> {
         }
     }
 
-    /// Plans a join whose result columns and order do not matter.
+    /// Plans the join of an UPDATE, or a parenthesized join, which has no WHERE. The tables remain in their written
+    /// order, and the engine finds an order that provides the values of the requests.
     pub(super) fn plan(
         mut self,
         from: &mut FromClause,
-        condition: &mut Option<Box<Expr>>,
+        condition: Option<&mut Option<Box<Expr>>>,
     ) -> Result {
-        self.analyze(from, condition.as_deref())?;
-        let steps = join_order::choose(&self, self.tables.len() > from.joins.len() + 1)?;
+        self.analyze(from, condition.as_ref().and_then(|it| it.as_deref()))?;
+        let steps = join_order::choose(&self)?;
         self.push_filters(&steps);
-        // The engine places the target of an UPDATE, and a parenthesized join has no WHERE for its conditions.
+        let last_on = from
+            .joins
+            .iter()
+            .rposition(|it| matches!(it.constraint, Some(JoinConstraint::On(_))));
+        self.prevent_hash_joins(last_on.filter(|_| condition.is_none()).map(|it| it + 1))?;
         self.is_fixed = true;
-        self.finish(&steps, from, condition);
+        self.finish(&steps, from, condition.unwrap_or(&mut None));
+        Ok(())
+    }
+
+    pub(super) fn has_subqueries(&mut self) -> Result<bool> {
+        let remaining = self.terms.iter_mut().filter_map(|it| it.condition.as_mut());
+        Ok(ExprProperties::at(remaining, self.scope.schema)?.queries)
+    }
+
+    /// Keeps the ordinary tables out of hash joins, with terms in WHERE or in a table's ON. The engine materializes
+    /// the tables before a hash join, which loses the rowid and the order of a virtual table.
+    pub(super) fn prevent_hash_joins(&mut self, on: Option<usize>) -> Result {
+        if self.tables.iter().all(|it| it.hosted.is_none()) {
+            return Ok(());
+        }
+        // A hash join takes two tables, but the engine may add the table of an EXISTS.
+        let exempt = usize::from(!self.has_subqueries()?);
+        let visible = self.tables.iter().take(on.map_or(usize::MAX, |it| it + 1));
+        let sources = visible.flat_map(|it| it.sources);
+        let guards: Vec<_> = sources
+            .filter_map(|it| reading(it, self.scope))
+            .skip(exempt)
+            .collect();
+        guards.iter().for_each(|it| self.add_terms(on, it, false));
         Ok(())
     }
 
@@ -235,7 +238,7 @@ impl<'a> Join<'a> {
     }
 
     /// Returns whether a term may see the NULLs that an outer join supplies for a table.
-    fn sees_null_row(&self, on: Option<usize>, table: usize) -> bool {
+    pub(super) fn sees_null_row(&self, on: Option<usize>, table: usize) -> bool {
         let joins = self.tables.iter().take(on.unwrap_or(usize::MAX));
         let mut joins = joins.skip(table).map(|it| it.operator);
         joins.next().is_some_and(properties::is_left) || joins.any(properties::is_right)
@@ -243,6 +246,7 @@ impl<'a> Join<'a> {
 
     fn add_terms(&mut self, on: Option<usize>, condition: &Expr, is_implied: bool) {
         let terms = chains::terms(condition.clone(), Operator::And).into_iter();
+        let terms = terms.flat_map(|term| normalize::split_between(term, self.scope));
         self.terms.extend(terms.map(|term| Term {
             on,
             condition: Some(term),
@@ -292,8 +296,14 @@ impl<'a> Join<'a> {
                 SelectTable::Sub(inner, _) => {
                     let mut scope = Scope::within(self.scope);
                     scope.add_from(inner);
-                    Join::new(inner, &scope).plan(inner, &mut None)?;
+                    Join::new(inner, &scope).plan(inner, None)?;
                     follows = bit(at) - 1;
+                }
+                SelectTable::Table(_, _, Some(Indexed::IndexedBy(index)))
+                    if self.tables.get(at).is_some_and(|it| it.hosted.is_some()) =>
+                {
+                    let message = format!("no such index: {}", index.as_str());
+                    return Err(LimboError::ParseError(message));
                 }
                 SelectTable::Select { .. } | SelectTable::Table(..) => {}
             }

@@ -5,13 +5,11 @@
 //! a join starts with a MATCH or a spatial window, unless a unique key selects a single row of another table.
 
 use ferrolite_search::{Operator, Support};
-use limbo_core::vdbe::CollationSeq;
 use turso_parser::ast::Expr;
 
 use super::filters::{self, Kind};
 use super::join::{Join, Member, Set, bit};
-use crate::ast::properties::{ExprProperties, MAIN};
-use crate::ast::scope::affinity::compares_like;
+use crate::ast::properties::MAIN;
 use crate::ast::scope::{ResolvedColumn, Source};
 use crate::ast::visit::Result;
 use crate::ast::work_limit;
@@ -33,8 +31,6 @@ pub(super) struct Step {
     cost: f64,
     /// The one-time cost of an automatic index.
     setup: f64,
-    /// The engine may use the table in a hash join.
-    pub(super) may_hash: bool,
 }
 
 /// A condition on a column of an ordinary table or a subquery.
@@ -44,12 +40,10 @@ struct Bound<'a> {
     needs: Set,
     /// The number of values that the column may equal, or `None` for an inequality.
     values: Option<f64>,
-    /// No conversion or collation keeps an index from being used.
-    is_plain: bool,
 }
 
 /// Returns the cheapest order, or the written one if the tables cannot move or no order provides the value of a MATCH.
-pub(super) fn choose(join: &Join<'_>, may_move: bool) -> Result<Vec<Step>> {
+pub(super) fn choose(join: &Join<'_>) -> Result<Vec<Step>> {
     let bounds = if join.tables.len() > 1 {
         bounds(join)?
     } else {
@@ -64,7 +58,7 @@ pub(super) fn choose(join: &Join<'_>, may_move: bool) -> Result<Vec<Step>> {
         f64::INFINITY,
         tables().map(|(at, it)| step(at, it, bit(at) - 1)).collect(),
     );
-    if join.is_fixed || !may_move {
+    if join.is_fixed {
         return Ok(best.1);
     }
     for first in 0..join.tables.len().min(Set::BITS as usize) {
@@ -117,7 +111,6 @@ fn virtual_step(at: usize, table: &Member<'_>, before: Set) -> Step {
         rows,
         cost: start + rows,
         setup: 0.0,
-        may_hash: false,
     }
 }
 
@@ -139,7 +132,6 @@ fn ordinary_step(
         rows: size,
         cost: size,
         setup: 0.0,
-        may_hash: stored.is_some(),
     };
     let mut is_joined = false;
     for bound in bounds
@@ -158,23 +150,19 @@ fn ordinary_step(
             first
                 .name
                 .eq_ignore_ascii_case(bound.column.name())
-                .then_some((is_unique, first.collation == CollationSeq::Binary))
+                .then_some(is_unique)
         });
-        let key = keys
-            .chain(bound.column.is_rowid().then_some((true, true)))
-            .max();
+        let key = keys.chain(bound.column.is_rowid().then_some(true)).max();
         let rows = match (bound.values, key) {
-            (Some(values), Some((true, _))) => values,
+            (Some(values), Some(true)) => values,
             (Some(values), Some(_)) => values * KEY_ROWS,
             (Some(_), None) if bound.needs != 0 => KEY_ROWS,
             _ => size * BOUND_SELECTIVITY,
         };
-        let is_join_key = bound.needs != 0 && bound.values.is_some_and(|it| it <= 1.0);
-        is_joined |= is_join_key;
+        is_joined |= bound.needs != 0 && bound.values.is_some_and(|it| it <= 1.0);
         step.rows = step.rows.min(rows);
-        if let Some((_, is_binary)) = key {
+        if key.is_some() {
             step.cost = step.cost.min(rows);
-            step.may_hash &= !(is_join_key && is_binary && bound.is_plain);
         }
     }
     if is_joined && step.cost > KEY_ROWS {
@@ -212,29 +200,13 @@ fn bounds<'a>(join: &Join<'a>) -> Result<Vec<Bound<'a>>> {
                 column,
                 needs: 0,
                 values: Some(KEY_ROWS),
-                is_plain: false,
             };
             if let Some((operator, value)) = test {
                 bound.needs = join.needs(&mut value.clone(), join.scope)?;
                 bound.values = (operator == Operator::Equal).then_some(1.0);
-                bound.is_plain = (bound.column.is_rowid() || is_alike(join, &bound.column, value))
-                    && !ExprProperties::at([&mut value.clone()], join.scope.schema)?.collates;
             }
             bounds.push(bound);
         }
     }
     Ok(bounds)
-}
-
-/// Returns whether a value is a column with the same affinity, and both have the default collation.
-fn is_alike(join: &Join<'_>, column: &ResolvedColumn<'_>, value: &Expr) -> bool {
-    let affinity = |it: &ResolvedColumn<'_>| {
-        let declared = it.source.table()?.get_column_by_name(it.name());
-        it.affinity()
-            .filter(|_| declared.is_none_or(|(_, it)| !it.has_explicit_collation()))
-    };
-    let other = join.scope.column(value).and_then(|it| affinity(&it));
-    affinity(column)
-        .zip(other)
-        .is_some_and(|(a, b)| compares_like(a, b))
 }

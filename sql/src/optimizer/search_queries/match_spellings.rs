@@ -13,7 +13,7 @@ use limbo_core::LimboError;
 use turso_parser::ast::{self, Expr, LikeOperator};
 
 use super::join;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{ResolvedColumn, Scope};
 use crate::ast::visit::{Descend, Result, Visitor};
 use crate::ast::{chains, properties};
 use crate::virtual_tables;
@@ -26,9 +26,27 @@ fn role(column: &Expr, operator: Operator, scope: &Scope<'_>) -> Option<Role> {
         return None;
     }
     let column = scope.column(column).filter(|it| it.depth == 0)?;
+    if column.source.table().is_none() {
+        return returns_handle(&column).then_some(Role::Handle);
+    }
     let hosted = virtual_tables::of(column.source.table()?)?;
     let (target, role) = join::target(&column, &hosted)?;
     (hosted.table.support(target, operator) == Support::Required).then_some(role)
+}
+
+/// Returns whether a subquery's column is the column of a full-text table that has the table's name.
+fn returns_handle(column: &ResolvedColumn<'_>) -> bool {
+    let role = column.origin().and_then(|origin| {
+        let name = origin.table.columns().get(origin.column?)?.name.as_ref()?;
+        let hosted = virtual_tables::of(&origin.table)?;
+        let found = hosted
+            .table
+            .columns()
+            .iter()
+            .find(|it| it.name.eq_ignore_ascii_case(name));
+        found.map(|it| it.role)
+    });
+    role == Some(Role::Handle)
 }
 
 fn matching(column: &Expr, query: &Expr) -> Expr {
@@ -98,6 +116,24 @@ impl Visitor for MatchSpellings {
             }
             _ => replace_equality(expr, Role::Handle, scope),
         }
+        Ok(Descend::Yes)
+    }
+}
+
+/// Finds a MATCH on a column of a subquery, or any use of a handle column that a subquery returns.
+pub(super) struct IndirectMatch(pub(super) bool);
+
+impl Visitor for IndirectMatch {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        let derived = |expr: &Expr| scope.column(expr).filter(|it| it.source.table().is_none());
+        self.0 |= match expr {
+            Expr::Like {
+                lhs,
+                op: LikeOperator::Match,
+                ..
+            } => derived(lhs).is_some(),
+            _ => derived(expr).is_some_and(|it| returns_handle(&it)),
+        };
         Ok(Descend::Yes)
     }
 }

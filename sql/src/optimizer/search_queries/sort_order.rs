@@ -9,7 +9,6 @@ use super::join::{self, Join};
 use super::join_order::Step;
 use super::string;
 use crate::ast::aggregates::contents::{self, Shape};
-use crate::ast::properties::ExprProperties;
 use crate::ast::scope::aliased_in;
 use crate::ast::visit::Result;
 use crate::virtual_tables::request;
@@ -69,12 +68,9 @@ pub(super) fn push(
     join: &mut Join<'_>,
     steps: &[Step],
 ) -> Result<bool> {
-    let remaining = join.terms.iter_mut().filter_map(|it| it.condition.as_mut());
-    // A hash join is between two ordinary tables, so the second table cannot be its probe side.
     let is_preserved = !join.is_fixed
         && steps.first().is_some_and(|it| it.table == table)
-        && !steps.iter().skip(2).any(|it| it.may_hash)
-        && !ExprProperties::at(remaining, join.scope.schema)?.queries;
+        && !join.has_subqueries()?;
     let Some(table) = join.tables.get_mut(table).filter(|_| is_preserved) else {
         return Ok(false);
     };

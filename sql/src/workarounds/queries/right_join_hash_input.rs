@@ -11,7 +11,7 @@
 use turso_parser::ast::{Expr, Name, OneSelect, Operator, Select, SelectTable};
 
 use crate::ast::properties::{self, has_right, is_right};
-use crate::ast::scope::Scope;
+use crate::ast::scope::{Scope, Source};
 use crate::ast::visit::{Result, Visitor};
 
 pub(crate) struct RightJoinHashInput;
@@ -35,7 +35,11 @@ impl Visitor for RightJoinHashInput {
             scope.add_from(from);
             let mut follows = matches!(&*from.select, SelectTable::Sub(it, _) if has_right(it));
             for join in joins {
-                if follows && let Some(read) = reading(&join.table, &scope) {
+                if follows
+                    && let Some(called) = properties::called(&join.table)
+                    && let Some(source) = scope.candidates(Some(called.as_str())).next()
+                    && let Some(read) = reading(source, &scope)
+                {
                     *condition = properties::both(condition.take(), Some(Box::new(read)));
                 }
                 follows |= is_right(join.operator);
@@ -46,11 +50,9 @@ impl Visitor for RightJoinHashInput {
 }
 
 /// Returns a subquery that reads a table of the schema, and is always true.
-fn reading(table: &SelectTable, scope: &Scope<'_>) -> Option<Expr> {
-    let called = properties::called(table)?;
-    let source = scope.candidates(Some(called.as_str())).next()?;
+pub(crate) fn reading(source: &Source, scope: &Scope<'_>) -> Option<Expr> {
     let name = Name::exact(source.table()?.btree()?.columns().first()?.name.clone()?);
-    let column = Box::new(Expr::Qualified(called.clone(), name));
+    let column = Box::new(Expr::Qualified(Name::exact(source.name.clone()), name));
     scope.column(&column)?;
     let always = Expr::Binary(column.clone(), Operator::Is, column);
     Some(Expr::Subquery(Box::new(properties::select_value(always))))

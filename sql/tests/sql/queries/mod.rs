@@ -13,6 +13,7 @@ mod many_rows;
 mod min_max;
 mod row_values;
 mod rowids;
+mod search;
 mod subquery_plans;
 mod top_n;
 mod views;

@@ -1,0 +1,143 @@
+-- @ spellings of MATCH and of the rowid
+CREATE VIRTUAL TABLE f USING fts5(a, b);
+INSERT INTO f VALUES ('ant bee', 'cat'), ('bee', 'ant ant dog'), ('cat dog', 'eel'), ('dog', 'bee bee'), ('fox', 'gnu'), ('gnu', 'hen'), ('hen', 'ibis');
+SELECT rowid FROM f WHERE f MATCH 'ant' AND 'dog' = f;
+SELECT rowid FROM f WHERE match('bee', a);
+SELECT rowid FROM f WHERE f IN ('fox', 'eel') ORDER BY 1;
+SELECT rowid FROM f WHERE f = 'fox' OR f = 'eel' ORDER BY 1;
+SELECT oid, _rowid_, F.A FROM F WHERE (F.F) MATCH 'b' || 'ee' AND 1 < oid ORDER BY _rowid_ DESC;
+SELECT rowid AS id FROM f WHERE f MATCH (SELECT a FROM f WHERE rowid = 4) AND id > 2 ORDER BY id DESC;
+SELECT rowid, round(rank, 6) FROM f WHERE f = 'ant' AND rank = 'bm25(9, 1)' ORDER BY rank;
+SELECT rowid FROM f('bee') WHERE rank < 0 OR (rank = 0 AND rowid > 1) ORDER BY rank DESC, rowid;
+SELECT a AS rank FROM f('bee') ORDER BY rank DESC;
+SELECT rowid FROM f WHERE rowid IN (4, '2', 3.0, 1.5, NULL, 'x', 4, x'31') ORDER BY rowid DESC;
+SELECT rowid FROM f WHERE rowid IN (SELECT '2' UNION ALL SELECT 2.0 UNION ALL SELECT '3,4' UNION ALL SELECT NULL);
+SELECT rowid FROM f WHERE rowid IN (VALUES (1), (5));
+SELECT rowid FROM f WHERE rowid IN ();
+SELECT rowid FROM f WHERE rowid IS 3;
+SELECT rowid FROM f('bee') WHERE rowid IN (1, 3, 4) ORDER BY rank;
+SELECT rowid FROM f WHERE rowid > '5' OR rowid < 1.5 ORDER BY 1;
+SELECT rowid FROM f WHERE rowid = 2 + 1 AND rowid < 'x';
+SELECT rowid FROM f WHERE (f MATCH 'bee' AND b = 'cat') OR f MATCH 'eel' OR rowid = 7 ORDER BY 1;
+SELECT count(*) FROM f WHERE f MATCH 'bee' OR f MATCH 'dog';
+SELECT count(*), (SELECT count(*) FROM f('yak')) FROM f;
+SELECT count(*) FROM f('bee') LIMIT 0;
+SELECT min(rowid), max(rowid), (SELECT max(rowid) FROM f) FROM f('dog');
+SELECT * FROM f() WHERE rowid = 1;
+SELECT * FROM f AS x NATURAL JOIN f AS y WHERE x.f MATCH 'fox';
+
+-- @ MATCH and auxiliary functions where no table evaluates them
+CREATE VIRTUAL TABLE f USING fts5(a);
+CREATE TABLE t(a);
+INSERT INTO f VALUES ('ant'), ('bee');
+SELECT * FROM t WHERE a MATCH 'ant';
+INSERT INTO t VALUES ('ant');
+SELECT * FROM t WHERE a MATCH 'ant';
+SELECT * FROM f WHERE f NOT MATCH 'ant';
+SELECT * FROM f WHERE f MATCH 'ant' OR a = 'bee';
+SELECT f MATCH 'ant' FROM f;
+SELECT * FROM f WHERE f MATCH a;
+SELECT * FROM f AS x WHERE x MATCH 'ant';
+SELECT * FROM f, t WHERE a MATCH 'ant';
+SELECT * FROM f('ant', 'bm25()', 3);
+SELECT bm25(a) FROM t;
+SELECT offsets(f) FROM f('ant');
+SELECT highlight(f, 0) FROM f('ant');
+SELECT * FROM f INDEXED BY missing WHERE f MATCH 'ant';
+
+-- @ auxiliary functions with variable arguments, and many of them
+CREATE VIRTUAL TABLE json_notes USING fts5(a, b);
+CREATE TABLE mark(col, sign);
+INSERT INTO json_notes VALUES ('ant \n bee', 'ant'), ('bee', 'cat ant'), ('cat', 'dog');
+INSERT INTO mark VALUES (0, '*'), (1, '_');
+SELECT a FROM json_notes('ant');
+SELECT highlight(json_notes, col, sign, sign) FROM json_notes('ant'), mark ORDER BY 1;
+SELECT (SELECT highlight(json_notes, 0, '<', '>') || sign FROM mark) FROM json_notes('bee') ORDER BY 1 LIMIT 1;
+SELECT highlight(json_notes, 1, '<', '>') FROM json_notes WHERE json_notes MATCH 'dog' OR json_notes MATCH 'ant' ORDER BY 1;
+SELECT round(bm25(json_notes, 1, 1) + bm25(json_notes, 1, 2) + bm25(json_notes, 1, 3) + bm25(json_notes, 1, 4) + bm25(json_notes, 1, 5) + bm25(json_notes, 1, 6) + bm25(json_notes, 1, 7) + bm25(json_notes, 1, 8) + bm25(json_notes, 1, 9), 6) AS total FROM json_notes('dog');
+SELECT * FROM (SELECT rowid, snippet(json_notes, 0, '<', '>', '', 2) FROM json_notes('bee') ORDER BY bm25(json_notes) LIMIT 1);
+SELECT EXISTS (SELECT bm25(json_notes) FROM json_notes('bee'));
+
+-- @ searches in joins of each kind
+CREATE VIRTUAL TABLE f USING fts5(body);
+CREATE TABLE doc(id INTEGER PRIMARY KEY, word TEXT, owner);
+CREATE TABLE owner(owner, name);
+INSERT INTO f VALUES ('ant bee'), ('bee bee'), ('cat'), ('bee cat dog'), ('eel'), ('fox'), ('gnu');
+INSERT INTO doc VALUES (1, 'cat', 2), (2, 'yak', 1), (3, 'bee', 1), (9, 'eel', NULL);
+INSERT INTO owner VALUES (2, 'Bo'), (1, 'Al');
+SELECT * FROM doc JOIN f ON f.rowid = id WHERE f MATCH 'bee' ORDER BY rank;
+SELECT * FROM owner JOIN doc USING (owner) JOIN f ON f.rowid = id WHERE f MATCH 'bee' ORDER BY rank;
+SELECT id, f.rowid FROM f, doc WHERE f MATCH word ORDER BY 1, 2;
+SELECT id, f.rowid FROM doc LEFT JOIN f(word) ORDER BY 1, 2;
+SELECT id, body FROM doc LEFT JOIN f ON f.rowid = id AND f MATCH 'bee' ORDER BY 1;
+SELECT id, body FROM doc LEFT JOIN f ON f.rowid = id WHERE f.rowid IS NULL;
+SELECT id, body FROM f LEFT JOIN doc ON f.rowid = id AND f.rowid > 1 WHERE f MATCH 'bee' ORDER BY f.rowid DESC;
+SELECT id, body FROM f('bee') FULL JOIN doc ON f.rowid = id ORDER BY 1, 2;
+SELECT id, body FROM doc FULL JOIN f ON f.rowid = id WHERE f.rowid > 2 ORDER BY 1, 2;
+SELECT name, body FROM owner AS o JOIN (doc JOIN f ON f.rowid = id AND f MATCH 'bee') ON o.owner = doc.owner ORDER BY 1;
+SELECT name, body FROM owner AS o LEFT JOIN (doc JOIN f('ant') ON f.rowid = id) ON o.owner = doc.owner ORDER BY 1;
+SELECT value, f.rowid FROM json_each('["ant", "cat"]') JOIN f ON f MATCH value ORDER BY 1, 2;
+SELECT word, (SELECT count(*) FROM f(word)), (SELECT rowid FROM f(word) ORDER BY rank) FROM doc ORDER BY 1;
+WITH RECURSIVE chain(n) AS (SELECT 0 UNION ALL SELECT f.rowid FROM chain JOIN f ON f.rowid = n + 1 WHERE f MATCH 'bee') SELECT * FROM chain;
+WITH f(body) AS (VALUES ('shadowed')) SELECT * FROM f;
+SELECT f.rowid FROM f('bee') JOIN doc ON f.rowid = id WHERE NOT EXISTS (SELECT 1 FROM owner WHERE name = word);
+SELECT * FROM f, (SELECT 'ant' AS word) WHERE f MATCH word;
+SELECT rowid FROM f WHERE f MATCH 'ant' OR (rowid > 3 AND (f MATCH 'cat' OR f MATCH 'eel')) ORDER BY 1;
+SELECT highlight(f, 0, '<', '>') FROM f('ant') UNION SELECT body FROM f('eel') ORDER BY highlight(f, 0, '<', '>');
+CREATE VIEW texts AS SELECT rowid AS id, body, f AS anything, rank FROM f;
+SELECT id FROM texts WHERE body MATCH 'cat' ORDER BY rank;
+SELECT id, highlight(anything, 0, '<', '>') FROM texts WHERE anything MATCH 'dog';
+SELECT id FROM texts WHERE anything = 'dog';
+SELECT * FROM (SELECT 1, body FROM f UNION ALL SELECT 2, body FROM f) WHERE body MATCH 'dog' ORDER BY 1;
+DELETE FROM doc WHERE id IN (SELECT id FROM texts WHERE body MATCH 'cat');
+SELECT id FROM doc;
+
+-- @ searches in changes and triggers
+CREATE VIRTUAL TABLE f USING fts5(body);
+CREATE TABLE doc(id INTEGER PRIMARY KEY, word TEXT, found);
+INSERT INTO f VALUES ('ant bee'), ('bee bee'), ('cat');
+INSERT INTO doc VALUES (1, 'cat', NULL), (2, 'ant', NULL), (3, 'yak', NULL);
+UPDATE doc SET found = highlight(f, 0, '<', '>') FROM f WHERE f.rowid = id AND f MATCH 'bee';
+SELECT * FROM doc;
+UPDATE doc SET found = f.rowid FROM f WHERE f MATCH word;
+UPDATE doc SET found = body FROM f WHERE f.rowid = id AND id = 3;
+SELECT * FROM doc;
+INSERT INTO doc VALUES (1, 'bee', 0) ON CONFLICT DO UPDATE SET found = (SELECT count(*) FROM f WHERE f MATCH excluded.word) RETURNING found, (SELECT max(rowid) FROM f(word));
+INSERT INTO doc SELECT rowid, body, 0 FROM f WHERE f MATCH 'cat' ON CONFLICT DO UPDATE SET word = excluded.word;
+CREATE TRIGGER lookup AFTER INSERT ON doc WHEN EXISTS (SELECT 1 FROM f WHERE f MATCH new.word) BEGIN UPDATE doc SET found = (SELECT highlight(f, 0, new.id, '') FROM f(new.word) ORDER BY rank) WHERE id = new.id; END;
+INSERT INTO doc VALUES (4, 'bee', NULL), (5, 'yak', NULL);
+SELECT * FROM doc;
+CREATE TABLE copy AS SELECT rowid, highlight(f, 0, '<', '>') FROM f('bee') ORDER BY rank;
+SELECT * FROM copy;
+
+-- @ spatial joins
+CREATE VIRTUAL TABLE box USING rtree(id, x0, x1, +label);
+CREATE TABLE spot(id INTEGER PRIMARY KEY, x);
+INSERT INTO box VALUES (1, 0, 10, 'a'), (2, 5, 6, 'b'), (3, 20, 30, 'c');
+INSERT INTO spot VALUES (1, 5.5), (2, '25'), (3, NULL), (4, 15);
+SELECT spot.id, label FROM box JOIN spot ON x BETWEEN x0 AND x1 ORDER BY 1, 2;
+SELECT spot.id, label FROM spot LEFT JOIN box ON x0 <= x AND x <= x1 ORDER BY 1, 2;
+SELECT * FROM spot NATURAL JOIN box WHERE x0 BETWEEN '4' AND 21 ORDER BY id;
+SELECT * FROM spot LEFT JOIN box USING (id) ORDER BY id;
+SELECT a.id, b.id FROM box AS a, box AS b WHERE a.x1 >= b.x0 AND a.x0 <= b.x1 AND b.id = 2 ORDER BY 1;
+SELECT rowid, id FROM box WHERE x0 > 19 OR x1 < 7 OR id IN (2, 3) ORDER BY 1;
+SELECT id FROM box WHERE id > '1' AND x1 != '6';
+SELECT id FROM box WHERE x0 + 5 < x1 AND x0 < x1 ORDER BY id DESC;
+SELECT rtreecheck('box'), rtreecheck('main', 'BOX');
+SELECT rtreecheck('missing');
+SELECT rtreecheck();
+
+-- @ content in a view
+CREATE TABLE doc(id INTEGER PRIMARY KEY, a, b);
+CREATE VIEW joined AS SELECT id, printf('%s %s', a, b) AS body FROM doc;
+CREATE VIRTUAL TABLE f USING fts5(body, content=joined, content_rowid=id);
+INSERT INTO doc VALUES (1, 'ant', 'bee'), (2, 'bee', 'cat');
+INSERT INTO f(f) VALUES ('rebuild');
+SELECT rowid, * FROM main.f WHERE main.f.f MATCH 'bee' ORDER BY main.f.rowid DESC;
+DROP VIEW joined;
+SELECT * FROM f('cat');
+CREATE VIEW joined AS SELECT id, upper(a || ' ' || b) AS body FROM doc;
+SELECT * FROM f('cat');
+CREATE VIRTUAL TABLE temp.terms USING fts5vocab(main, f, row);
+SELECT (SELECT group_concat(term) FROM temp.terms WHERE term BETWEEN 'b' AND 'd');
+SELECT a, terms.doc FROM doc JOIN terms ON term = a ORDER BY 1;
