@@ -72,9 +72,9 @@ def shell(database, script):
     return run(PROGRAM, "shell", "--servers", SERVERS, database, script=script)
 
 
-def post(path, body):
+def post(database, path, body):
     with contextlib.closing(http.client.HTTPConnection(SERVERS.split(",")[0], timeout=120)) as connection:
-        connection.request("POST", path, body)
+        connection.request("POST", path, body, {"X-Namespace": database})
         response = connection.getresponse()
         answer = response.read().decode()
         assert response.status == 200 and "error" not in answer, answer
@@ -108,12 +108,12 @@ def by_own_dump(file, database):
 EXPLICIT = SCHEMA.replace('(content="text"', '(id, body, content="text"')
 ROUTES = {
     "import": (SCHEMA, by_import),
-    "boot": (f"PRAGMA page_size = 512; {SCHEMA}", lambda file, to: post(f"/{to}/boot", file.read_bytes())),
-    "load": (f"PRAGMA page_size = 65536; PRAGMA encoding = 'UTF-16be'; {SCHEMA}", lambda file, to: post(f"/{to}/db/load", file.read_bytes())),
+    "boot": (f"PRAGMA page_size = 512; {SCHEMA}", lambda file, to: post(to, "/boot", file.read_bytes())),
+    "load": (f"PRAGMA page_size = 65536; PRAGMA encoding = 'UTF-16be'; {SCHEMA}", lambda file, to: post(to, "/db/load", file.read_bytes())),
     "dump": (SCHEMA, lambda file, to: shell(to, stock(file, ".dump"))),
-    "vacuumed-dump": (f"{SCHEMA} VACUUM;", lambda file, to: post(f"/{to}/db/load", stock(file, ".dump").encode())),
+    "vacuumed-dump": (f"{SCHEMA} VACUUM;", lambda file, to: post(to, "/db/load", stock(file, ".dump").encode())),
     "python-dump": (SCHEMA, lambda file, to: shell(to, dump_by_name(file, True))),
-    "rqlite-dump": (EXPLICIT, lambda file, to: post(f"/{to}/db/load", dump_by_name(file, False).encode())),
+    "rqlite-dump": (EXPLICIT, lambda file, to: post(to, "/db/load", dump_by_name(file, False).encode())),
     "own-dump": (SCHEMA, by_own_dump),
 }
 

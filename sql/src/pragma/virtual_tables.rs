@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
-use ferrolite_search::{Error, MODULES};
+use ferrolite_search::{Definition, Error, MODULES};
 use ferrolite_sql_text::literal;
 use ferrolite_sql_text::virtual_table::VirtualTable;
 use limbo_core::schema::Schema;
@@ -125,11 +125,15 @@ pub(super) fn check(
         State::of(connection)?
             .flush(&store, &hosted)
             .map_err(engine_error)?;
+        let Definition { name, module, .. } = &hosted.definition;
+        let is_rtree = module.to_ascii_lowercase().starts_with("rtree");
         match hosted.table.check(&store) {
+            Ok(found) if is_rtree && !found.is_empty() => {
+                problems.push(format!("In RTree {database}.{name}:\n{}", found.join("\n")));
+            }
             Ok(found) => problems.extend(found),
             Err(error @ Error::Store(_)) => return Err(engine_error(error)),
             Err(error) => {
-                let name = &hosted.definition.name;
                 problems.push(format!(
                     "unable to validate virtual table {database}.{name}: {error}"
                 ));

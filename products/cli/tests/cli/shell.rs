@@ -165,7 +165,10 @@ async fn a_dump_keeps_the_order_of_the_schema() {
     let answers = move |_: usize, request: &Request| {
         let rows: Vec<Vec<Value>> = match text_of(request) {
             sql if sql.contains("FROM sqlite_schema") => {
-                schema.map(|row| row.map(Value::from).to_vec()).to_vec()
+                let selected = |[kind, name, sql]: [&str; 3]| -> Vec<Value> {
+                    vec![kind.into(), name.into(), sql.into(), 1.into()]
+                };
+                schema.map(selected).to_vec()
             }
             sql if sql.contains("PRAGMA table_") => vec![vec![0.into(), "a".into()]],
             sql if sql.contains("typeof") => vec![vec!["i".into(), 7.into()]],

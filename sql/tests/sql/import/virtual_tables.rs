@@ -43,7 +43,7 @@ fn pragmas_describe_virtual_tables() {
         PRAGMA table_list(BOX) => main|Box|virtual|3|0|0
         PRAGMA table_list(f_idx) => temp|f_idx|shadow|3|1|0
         PRAGMA table_info(box) => 0|id|INT|0|NULL|0 1|x0|REAL|0|NULL|0 2|x1|REAL|0|NULL|0
-        SELECT cid, name, type, hidden FROM pragma_table_xinfo('f') => 0|a||0 1|f||1 2|rank||1
+        SELECT cid, name, type, hidden FROM pragma_table_xinfo('f') => 0|a||0 1|f|BLOB|1 2|rank||1
         SELECT name FROM pragma_module_list WHERE name LIKE 'fts_' ORDER BY 1 => fts3 fts4 fts5
         SELECT sqlite_compileoption_used('ENABLE_FTS5'), sqlite_compileoption_used('ENABLE_RTREE') => 1|1",
     );
