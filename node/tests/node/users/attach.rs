@@ -45,7 +45,7 @@ async fn attachments_require_read_access() {
         assert_eq!(results[1]["values"], json!([[7]]), "{results}");
         let results = post(follower, "ann", path, &[READ]).await;
         assert_eq!(results[0]["error"], "no such table: aux.u");
-        let results = post(follower, "bob", path, &[ATTACH, READ]).await;
+        let results = post(follower, "bob", "/app/db/query", &[ATTACH, READ]).await;
         assert!(results[0]["error"].to_string().contains("not authorized"));
     }
     let alone = json!([ATTACH]).to_string();

@@ -29,6 +29,9 @@ use crate::engine::packed;
 use crate::functions;
 use crate::virtual_tables::{self, request};
 
+/// This function would search an index of the main database, whichever database names it.
+const TOP_K: &str = "vector_top_k";
+
 /// For each name under which a statement knows a table, the databases of such tables. `None` is the home.
 type Exposed = BTreeMap<String, BTreeSet<Option<String>>>;
 
@@ -88,7 +91,11 @@ impl Catalog<'_> {
     /// Like [`database_of`](Self::database_of), for a table that needs a flat name.
     fn foreign(&self, name: &QualifiedName, within: Option<&str>) -> Option<String> {
         let database = self.database_of(name, within);
-        database.filter(|it| !self.is_home(it) && !self.is_function(it, name.name.as_str()))
+        let is_common = |database: &str| {
+            self.is_function(database, name.name.as_str())
+                && (lowercase(&name.name) != TOP_K || self.attachment(database).is_none())
+        };
+        database.filter(|it| !self.is_home(it) && !is_common(it))
     }
 }
 
@@ -366,6 +373,9 @@ pub(super) fn restore(stmt: &mut Stmt, catalog: &Catalog<'_>, used: &mut Ids) ->
         if let Some((database, table)) = parts.filter(|(it, _)| catalog.is_known(it)) {
             if let Some(attachment) = catalog.attachment(database) {
                 used.insert(catalog.session.attached.link(attachment)?.id);
+                if table.eq_ignore_ascii_case(TOP_K) {
+                    return super::unsupported(TOP_K);
+                }
             }
             *term.alias = term.exposed.map(As::As);
             *name = QualifiedName::fullname(exact(database), exact(table));

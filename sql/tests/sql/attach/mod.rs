@@ -298,6 +298,7 @@ fn virtual_tables_read_their_own_database() {
         SELECT rtreecheck('aux', 'r') => ok
         SELECT term FROM aux.v => blue other red
         SELECT a FROM e('other') => red other
+        SELECT * FROM aux.vector_top_k('i', '[1]', 1) => !vector_top_k is not supported
         PRAGMA aux.table_info(f) => 0|a||0|NULL|0
         PRAGMA aux.integrity_check => ok
         INSERT INTO e(e) VALUES ('rebuild') => !attached read-only
