@@ -1,12 +1,13 @@
 //! The recorded SQL cases, with their tables in an attached database.
 
 use ferrolite_sql::Error;
+use ferrolite_sql_text::lexer::Scanner;
 
 use crate::recorded_cases::{case_files, query, read_cases};
 use crate::support::{open, run};
 
-/// Only each such case runs, unless `FERROLITE_ALL_CASES` is set.
-const SAMPLE: usize = 16;
+/// One in this many cases runs, unless `FERROLITE_ALL_CASES` is set.
+const SAMPLE: u32 = 16;
 
 /// Returns the statements of the cases that contain none of the `excluded` texts.
 fn cases(excluded: &[&str]) -> Vec<Vec<String>> {
@@ -14,10 +15,18 @@ fn cases(excluded: &[&str]) -> Vec<Vec<String>> {
     let cases = case_files().into_iter().flat_map(|file| read_cases(&file));
     let texts = cases.map(|case| {
         let statements = case.statements.iter();
-        Vec::from_iter(statements.map(|it| it["sql"].as_str().unwrap().to_owned()))
+        Vec::from_iter(statements.map(|it| without_leading_comments(it["sql"].as_str().unwrap())))
     });
     let texts = texts.filter(|case| !case.iter().any(|sql| mentions(sql, excluded)));
-    texts.step_by(step).collect()
+    // New cases do not change which others are selected.
+    let is_selected =
+        |case: &Vec<String>| crc32fast::hash(case.concat().as_bytes()).is_multiple_of(step);
+    texts.filter(is_selected).collect()
+}
+
+fn without_leading_comments(sql: &str) -> String {
+    let first = Scanner::new(sql).next();
+    sql[first.map_or(0, |token| token.start)..].to_owned()
 }
 
 fn mentions(sql: &str, texts: &[&str]) -> bool {
@@ -26,7 +35,9 @@ fn mentions(sql: &str, texts: &[&str]) -> bool {
 }
 
 /// Texts of statements whose result depends on the database's name, or varies.
-const VARYING: [&str; 8] = [
+const VARYING: [&str; 10] = [
+    "rtreecheck",
+    "vector_top_k",
     "main",
     "sqlite_",
     "random",
