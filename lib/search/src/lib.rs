@@ -24,6 +24,7 @@ mod table;
 pub mod tokenize;
 mod value;
 mod varint;
+pub mod vector;
 
 pub use definition::Definition;
 pub use error::{Error, Result};
