@@ -190,9 +190,12 @@ impl Checked {
             return Ok(0); // The offset is beyond the end of any file.
         };
         if pos.is_multiple_of(self.page_size.into()) && buf.len().is_multiple_of(page_bytes) {
-            let mut done = 0;
+            let (total, mut done) = (file.read_raw(pos, buf)?, 0);
             for (page_no, page) in pages.zip(buf.chunks_exact_mut(page_bytes)) {
-                let (read, _) = self.read_page(file, page_no, page)?;
+                let mut read = total.saturating_sub(done).min(page_bytes);
+                if !matches_checksum(page_no, page, read, self.lookup(page_no)?) {
+                    (read, _) = self.read_exclusive(file, page_no, page)?;
+                }
                 done += read;
                 if read < page_bytes {
                     break;
