@@ -177,6 +177,9 @@ impl Database {
         let connection = running.statistics.connect(&running.engine);
         let connection = connection.map_err(|error| self.explain(error))?;
         connection.set_foreign_keys_enabled(true);
+        State::of(&connection)?
+            .io
+            .get_or_init(|| Arc::clone(&self.io));
         let client = SessionContext::new(connection, Arc::clone(&running.understood));
         Ok(Session::new(Arc::clone(self), client))
     }

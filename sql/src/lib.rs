@@ -91,6 +91,7 @@ mod step;
 mod sys;
 mod transaction;
 mod value;
+mod vector_index;
 mod virtual_tables;
 mod workarounds;
 

@@ -24,6 +24,7 @@ mod layout;
 mod plan;
 mod reindex;
 mod rowid_indexes;
+mod vector_indexes;
 mod virtual_tables;
 
 use std::fs::File;

@@ -96,6 +96,7 @@ impl Plan {
     ) -> Result<Self, Stop> {
         let mut entries = validate::schema(from)?;
         entries.iter_mut().for_each(replace_brackets);
+        super::vector_indexes::convert(&mut entries);
         let excluded = Excluded::new(&entries, options)?;
         excluded.check(&entries)?;
         if let Some(unsupported) =

@@ -242,6 +242,7 @@ impl limbo_core::Dialect for Dialect {
 
     fn register_catalog(&self, schema: &mut Schema, custom_types: bool) -> Result<()> {
         SqliteDialect.register_catalog(schema, custom_types)?;
+        crate::vector_index::top_k::register(schema)?;
         schema_functions::register(schema)
     }
 

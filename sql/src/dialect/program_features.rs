@@ -18,6 +18,8 @@ pub(super) struct ProgramFeatures {
     pub(super) generated_columns: bool,
     /// A cursor on a WITHOUT ROWID table.
     pub(super) without_rowid: bool,
+    /// A cursor on a partial index.
+    pub(super) partial_index: bool,
     /// An ephemeral table or index.
     pub(super) ephemeral: bool,
     /// A test of the counter of deferred foreign key violations.
@@ -45,6 +47,7 @@ impl ProgramFeatures {
         calls: true,
         generated_columns: true,
         without_rowid: true,
+        partial_index: true,
         ephemeral: true,
         deferred_counter: true,
         hash_join: true,
@@ -84,7 +87,10 @@ impl ProgramFeatures {
                     found.generated_columns |= table.has_virtual_columns;
                     found.without_rowid |= !has_rowid(table);
                 }
-                CursorType::BTreeIndex(index) => found.ephemeral |= index.ephemeral,
+                CursorType::BTreeIndex(index) => {
+                    found.ephemeral |= index.ephemeral;
+                    found.partial_index |= index.where_clause.is_some();
+                }
                 _ => {}
             }
         }

@@ -56,7 +56,7 @@ pub(super) struct Text<'a> {
     first: &'a str,
     /// The replacement for a CREATE TABLE.
     pub(super) table: Option<StoredText>,
-    /// The replacement for an ALTER TABLE.
+    /// The replacement for an ALTER TABLE or a CREATE INDEX.
     pub(super) alter: Option<EditedText>,
 }
 

@@ -28,6 +28,7 @@ use limbo_core::{
 };
 
 use super::arguments::{Arguments, Result, bytes, check_size, checked, sum, text_size};
+use super::extensions::vectors;
 use super::table::{self, Admit, Guard, Run};
 use super::{declared_text, json, strings};
 use crate::budget::admit_value;
@@ -139,6 +140,11 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
             match table::find(&func.func.to_string())?.1 {
                 Guard::Swapped(run) => Some(Change::Swap {
                     run,
+                    arguments,
+                    result: dest,
+                }),
+                Guard::Distance(metric) => Some(Change::Swap {
+                    run: vectors::distance_function(metric, vectors::summation(program)),
                     arguments,
                     result: dest,
                 }),

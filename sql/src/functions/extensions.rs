@@ -1,10 +1,11 @@
 //! Checks for functions that the engine has beyond SQLite's: decimals, times, vectors and arrays.
 
+pub(super) mod vectors;
+
 use limbo_core::vector::vector_types::{Vector, VectorType};
 use limbo_core::{LimboError, Value};
 
 use super::arguments::{Arguments, Result, admit_scratch, bytes, sum, text_size};
-use crate::budget::admit_value;
 
 /// Admits a call with at least `COUNT` arguments. The engine reads that many registers, however many were given.
 fn admit_count<const COUNT: usize>(arguments: Arguments<'_>) -> Result {
@@ -115,13 +116,6 @@ fn vector(value: &Value) -> Option<Vector<'_>> {
     }
 }
 
-/// Admits the conversion of a vector to `BITS` bits per dimension. A sparse vector of five bytes can have billions of dimensions.
-pub(super) fn admit_dense<const BITS: usize>(arguments: Arguments<'_>) -> Result {
-    let dimensions = vector(arguments.get(0)).map_or(0, |vector| vector.dims);
-    admit_scratch(dimensions.saturating_mul(size_of::<f32>()))?;
-    admit_value(dimensions.saturating_mul(BITS) / 8)
-}
-
 /// Admits the conversion to a sparse vector, which has an index and a value for each dimension that is not zero.
 pub(super) fn admit_sparse(arguments: Arguments<'_>) -> Result {
     match vector(arguments.get(0)) {
@@ -130,40 +124,6 @@ pub(super) fn admit_sparse(arguments: Arguments<'_>) -> Result {
         }
         _ => Ok(()),
     }
-}
-
-/// Admits `vector_extract()`, which writes numbers without an exponent.
-pub(super) fn admit_vector_text(arguments: Arguments<'_>) -> Result {
-    let Some(vector) = vector(arguments.get(0)) else {
-        return Ok(());
-    };
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-    let zeros = |number: f64| match number.abs().log10().abs() {
-        zeros if zeros.is_finite() => zeros as usize,
-        _ => 0,
-    };
-    let singles = |data: &[u8]| {
-        let numbers = data.as_chunks().0.iter();
-        sum(numbers.map(|number| zeros(f32::from_le_bytes(*number).into())))
-    };
-    let data = vector.bin_data();
-    let zeros = match vector.vector_type {
-        VectorType::Float32Dense => singles(data),
-        VectorType::Float32Sparse => singles(data.split_at(data.len() / 2).0),
-        VectorType::Float64Dense => {
-            let numbers = data.as_chunks().0.iter();
-            sum(numbers.map(|number| zeros(f64::from_le_bytes(*number))))
-        }
-        VectorType::Float8 => {
-            let (steps, step, shift) = vector.as_f8_data();
-            sum(steps
-                .iter()
-                .map(|n| zeros((step * f32::from(*n) + shift).into())))
-        }
-        VectorType::Float1Bit => 0,
-    };
-    // Each number has at least a digit and a comma.
-    admit_value(sum([vector.dims, vector.dims, zeros]))
 }
 
 /// Admits the array functions, which unpack each element into a value and recurse into each dimension.

@@ -5,9 +5,11 @@
 
 use std::cmp::Ordering;
 
+use ferrolite_search::vector::{Metric, VectorType};
 use limbo_core::{Connection, Value};
 
 use super::arguments::{Arguments, Result, admit_growth};
+use super::extensions::vectors;
 use super::json::{self, BINARY, TEXT};
 use super::{extensions, search, strings};
 use Guard::{Accumulated, Admitted, Bounded, Checked, Counted, Replaced, Swapped, Volatile};
@@ -29,6 +31,8 @@ pub(super) enum Guard {
     Admitted(Admit),
     /// The compiled call is swapped for a replacement, which does not copy the arguments.
     Swapped(Run),
+    /// As `Swapped`, for a vector distance, whose replacement [depends on the program](vectors::summation).
+    Distance(Metric),
     /// The name resolves to a replacement, with the minimum and maximum number of arguments. That also holds in
     /// programs that are not patched, so this is for functions that can produce any size from short arguments, and for
     /// those that the engine gets wrong.
@@ -170,14 +174,20 @@ const GUARDED: &[(&str, Guard)] = &[
     ("unistr", Admitted(admit_growth::<3>)),
     ("unistr_quote", Replaced(strings::unistr_quote, 1, 1)),
     ("upper", Swapped(strings::upper)),
-    ("vector", Admitted(extensions::admit_dense::<32>)),
-    ("vector1bit", Admitted(extensions::admit_dense::<1>)),
-    ("vector32", Admitted(extensions::admit_dense::<32>)),
+    ("vector", Swapped(|_, it| vectors::convert(it, VectorType::Float32))),
+    ("vector16", Replaced(|_, it| vectors::convert(it, VectorType::Float16), 1, 1)),
+    ("vector1bit", Swapped(|_, it| vectors::convert(it, VectorType::Bit))),
+    ("vector32", Swapped(|_, it| vectors::convert(it, VectorType::Float32))),
     ("vector32_sparse", Admitted(extensions::admit_sparse)),
-    ("vector64", Admitted(extensions::admit_dense::<64>)),
-    ("vector8", Admitted(extensions::admit_dense::<8>)),
+    ("vector64", Swapped(|_, it| vectors::convert(it, VectorType::Float64))),
+    ("vector8", Swapped(|_, it| vectors::convert(it, VectorType::Float8))),
     ("vector_concat", Admitted(admit_growth::<1>)),
-    ("vector_extract", Admitted(extensions::admit_vector_text)),
+    ("vector_distance_cos", Guard::Distance(Metric::Cosine)),
+    ("vector_distance_dot", Guard::Distance(Metric::Dot)),
+    ("vector_distance_jaccard", Swapped(vectors::jaccard)),
+    ("vector_distance_l2", Guard::Distance(Metric::L2)),
+    ("vector_extract", Swapped(vectors::extract)),
+    ("vectorb16", Replaced(|_, it| vectors::convert(it, VectorType::BFloat16), 1, 1)),
     ("zeroblob", Replaced(strings::zeroblob, 1, 1)),
 ];
 
@@ -196,8 +206,7 @@ const BOUNDED: &[&str] = &[
     "substr", "substring", "subtype", "sum", "tan", "tanh", "time", "time_micro", "time_milli", "time_nano", "time_now", "time_parse",
     "time_unix", "timediff", "to_timestamp", "total", "total_changes", "trunc", "turso_version", "typeof", "unicode", "union_extract",
     "union_tag", "union_value", "unixepoch", "unlikely", "uuid4", "uuid4_str", "uuid7", "uuid7_str", "uuid7_timestamp_ms",
-    "uuid_blob", "uuid_str", "validate_ipaddr", "vector_distance_cos", "vector_distance_dot", "vector_distance_jaccard",
-    "vector_distance_l2", "vector_slice",
+    "uuid_blob", "uuid_str", "validate_ipaddr", "vector_slice",
 ];
 
 /// Looks up a function in any case. Returns its name in lowercase, and its guard.

@@ -140,7 +140,7 @@ fn check_nesting(sql: &str) -> Result<(Marks, Range<usize>), Error> {
     }
     if VECTORS_ARE_WRONG && nesting.vectors {
         return Err(Error::Refused(
-            "a vector function is not allowed: this node is big-endian, and the engine would return wrong results"
+            "this vector function is not allowed: this node is big-endian, and the engine would return wrong results"
                 .to_owned(),
         ));
     }

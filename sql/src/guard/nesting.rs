@@ -8,17 +8,8 @@ use super::{MAX_COMPOUND, MAX_DEPTH, MAX_QUERIES, Marks, VECTORS_ARE_WRONG, Word
 
 /// The engine's functions that read numbers in native byte order.
 const VECTOR_FUNCTIONS: &[&str] = &[
-    "vector",
-    "vector32",
     "vector32_sparse",
-    "vector64",
-    "vector8",
-    "vector1bit",
-    "vector_extract",
-    "vector_distance_cos",
-    "vector_distance_l2",
     "vector_distance_jaccard",
-    "vector_distance_dot",
     "vector_concat",
     "vector_slice",
 ];

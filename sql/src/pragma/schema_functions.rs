@@ -447,6 +447,13 @@ impl Listed {
                         function_exists(&name) || application::find(&name).is_some()
                     })
                 });
+                // The engine lacks these two.
+                let model = Value::build_text("vector32");
+                let model = rows.iter().find(|row| row.first() == Some(&model)).cloned();
+                for name in ["vector16", "vectorb16"].map(Value::build_text) {
+                    let rest = model.iter().flatten().skip(1).cloned();
+                    rows.push([name].into_iter().chain(rest).collect());
+                }
             }
             "index_info" | "index_xinfo" => {
                 names::show_indexed(&mut rows, about, connection);

@@ -24,6 +24,8 @@ pub(crate) struct State {
     pub(crate) temporary: Mutex<Option<Arc<Schema>>>,
     /// Set by the first ATTACH.
     pub(crate) session: OnceLock<Weak<SessionContext>>,
+    /// The files of the session's database, for scans that bypass the engine.
+    pub(crate) io: OnceLock<Arc<crate::engine::io::EngineIo>>,
     generation: AtomicUsize,
     /// The table that the engine is about to load into a schema.
     pub(crate) loading: Mutex<Option<Arc<Hosted>>>,

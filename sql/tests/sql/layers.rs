@@ -15,6 +15,7 @@ const LAYERS: &[&[&str]] = &[
     &["ast"],
     &["parameters", "parser"],
     &["schema"],
+    &["vector_index"],
     &["checks"],
     &["compat"],
     &["foreign_keys"],

@@ -24,6 +24,7 @@ mod rules;
 mod schema;
 mod storage;
 mod support;
+mod vectors;
 
 // The fuzz targets that `functions` and `queries` include expect these two items at the crate root.
 #[path = "../../../fuzz/src/tape.rs"]

@@ -21,6 +21,7 @@ use crate::optimizer::top_n_sort;
 use crate::rule::Rule;
 use crate::rule::RuleKind::{Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::{null_rowid_alias, without_rowid};
+use crate::vector_index;
 use crate::virtual_tables::dml;
 use crate::workarounds::conflicts::{
     deleted_own_row, do_update_aborts, ignored_upsert, resolution_program,
@@ -368,6 +369,18 @@ pub(in crate::dialect) const PROGRAM: &[Rule<Compiled<'static>>] = &[
             programs::edit_all(&mut it.program, &mut |program| {
                 ephemeral_counts::edit(program);
                 Ok(())
+            })
+        },
+    },
+    // After the rules that recognize the instructions around a write.
+    Rule {
+        name: "vector_index_checks",
+        kind: Compatibility,
+        applies: |it| it.features.partial_index && it.any(vector_index::checks::applies),
+        apply: |it| {
+            let call = functions::call_template(it.connection)?;
+            programs::edit_all(&mut it.program, &mut |one| {
+                vector_index::checks::edit(one, call)
             })
         },
     },

@@ -32,6 +32,15 @@ pub(in crate::dialect) const TEXT: &[Rule<Text<'static>>] = &[
             Ok(())
         },
     },
+    Rule {
+        name: "vector_index_text",
+        kind: Compatibility,
+        applies: |it| it.begins_with("create"),
+        apply: |it| {
+            it.alter = crate::vector_index::text::stored(it.sql)?.or(it.alter.take());
+            Ok(())
+        },
+    },
     // For CREATE TABLE, `create_table_text` has made the same edit.
     Rule {
         name: "references_not_null",

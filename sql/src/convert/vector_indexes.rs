@@ -1,0 +1,24 @@
+//! libSQL's vector indexes become [ours](crate::vector_index). Their own B-trees are empty, and the graphs in their
+//! shadow tables are omitted.
+
+use std::collections::HashSet;
+
+use ferrolite_pager::validate::SchemaEntry;
+
+use crate::vector_index::text;
+
+/// An invalid definition stays unchanged, so the import check reports it.
+pub(super) fn convert(entries: &mut Vec<SchemaEntry>) {
+    let mut shadows = HashSet::new();
+    for entry in entries.iter_mut().filter(|entry| entry.kind == "index") {
+        if let Some(sql) = &mut entry.sql
+            && crate::guard::inspect(sql).is_ok()
+            && let Ok(Some(stored)) = text::stored(sql)
+        {
+            *sql = stored.text;
+            shadows.insert(format!("{}_shadow", entry.name.to_ascii_lowercase()));
+            shadows.insert("libsql_vector_meta_shadow".to_owned());
+        }
+    }
+    entries.retain(|entry| !shadows.contains(&entry.table.to_ascii_lowercase()));
+}

@@ -1,0 +1,165 @@
+//! Checks the type and the dimensions of the values that a vector index covers.
+//!
+//! ```sql
+//! INSERT INTO t(e) VALUES (vector('[1]')) -- vector index(insert): dimensions are different: 1 != 2
+//! ```
+//!
+//! A program has a cursor on the index exactly if it may change the column or the index's condition. Such a program
+//! gets a check after each write to the table, which covers triggers, upserts and foreign key actions. Old values are
+//! not checked, so an invalid row that another program has written can be repaired. CREATE INDEX checks all rows.
+
+use std::sync::Arc;
+
+use limbo_core::native_ext::{FunctionArity, ScalarCall, ScalarFunction};
+use limbo_core::schema::Index;
+use limbo_core::types::IOResultOr;
+use limbo_core::vdbe::builder::CursorType;
+use limbo_core::vdbe::insn::Insn;
+use limbo_core::{
+    Connection, ExternalFunc, Func, IOResult, PreparedProgram, Register, TEMP_DB_ID, Value,
+    ValueRef,
+};
+
+use super::{RowQuery, VectorIndex, marker};
+use crate::context::Result;
+use crate::engine::instructions::{index_of, numbered, table_of};
+use crate::engine::programs::{self, goto};
+
+pub(crate) fn applies(program: &PreparedProgram) -> bool {
+    let mut cursors = program.cursor_ref.iter();
+    cursors.any(
+        |(_, cursor)| matches!(cursor, CursorType::BTreeIndex(index) if marker(index).is_some()),
+    )
+}
+
+/// Adds the checks. `call` is any function call.
+pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
+    let mut indexes: Vec<(Arc<Index>, usize)> = Vec::new();
+    for (cursor, database) in opened(program) {
+        if let Some(index) = index_of(program, cursor).filter(|it| marker(it).is_some())
+            && !indexes
+                .iter()
+                .any(|it| it.0.name == index.name && it.1 == database)
+        {
+            indexes.push((Arc::clone(index), database));
+        }
+    }
+    for (index, database) in indexes {
+        let tables = opened(program).filter(|it| it.1 == database);
+        let tables = tables.filter_map(|(cursor, _)| Some((cursor, table_of(program, cursor)?)));
+        let (cursors, tables): (Vec<_>, Vec<_>) = tables
+            .filter(|it| it.1.name.eq_ignore_ascii_case(&index.table_name))
+            .unzip();
+        let sites = numbered(program).filter_map(|(address, instruction)| match *instruction {
+            Insn::CreateBtree { .. } => Some((address, None)),
+            Insn::Insert {
+                cursor,
+                key_reg,
+                record_reg,
+                ..
+            } if cursors.contains(&cursor) => Some((address, Some((key_reg, record_reg)))),
+            _ => None,
+        });
+        let Some(table) = tables.first().copied().cloned() else {
+            continue;
+        };
+        for (address, registers) in Vec::from_iter(sites) {
+            if database > TEMP_DB_ID {
+                return Err(super::invalid("not supported in an attached database"));
+            }
+            if let Some(index) = VectorIndex::of(&index, &table, database == TEMP_DB_ID)? {
+                let query = index.query(registers.is_some())?;
+                Check {
+                    shared: Arc::new((index, query)),
+                    registers,
+                }
+                .insert(program, address, call)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the cursors on stored tables and indexes, with their databases.
+fn opened(program: &PreparedProgram) -> impl Iterator<Item = (usize, usize)> {
+    programs::instructions(program).filter_map(|instruction| match *instruction {
+        Insn::OpenWrite { cursor_id, db, .. } | Insn::OpenRead { cursor_id, db, .. } => {
+            Some((cursor_id, db))
+        }
+        _ => None,
+    })
+}
+
+/// A function whose arguments are the program's registers from the first on.
+#[derive(Debug, Clone)]
+struct Check {
+    shared: Arc<(VectorIndex, RowQuery)>,
+    /// The registers with the rowid and the record of the written row; `None` to check all rows.
+    registers: Option<(usize, usize)>,
+}
+
+impl Check {
+    /// Makes the check follow the instruction at `address`.
+    fn insert(self, program: &mut PreparedProgram, address: usize, call: &Insn) -> Result {
+        let mut call = call.clone();
+        if let Insn::Function {
+            start_reg,
+            dest,
+            func,
+            ..
+        } = &mut call
+        {
+            (*start_reg, *dest) = (0, programs::allocate(program, 1));
+            func.arg_count = self
+                .registers
+                .map_or(0, |(rowid, record)| rowid.max(record) + 1);
+            let name = "ferrolite_check_vector".to_owned();
+            let function =
+                ExternalFunc::new_native_scalar(name, FunctionArity::Variadic, false, self)?;
+            func.func = Func::External(Arc::new(function));
+        }
+        let moved = programs::replace(program, address, goto(program.insns.len()))?;
+        programs::append(program, [moved, call, goto(address + 1)]);
+        Ok(())
+    }
+}
+
+/// Returns whether the record alone shows that a row is valid. Otherwise the query decides, which evaluates generated
+/// columns and the index's condition.
+fn is_valid(index: &VectorIndex, record: Option<&Register>) -> bool {
+    let (Some(Register::Record(record)), Some(field)) = (record, index.field) else {
+        return false;
+    };
+    match record.get_value_opt(field) {
+        Some(ValueRef::Null) => true,
+        Some(ValueRef::Blob(blob)) => index
+            .column_type
+            .check(ferrolite_search::ValueRef::Blob(blob))
+            .is_ok(),
+        _ => false,
+    }
+}
+
+impl ScalarFunction for Check {
+    type Call = Self;
+
+    fn create_call(&self) -> Result<Self> {
+        Ok(self.clone())
+    }
+}
+
+impl ScalarCall for Check {
+    fn step(&mut self, connection: &Arc<Connection>, registers: &[Register]) -> IOResultOr<Value> {
+        let (index, query) = &*self.shared;
+        if !is_valid(index, self.registers.and_then(|it| registers.get(it.1))) {
+            let rowid = self
+                .registers
+                .and_then(|it| registers.get(it.0))
+                .map(Register::get_value);
+            query.run(connection, rowid, &mut |_, vector| {
+                index.column_type.check(vector)
+            })?;
+        }
+        Ok(IOResult::Done(Value::Null))
+    }
+}
