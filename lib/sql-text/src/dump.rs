@@ -6,6 +6,7 @@
 //! what to write.
 
 mod loader;
+mod vector_shadows;
 
 use std::collections::{HashMap, HashSet};
 

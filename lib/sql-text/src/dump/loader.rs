@@ -10,10 +10,12 @@
 //! | creates a virtual table, and then creates and fills its shadow tables | the existing shadow tables are emptied |
 //!
 //! Only a transaction that begins with `BEGIN TRANSACTION` is repaired, and only after a statement that fails in SQLite.
+//! In such a transaction, the shadow tables of libSQL's vector indexes are also skipped.
 
 use std::borrow::Cow;
 
 use super::registered_definition;
+use super::vector_shadows::VectorShadows;
 use crate::lexer::{Lexeme, Scanner};
 use crate::literal;
 use crate::virtual_table::VirtualTable;
@@ -26,6 +28,7 @@ pub struct Loader {
     skipped: Option<String>,
     /// The virtual tables that the transaction has created.
     created: Vec<Created>,
+    vector_shadows: VectorShadows,
 }
 
 #[derive(Debug)]
@@ -46,9 +49,13 @@ impl Loader {
         let skipped = self.skipped.take();
         if first.is_any(&["begin", "commit", "end", "rollback", "drop", "alter"]) {
             self.created.clear();
+            self.vector_shadows = VectorShadows::default();
             self.in_dump = first.is("begin") && second.is("transaction");
         }
         let name = tokens.next().filter(|_| self.in_dump)?;
+        if self.vector_shadows.owns(sql) {
+            return Some(Vec::new());
+        }
         if first.is("insert") && second.is("into") {
             let is_dumped_row = name.is_quoted() && tokens.next()?.is("values");
             if is_dumped_row && skipped.as_deref().map(Cow::from) == Some(name.value()) {
