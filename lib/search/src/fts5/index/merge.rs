@@ -22,13 +22,13 @@ const INPUT_COST: i64 = 6000;
 pub(super) struct Budget {
     /// The number of leaves to write.
     pub(super) leaves: i64,
-    /// An estimate of the time. One unit stands for copying one byte of entries, about 10 ns with the host's share.
+    /// An estimate of the time. One unit stands for copying one byte of entries, about 25 ns with the host's share.
     pub(super) work: i64,
 }
 
 impl Budget {
     /// The work of about 25 ms.
-    pub(super) const SLICE: i64 = 2_000_000;
+    pub(super) const SLICE: i64 = 1_000_000;
 
     /// Returns the work of merging this many leaves once.
     pub(super) fn work_for(leaves: u32, settings: &Settings) -> i64 {
