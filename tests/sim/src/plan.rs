@@ -317,14 +317,17 @@ impl Plan {
             unconfirmed_reads: false,
             omitted: BTreeSet::new(),
         };
+        // The search workload runs only on request, so that the regression seeds keep their simulations.
+        let mut names = Name::ALL.to_vec();
+        names.retain(|name| *name != Name::Search);
         let drawn = match rng.u8(..10) {
             0..=2 => Load::Grammar,
             3..=4 => Load::Replay,
-            _ => Load::Workload(*rng.choice(Name::ALL).unwrap_or(&Name::Append)),
+            _ => Load::Workload(*rng.choice(&names).unwrap_or(&Name::Append)),
         };
         plan.loads.push(load.unwrap_or(drawn));
         if load.is_none() && rng.u8(..3) == 0 {
-            let other = *rng.choice(Name::ALL).unwrap_or(&Name::Bank);
+            let other = *rng.choice(&names).unwrap_or(&Name::Bank);
             if plan.loads.first() != Some(&Load::Workload(other)) {
                 plan.loads.push(Load::Workload(other));
             }

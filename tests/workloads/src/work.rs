@@ -12,12 +12,14 @@
 //! | `set` | additions of several elements, reads of all elements | added elements are never lost |
 //! | `long-fork` | writes of single keys, reads of groups of keys | all clients see writes in the same order |
 //! | `monotonic` | increments and reads of counters | counters never decrease |
+//! | `search` | those of `set`, through full-text and spatial indexes | the indexes agree and lose nothing |
 
 pub(crate) mod append;
 pub(crate) mod bank;
 pub(crate) mod long_fork;
 pub(crate) mod monotonic;
 pub(crate) mod register;
+pub(crate) mod search;
 pub(crate) mod set;
 
 use std::fmt;
@@ -29,6 +31,7 @@ pub use bank::Bank;
 pub use long_fork::LongFork;
 pub use monotonic::Monotonic;
 pub use register::Register;
+pub use search::Search;
 pub use set::Set;
 
 use crate::check::{Anomaly, Violation};
@@ -370,4 +373,6 @@ workloads! {
     LongFork "long-fork"
     /// Counters that are incremented.
     Monotonic "monotonic"
+    /// Sets in full-text and spatial indexes.
+    Search "search"
 }

@@ -83,6 +83,25 @@ fn the_same_seed_is_the_same_simulation() {
     }
 }
 
+/// Full-text and spatial indexes hold exactly the acknowledged rows, on every leader and for follower reads.
+#[test]
+fn search_indexes_survive_failovers() {
+    let plan = |seed| {
+        let search = Load::Workload(ferrolite_workloads::Name::Search);
+        let mut plan = Plan::draw(seed, Some(search));
+        plan.faults.extend([Fault::Crash, Fault::Transfer]);
+        plan.tiny_thresholds = seed % 4 == 0;
+        plan
+    };
+    let plans: Vec<_> = (1..=12).map(plan).collect();
+    let successes = AtomicU64::new(0);
+    let failures = run_each(&plans, |report| {
+        successes.fetch_add(report.counts.successes, Ordering::Relaxed);
+    });
+    assert!(failures.is_empty());
+    assert!(successes.into_inner() > 1000);
+}
+
 /// A voter that is absent for more than a few seconds is replaced by a standby without operator action. It returns as a
 /// standby, unless two voters would otherwise share a failure domain.
 #[test]

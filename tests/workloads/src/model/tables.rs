@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use crate::connection::{Failure, FailureKind};
 use crate::transaction;
 use crate::value::Value;
+use crate::work::search::Indexes;
+use crate::work::set::Storage;
 use crate::work::{Append, Bank, LongFork, Monotonic, Register, Set, Workload};
 use crate::work::{append, bank, long_fork, monotonic, register, set};
 
@@ -43,7 +45,7 @@ impl Tables {
         let found = |rows| Ok((0, rows));
         let changed = |count| Ok((count, Vec::new()));
         match sql {
-            _ if sql.starts_with("CREATE") => changed(0),
+            _ if sql.starts_with("CREATE") || Indexes::SETUP.contains(&sql) => changed(0),
             bank::OPEN => {
                 self.accounts.entry(int(0)).or_insert(int(1));
                 changed(1)
@@ -93,11 +95,11 @@ impl Tables {
                 true => update(&mut self.registers, int(1), int(0)),
                 false => changed(0),
             },
-            set::ADD => {
+            set::ADD | Indexes::ADD => {
                 self.elements.push((int(0), int(1)));
                 changed(1)
             }
-            set::READ => found(all(of(&self.elements, int(0)))),
+            set::READ | Indexes::READ => found(all(of(&self.elements, int(0)))),
             long_fork::WRITE => {
                 if self.keys.contains_key(&int(0)) {
                     return Err(constraint());
@@ -133,7 +135,7 @@ impl Tables {
                 self.keys.pop_last();
                 changed(1)
             }
-            Set::HALF_DONE => {
+            Set::HALF_DONE | Indexes::HALF_DONE => {
                 if let Some((_, element)) = self.elements.last_mut() {
                     *element = -1;
                 }

@@ -5,6 +5,7 @@
 //! length depends on the element, so that pages fill and split at different times.
 
 use std::cell::Cell;
+use std::marker::PhantomData;
 
 use super::Workload;
 use crate::check::Violation;
@@ -28,9 +29,40 @@ const ELEMENTS: i64 = 400;
 /// The maximum length of the padding, in characters.
 const FILLING: usize = 300;
 
-/// The set workload.
+/// The SQL that stores sets.
+pub trait Storage {
+    /// Idempotent statements that create the schema.
+    const SETUP: &[&str];
+    /// Adds an element. The parameters are the set, the element and its padding.
+    const ADD: &str;
+    /// Returns the elements of a set in ascending order.
+    const READ: &str;
+    /// See [`Workload::HALF_DONE`].
+    const HALF_DONE: &str;
+}
+
+/// An ordinary table with an index.
 #[derive(Debug, Default)]
-pub struct Set {
+pub struct Table;
+
+impl Storage for Table {
+    const SETUP: &[&str] = &[CREATE, CREATE_INDEX];
+    const ADD: &str = ADD;
+    const READ: &str = READ;
+    const HALF_DONE: &str = concat!(
+        "UPDATE set_element SET element = -",
+        failing_at_last!("id" of "set_element"),
+        " WHERE id > (SELECT max(id) FROM set_element) - 8"
+    );
+}
+
+/// The set workload.
+pub type Set = SetIn<Table>;
+
+/// The set workload on a given storage.
+#[derive(Debug, Default)]
+pub struct SetIn<S> {
+    storage: PhantomData<S>,
     /// The next element.
     next: Cell<i64>,
     history: History<Request, Response>,
@@ -43,21 +75,17 @@ fn filling(element: i64) -> String {
     letters.take(length).collect()
 }
 
-impl Workload for Set {
+impl<S: Storage> Workload for SetIn<S> {
     type Request = Request;
     type Response = Response;
-    const HALF_DONE: &'static str = concat!(
-        "UPDATE set_element SET element = -",
-        failing_at_last!("id" of "set_element"),
-        " WHERE id > (SELECT max(id) FROM set_element) - 8"
-    );
+    const HALF_DONE: &'static str = S::HALF_DONE;
 
     fn history(&self) -> &History<Request, Response> {
         &self.history
     }
 
     async fn setup<C: Connection>(&self, connection: &mut C) -> Result<(), Failure> {
-        for sql in [CREATE, CREATE_INDEX] {
+        for sql in S::SETUP {
             connection.execute(sql, &[]).await?;
         }
         Ok(())
@@ -100,7 +128,7 @@ impl Workload for Set {
                         Value::from(*element),
                         filling(*element).into(),
                     ];
-                    match transaction.execute(ADD, &params).await? {
+                    match transaction.execute(S::ADD, &params).await? {
                         1 => {}
                         changed => {
                             return Err(Abort::unexpected(format!(
@@ -113,7 +141,7 @@ impl Workload for Set {
             }
             Request::Read { set } => {
                 let mut elements = Vec::new();
-                for row in transaction.query(READ, &[Value::from(*set)]).await? {
+                for row in transaction.query(S::READ, &[Value::from(*set)]).await? {
                     match row.as_slice() {
                         [Value::Integer(element)] => elements.push(*element),
                         other => {
