@@ -29,7 +29,7 @@ use crate::import_check;
 use crate::schema::sqlite_sequence;
 use crate::session::Session;
 use crate::value::ValueRef;
-use crate::virtual_tables::State;
+use crate::virtual_tables::{State, module};
 use statistics::Statistics;
 
 pub(crate) use private::PrivateDatabase;
@@ -387,7 +387,8 @@ impl Database {
 
 impl Running {
     fn start(io: &Arc<EngineIo>) -> Result<Self, Error> {
-        let engine = Engine::open(Arc::clone(io) as Arc<dyn IO>, &io.path, options())?;
+        let open = || Engine::open(Arc::clone(io) as Arc<dyn IO>, &io.path, options());
+        let engine = module::opening(open)?;
         let statistics = Statistics::default();
         let mut connection = statistics.connect(&engine)?;
         if dialect::on_open(&connection)? {
@@ -410,7 +411,7 @@ pub(crate) fn open_engine(
     io: Arc<dyn IO>,
     path: &str,
 ) -> Result<Arc<Engine>, limbo_core::LimboError> {
-    Engine::do_open(io, path, options())
+    module::opening(|| Engine::do_open(Arc::clone(&io), path, options()))
 }
 
 /// Returns the options that all databases use.

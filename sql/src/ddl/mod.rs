@@ -104,13 +104,9 @@ impl Definition {
         }
     }
 
-    /// Returns whether the change runs in place of the engine's statement, and may write to the main database.
+    /// Returns whether the change runs in place of the engine's statement.
     pub(crate) fn replaces_statement(&self) -> bool {
-        match self {
-            Self::Alter(_) => true,
-            Self::VirtualTable(change) => !change.is_temporary(),
-            _ => false,
-        }
+        matches!(self, Self::Alter(_) | Self::VirtualTable(_))
     }
 
     /// Runs the statement with `act`, and then restores the names and texts. `explain` finds the cause of an error in

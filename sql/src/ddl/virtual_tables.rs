@@ -74,6 +74,13 @@ impl Change {
         let change = match stmt {
             Stmt::CreateVirtualTable(create) => Some(Self::creation(sql, create.if_not_exists)?),
             Stmt::DropTable { tbl_name, .. } => find(visible, tbl_name).map(Self::Drop),
+            // Both do nothing for a virtual table, but the engine's ANALYZE does not find it.
+            Stmt::Analyze { name: Some(name) } if find(visible, name).is_some() => {
+                *stmt = Stmt::Reindex {
+                    name: Some(name.clone()),
+                };
+                None
+            }
             _ => None,
         };
         if change.is_some() {
@@ -123,7 +130,7 @@ impl Change {
         }
     }
 
-    pub(super) fn is_temporary(&self) -> bool {
+    fn is_temporary(&self) -> bool {
         self.definition().schema == "temp"
     }
 

@@ -4,9 +4,12 @@
 //! therefore given a [reference](reference()) to a table that is connected already. Only when it opens a database does
 //! it read the stored text, and then gets a placeholder.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ferrolite_search::{Definition, MODULES};
+use ferrolite_sql_text::literal;
 use limbo_core::native_ext::{VTabKind, VirtualTableModule};
 use limbo_core::schema::{Schema, Table};
 use limbo_core::{
@@ -22,6 +25,31 @@ use crate::context::Result;
 use crate::context::temporary::{ROOT, database_of};
 
 const MODULE: &str = "ferrolite_hosted";
+
+thread_local! {
+    /// The quoted names of the further columns of all placeholders, once [`opening`] has met one.
+    static JOINED: RefCell<Option<BTreeSet<String>>> = const { RefCell::new(None) };
+}
+
+/// Opens a database with `open`. The engine fails if a view joins a table USING a column that it lacks, and the columns
+/// of a virtual table are not known yet. The placeholders then get that column, and `open` runs again.
+pub(crate) fn opening<T>(open: impl Fn() -> Result<T>) -> Result<T> {
+    let add_missing = |error: &LimboError| {
+        let message = error.to_string();
+        let (_, rest) = message.split_once("cannot join using column ")?;
+        let (name, _) = rest.rsplit_once(" - column not present")?;
+        JOINED.with_borrow_mut(|names| Some(names.as_mut()?.insert(literal::identifier(name))))
+    };
+    loop {
+        match open() {
+            Err(error) if add_missing(&error) == Some(true) => {}
+            opened => {
+                JOINED.take();
+                return opened;
+            }
+        }
+    }
+}
 
 pub(crate) fn register(options: OpenOptions) -> OpenOptions {
     let options = options.native_module(MODULE, VTabKind::VirtualTable, Referenced);
@@ -104,7 +132,13 @@ impl VirtualTableModule for Placeholder {
     type Table = Reader;
 
     fn schema(&self, _: &[Value]) -> Result<String> {
-        Ok(format!("CREATE TABLE x({ID_COLUMN})"))
+        let joined = JOINED.with_borrow_mut(|names| names.get_or_insert_default().clone());
+        let columns: Vec<_> = joined
+            .iter()
+            .map(String::as_str)
+            .chain([ID_COLUMN])
+            .collect();
+        Ok(format!("CREATE TABLE x({})", columns.join(", ")))
     }
 
     fn create(&self, _: &[Value]) -> Result<Reader> {

@@ -32,6 +32,9 @@ impl Unusable {
                 (None, _) => {}
             }
         }
+        if names.is_empty() {
+            names.push(("content".to_owned(), Role::Data));
+        }
         names.extend([
             (definition.name.clone(), Role::Handle),
             ("rank".to_owned(), Role::Rank),

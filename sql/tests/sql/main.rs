@@ -25,6 +25,7 @@ mod schema;
 mod storage;
 mod support;
 mod vectors;
+mod virtual_tables;
 
 // The fuzz targets that `functions` and `queries` include expect these two items at the crate root.
 #[path = "../../../fuzz/src/tape.rs"]

@@ -104,10 +104,14 @@ fn add_start(
         Ok(Value::Null)
     })?;
     // A program first jumps to its end, where it begins its transactions, and then back to its second instruction.
+    let end = match programs::at(program, 0) {
+        Some(Insn::Init { target_pc }) => programs::address(*target_pc),
+        _ => None,
+    };
     let jump = numbered(program)
-        .skip_while(|(_, it)| !matches!(it, Insn::Transaction { .. }))
+        .skip(end.unwrap_or_default())
         .find(|(_, it)| matches!(it, Insn::Goto { target_pc } if programs::address(*target_pc) == Some(1)));
-    let missing = || LimboError::InternalError("a program begins no transaction".to_owned());
+    let missing = || LimboError::InternalError("a program has no start".to_owned());
     let (address, _) = jump.ok_or_else(missing)?;
     programs::insert_before(program, address, [start])
 }

@@ -400,3 +400,12 @@ fn readers_beside_the_applier() {
     assert_eq!(version, [[ROUNDS.to_string()]]);
     assert_eq!(rows_of(&follower, "PRAGMA integrity_check"), [["ok"]]);
 }
+
+#[test]
+fn a_follower_loads_virtual_tables() {
+    let mut pair = Pair::new();
+    pair.go("CREATE VIRTUAL TABLE f USING fts5(a); INSERT INTO f VALUES ('x y'), ('y')");
+    pair.assert_same("SELECT rowid, rank FROM f('y')");
+    pair.go("CREATE VIEW v AS SELECT * FROM f('x'); ALTER TABLE f RENAME TO g");
+    pair.assert_same("SELECT a FROM v");
+}

@@ -1,0 +1,199 @@
+//! Virtual tables in sessions: loading, buffering, stopped statements and sliced merges.
+
+use ferrolite_sql::{Error, Session, Statement, Step};
+
+use crate::support::{open, play, reopened, run};
+
+const CREATE: &str = "CREATE VIRTUAL TABLE f USING fts5(a)";
+const CHECK: &str = "INSERT INTO f(f) VALUES ('integrity-check')";
+const SEGMENTS: &str = "SELECT count(DISTINCT segid) FROM f_idx";
+
+fn run_all(session: &mut Session, script: &[&str]) {
+    for sql in script {
+        run(session, sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
+    }
+}
+
+fn run_prepared(session: &mut Session, statement: &mut Statement) {
+    if session.lacks_write_lock(statement) {
+        session.take_write_lock(session.database().write_queue().try_take().unwrap());
+    }
+    assert_eq!(session.step(statement), Ok(Step::Done));
+    statement.reset().unwrap();
+    session.settle(drop);
+}
+
+#[test]
+fn any_spelling_can_be_opened_again() {
+    let (directory, database, mut session) = open();
+    run_all(
+        &mut session,
+        &[
+            "create virtual table if not exists main.HOUSING using FTS5 ('a' UNINDEXED, /* it's */ b, tokenize=\"ascii tokenchars '-'\")",
+            "CREATE VIRTUAL TABLE 'x(y' /* USING */ USING\n\t\"rtree\"/**/(id, lo, hi)",
+            "CREATE TABLE t(a, b)",
+            "CREATE VIRTUAL TABLE inherited USING fts4(content=[t])",
+            "CREATE VIEW named(one, two) AS SELECT * FROM housing",
+            "CREATE VIEW joined AS SELECT * FROM housing JOIN t USING (a, b) UNION SELECT * FROM inherited",
+            "CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO housing VALUES (new.a, new.b); END",
+            "ANALYZE",
+        ],
+    );
+    let mut session = reopened(&directory, &database).connect().unwrap();
+    run_all(&mut session, &["INSERT INTO t VALUES (1, 'x-y')"]);
+    for source in ["housing('\"x-y\"')", "named", "joined", "inherited"] {
+        let rows = run(&mut session, &format!("SELECT * FROM {source}"));
+        assert_eq!(rows.unwrap(), "1|x-y", "{source}");
+    }
+}
+
+#[test]
+fn an_unusable_table_can_be_dropped() {
+    let (directory, database, mut session) = open();
+    let create = "CREATE VIRTUAL TABLE f USING fts4(content=t)";
+    run_all(&mut session, &["CREATE TABLE t(a)", create, "DROP TABLE t"]);
+    let mut session = reopened(&directory, &database).connect().unwrap();
+    for sql in ["SELECT * FROM f", "DELETE FROM f"] {
+        let error = run(&mut session, sql).unwrap_err().to_string();
+        assert!(error.contains("no such table: main.t"), "{sql}: {error}");
+    }
+    run_all(&mut session, &["CREATE TABLE f_content(a)", "DROP TABLE f"]);
+    assert_eq!(
+        run(&mut session, "SELECT name FROM sqlite_schema").unwrap(),
+        "f_content"
+    );
+}
+
+#[test]
+fn only_permanent_tables_need_the_support_of_all_members() {
+    let (_directory, database, mut session) = open();
+    run_all(&mut session, &[CREATE, "INSERT INTO f VALUES ('x')"]);
+    database.set_virtual_tables_allowed(false);
+    let refused = run(&mut session, "CREATE VIRTUAL TABLE g USING fts5(a)");
+    assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
+    run_all(
+        &mut session,
+        &["CREATE VIRTUAL TABLE temp.v USING fts5vocab(main, f, row)"],
+    );
+    assert_eq!(run(&mut session, "SELECT term FROM v").unwrap(), "x");
+    run_all(&mut session, &["DROP TABLE v"]);
+}
+
+/// SQLite's `total_changes()` includes the rows of shadow tables.
+#[test]
+fn a_transaction_adds_one_segment() {
+    play(&format!(
+        "{CREATE}
+        BEGIN
+        INSERT INTO f VALUES ('x'), ('x'), ('x')
+        INSERT INTO f(rowid, a) VALUES (9, 'x'), (1, 'x') => !constraint failed
+        UPDATE f SET a = 'y' WHERE rowid = 1
+        DELETE FROM f WHERE rowid = 2
+        COMMIT
+        {SEGMENTS} => 1
+        SELECT rowid, total_changes() FROM f('x') => 3|5
+        {CHECK}"
+    ));
+}
+
+#[test]
+fn dropping_a_parent_runs_the_triggers_of_its_children() {
+    for columns in ["", ", up REFERENCES parent"] {
+        play(&format!(
+            "{CREATE}
+            CREATE TABLE parent(id INTEGER PRIMARY KEY{columns})
+            CREATE TABLE child(id INTEGER REFERENCES parent ON DELETE CASCADE)
+            CREATE TRIGGER g AFTER DELETE ON child BEGIN INSERT INTO f VALUES ('x'); END
+            INSERT INTO parent(id) VALUES (1)
+            INSERT INTO child VALUES (1)
+            DROP TABLE parent
+            SELECT count(*) FROM f('x') => 1"
+        ));
+    }
+}
+
+#[test]
+fn a_statement_can_restart_wherever_it_stops() {
+    let (_directory, _database, mut session) = open();
+    run_all(&mut session, &[CREATE]);
+    let insert = "INSERT INTO f SELECT 'x w' || value FROM generate_series(1, 20) WHERE EXISTS (SELECT 1 FROM f('x'))";
+    for (begin, end, count) in [("SELECT 1", "SELECT 1", "21"), ("BEGIN", "COMMIT", "42")] {
+        run_all(&mut session, &[begin, "INSERT INTO f VALUES ('x')"]);
+        let stops = (1..1000).take_while(|ticks| {
+            session.set_allowance(Some(ticks * 128));
+            run(&mut session, insert) == Err(Error::AllowanceExceeded)
+        });
+        assert!(stops.count() > 5);
+        session.set_allowance(None);
+        run_all(&mut session, &[end, CHECK]);
+        assert_eq!(
+            run(&mut session, "SELECT count(*) FROM f('x')").unwrap(),
+            count
+        );
+    }
+}
+
+#[test]
+fn prepared_statements_follow_the_schema() {
+    let (_directory, database, mut session) = open();
+    let mut other = database.connect().unwrap();
+    run_all(&mut session, &["CREATE TABLE f(a)"]);
+    let mut insert = session
+        .prepare("INSERT INTO f VALUES ('x')")
+        .unwrap()
+        .unwrap();
+    let mut drop = session.prepare("DROP TABLE f").unwrap().unwrap();
+    run_prepared(&mut session, &mut drop);
+    for (create, source) in [(CREATE, "f('x')"), ("CREATE TABLE f(a)", "f")] {
+        run_all(&mut other, &[create]);
+        run_prepared(&mut session, &mut insert);
+        assert_eq!(session.changes(), 1);
+        assert_eq!(
+            run(&mut other, &format!("SELECT a FROM {source}")).unwrap(),
+            "x"
+        );
+        run_prepared(&mut session, &mut drop);
+        assert_eq!(
+            run(&mut other, "SELECT name FROM sqlite_schema").unwrap(),
+            ""
+        );
+    }
+}
+
+#[test]
+fn other_sessions_write_between_the_slices_of_a_merge() {
+    let (_directory, database, mut session) = open();
+    let insert = "INSERT INTO f SELECT group_concat(value, ' ') FROM generate_series(1, 30000)";
+    let manual = "INSERT INTO f(f, rank) VALUES ('automerge', 0)";
+    let small_pages = "INSERT INTO f(f, rank) VALUES ('pgsz', 64)";
+    run_all(
+        &mut session,
+        &[
+            CREATE,
+            manual,
+            "CREATE TABLE t(a)",
+            insert,
+            insert,
+            insert,
+            small_pages,
+        ],
+    );
+    let mut other = database.connect().unwrap();
+    let mut optimize = session
+        .prepare("INSERT INTO f(f) VALUES ('optimize')")
+        .unwrap()
+        .unwrap();
+    assert!(!optimize.is_shareable());
+    let slices = (0..1000).take_while(|_| {
+        optimize.allow_slices(optimize.next_slice());
+        run_prepared(&mut session, &mut optimize);
+        run_all(
+            &mut other,
+            &["INSERT INTO t SELECT count(*) FROM f('1 9999')"],
+        );
+        optimize.next_slice().is_some()
+    });
+    assert!((1..1000).contains(&slices.count()));
+    assert_eq!(run(&mut other, "SELECT DISTINCT a FROM t").unwrap(), "3");
+    assert_eq!(run(&mut other, SEGMENTS).unwrap(), "1");
+}
