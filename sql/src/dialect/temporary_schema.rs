@@ -477,15 +477,20 @@ impl Temporary {
 }
 
 fn build_schema(rows: &[Vec<Value>]) -> Result<Schema> {
-    let mut schema = private_schema(rows)?;
+    let mut schema = Schema::with_options(false, &crate::dialect::Dialect)?;
+    // First, because virtual tables learn their database from it.
     schema.add_namespace(NamespaceId::new(1), COPY);
-    Ok(schema)
+    with_rows(schema, rows)
+}
+
+/// Builds the copy of a private database's schema.
+pub(crate) fn private_schema(rows: &[Vec<Value>]) -> Result<Schema> {
+    with_rows(Schema::with_options(false, &crate::dialect::Dialect)?, rows)
 }
 
 /// Builds a schema from the rows of its schema table, as the engine does. An index, trigger or view may have become invalid since it
 /// was created; that must not fail every statement of the session.
-pub(crate) fn private_schema(rows: &[Vec<Value>]) -> Result<Schema> {
-    let mut schema = Schema::with_options(false, &crate::dialect::Dialect)?;
+fn with_rows(mut schema: Schema, rows: &[Vec<Value>]) -> Result<Schema> {
     new_objects::add_rows(&mut schema, rows, |schema, row, error| {
         let text = |column: usize| row.get(column).and_then(Value::to_text);
         match (text(0), text(1), text(4)) {
