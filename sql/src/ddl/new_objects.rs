@@ -117,7 +117,7 @@ pub(crate) fn add_rows(
         };
         let [kind, name, table] = [kind, name, table].map(|it| it.to_text().unwrap_or_default());
         if let ("table", Some(0), Some(sql)) = (kind, root.as_int(), sql.to_text()) {
-            module::add_to_copy(schema, sql).or_else(|error| recover(schema, row, error))?;
+            module::add_to_copy(schema, name, sql).or_else(|error| recover(schema, row, error))?;
             continue;
         }
         let loaded = schema.handle_schema_row(

@@ -23,7 +23,7 @@ pub(super) fn schema_query(sql: &str) -> Option<String> {
     (sql == "SELECT * FROM sqlite_schema").then(|| {
         format!(
             "SELECT type, name, tbl_name, rootpage, \
-             CASE WHEN rootpage = 0 AND type = 'table' THEN {CONNECT}(sql) ELSE sql END FROM sqlite_schema"
+             CASE WHEN rootpage = 0 AND type = 'table' THEN {CONNECT}(sql, name) ELSE sql END FROM sqlite_schema"
         )
     })
 }
@@ -47,6 +47,10 @@ pub(super) fn connect_function() -> Result<Func> {
             return Ok(sql.clone());
         };
         "main".clone_into(&mut definition.schema);
+        // The text may have the name in lower case.
+        if let Some(name) = arguments.get(1).and_then(|it| it.get_value().to_text()) {
+            name.clone_into(&mut definition.name);
+        }
         let stored = std::cell::OnceCell::new();
         let hosted = Hosted::connect(definition, &|name| {
             let schema = stored.get_or_init(|| stored_tables(connection));

@@ -81,9 +81,10 @@ pub(crate) fn column_names(schema: &Schema, name: &str) -> Option<Vec<String>> {
 }
 
 /// Adds a table to a schema that only rules read, such as the session's copy of its temporary schema.
-pub(crate) fn add_to_copy(schema: &mut Schema, sql: &str) -> Result {
+pub(crate) fn add_to_copy(schema: &mut Schema, name: &str, sql: &str) -> Result {
     let invalid = || LimboError::Corrupt(format!("not a CREATE VIRTUAL TABLE statement: {sql}"));
-    let definition = Definition::parse(database_of(schema), sql).ok_or_else(invalid)?;
+    let mut definition = Definition::parse(database_of(schema), sql).ok_or_else(invalid)?;
+    name.clone_into(&mut definition.name);
     let hosted = Hosted::connect(definition, &|name| column_names(schema, name));
     stand_in::add(schema, &hosted)?;
     let table = Described(hosted);

@@ -10,9 +10,7 @@ use std::sync::atomic::Ordering;
 
 use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
-use limbo_core::{
-    Connection, LimboError, PreparedProgram, QueryMode, Statement, TEMP_DB_ID, Value,
-};
+use limbo_core::{Connection, PreparedProgram, QueryMode, Statement, TEMP_DB_ID, Value};
 use turso_parser::ast::ResolveType;
 
 use super::{calls, rows};
@@ -90,8 +88,8 @@ fn add_start(
     uses_shadow: bool,
 ) -> Result {
     let may_keep_changes = may_keep_changes(program);
-    let unused = programs::allocate(program, 1);
-    let start = calls::instruction(connection, (unused, 0), unused, move |connection, _| {
+    let started = programs::allocate(program, 1);
+    let start = calls::instruction(connection, (started, 0), started, move |connection, _| {
         if writes {
             let mut run = State::of(connection)?.run.lock();
             (run.rows, run.next_slice) = (0, None);
@@ -101,19 +99,14 @@ fn add_start(
         if uses_shadow {
             budget::unstoppable(|| state::close_writers(connection))?;
         }
-        Ok(Value::Null)
+        Ok(Value::from_i64(1))
     })?;
-    // A program first jumps to its end, where it begins its transactions, and then back to its second instruction.
-    let end = match programs::at(program, 0) {
-        Some(Insn::Init { target_pc }) => programs::address(*target_pc),
-        _ => None,
+    // The second instruction follows the start of the transactions, but may also be the top of a loop.
+    let skip = Insn::NotNull {
+        reg: started,
+        target_pc: programs::target(program.insns.len() + 2),
     };
-    let jump = numbered(program)
-        .skip(end.unwrap_or_default())
-        .find(|(_, it)| matches!(it, Insn::Goto { target_pc } if programs::address(*target_pc) == Some(1)));
-    let missing = || LimboError::InternalError("a program has no start".to_owned());
-    let (address, _) = jump.ok_or_else(missing)?;
-    programs::insert_before(program, address, [start])
+    programs::insert_before(program, 1, [skip, start])
 }
 
 /// All changes precede the first row of RETURNING, after which the client may reset the statement.
