@@ -197,3 +197,17 @@ fn other_sessions_write_between_the_slices_of_a_merge() {
     assert_eq!(run(&mut other, "SELECT DISTINCT a FROM t").unwrap(), "3");
     assert_eq!(run(&mut other, SEGMENTS).unwrap(), "1");
 }
+
+/// The SQLite that records `tests/sql` predates this option.
+#[test]
+fn contentless_delete() {
+    play(
+        "CREATE VIRTUAL TABLE f USING fts5(a, b, content='', contentless_delete=1)
+        INSERT INTO f(rowid, a, b) VALUES (1, 'x', 'y'), (2, 'x', 'y'), (3, 'x', 'y')
+        DELETE FROM f WHERE rowid = 1
+        REPLACE INTO f(rowid, a, b) VALUES (2, 'z', 'y')
+        UPDATE f SET a = 'z' WHERE rowid = 3 => !cannot UPDATE a subset of columns
+        SELECT rowid FROM f('x') => 3
+        SELECT rowid FROM f('y') => 2 3",
+    );
+}
