@@ -141,8 +141,7 @@ impl UpgradeGate {
     pub(crate) fn save(&self, directory: &dyn Backend) -> std::io::Result<()> {
         let _saving = self.saving.lock();
         let nodes = UpgradedNodes(self.state.lock().upgraded.iter().copied().collect());
-        let mut bytes = [MAGIC, &nodes.encode()].concat();
-        bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+        let bytes = encode(&nodes);
         let file = directory.open(FILE, true)?;
         file.write_at(0, &bytes)?;
         file.set_len(bytes.len() as u64)
@@ -153,7 +152,32 @@ fn load(directory: &dyn Backend) -> Option<UpgradedNodes> {
     let file = directory.open(FILE, false).ok()?;
     let mut bytes = vec![0; (MAX_NODES + 1) * 16];
     let len = file.read_at(0, &mut bytes).ok()?;
-    let (content, checksum) = bytes.get(..len)?.split_last_chunk()?;
+    decode(bytes.get(..len)?)
+}
+
+fn encode(nodes: &UpgradedNodes) -> Vec<u8> {
+    let mut bytes = [MAGIC, &nodes.encode()].concat();
+    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+    bytes
+}
+
+fn decode(bytes: &[u8]) -> Option<UpgradedNodes> {
+    let (content, checksum) = bytes.split_last_chunk()?;
     let is_intact = crc32fast::hash(content) == u32::from_le_bytes(*checksum);
     UpgradedNodes::decode(content.strip_prefix(MAGIC)?).filter(|_| is_intact)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_golden_file_is_read_and_written() {
+        let mut golden = *include_bytes!("../../tests/golden/upgraded-1");
+        let nodes = UpgradedNodes(vec![(2, 7), (3, 1 << 40)]);
+        assert_eq!(encode(&nodes), golden);
+        assert_eq!(decode(&golden), Some(nodes));
+        golden[10] ^= 1;
+        assert_eq!(decode(&golden), None);
+    }
 }
