@@ -13,4 +13,5 @@ pub(crate) mod programs;
 pub(crate) mod reader;
 pub(crate) mod scans;
 pub(crate) mod session_dependence;
+pub(crate) mod spilled_pages;
 pub(crate) mod write_lock;

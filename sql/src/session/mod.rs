@@ -457,9 +457,11 @@ impl Session {
         if statement.kind == Kind::Commit {
             // All sessions receive the committed schema.
             dialect::after_change(&self.client)?;
+            self.prepare_commit()?;
             return self.commit(statement);
         }
         if statement.kind == Kind::Control && self.savepoints.ends_with(statement.inner.get_sql()) {
+            self.prepare_commit()?;
             self.check_pending_keys()?;
         }
         if let Some(step) = self.continue_schema_changes(statement)? {

@@ -13,8 +13,10 @@ use super::Hosted;
 use super::statements::Statements;
 use super::store::{SessionStore, engine_error};
 use super::writers::Writers;
+use crate::budget;
 use crate::context::SessionContext;
 use crate::context::attached::Attachment;
+use crate::engine::spilled_pages;
 
 #[derive(Default)]
 pub(crate) struct State {
@@ -31,6 +33,10 @@ pub(crate) struct State {
     pub(crate) loading: Mutex<Option<Arc<Hosted>>>,
     pub(crate) run: Mutex<Run>,
     is_flush_deferred: AtomicBool,
+    /// The current transaction has written to a virtual table.
+    pub(crate) has_written: AtomicBool,
+    /// No other statement can be running when the current write halts.
+    pub(crate) halts_alone: AtomicBool,
 }
 
 /// The state of a statement that writes to virtual tables.
@@ -80,6 +86,17 @@ impl State {
 
     pub(crate) fn is_flush_deferred(&self) -> bool {
         self.is_flush_deferred.load(Ordering::Relaxed)
+    }
+
+    /// [Bounds the memory](spilled_pages) of the coming commit, if the transaction has written to a virtual table. No
+    /// cursor may be in use, and an error must roll the transaction back.
+    pub(crate) fn prepare_commit(&self, connection: &Connection) -> Result<(), LimboError> {
+        match self.io.get() {
+            Some(io) if self.has_written.load(Ordering::Relaxed) => budget::unstoppable(|| {
+                spilled_pages::exclude_from_commit(&connection.get_pager(), &io.view)
+            }),
+            _ => Ok(()),
+        }
     }
 
     /// See [`Store::generation`].

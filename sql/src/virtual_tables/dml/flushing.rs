@@ -91,7 +91,9 @@ fn add_start(
     let started = programs::allocate(program, 1);
     let start = calls::instruction(connection, (started, 0), started, move |connection, _| {
         if writes {
-            let mut run = State::of(connection)?.run.lock();
+            let state = State::of(connection)?;
+            state.has_written.store(true, Ordering::Relaxed);
+            let mut run = state.run.lock();
             (run.rows, run.next_slice) = (0, None);
             // After FAIL the engine commits at once. The session avoids this case with a savepoint where it can.
             run.flushes_each_row = uses_shadow || may_keep_changes && connection.get_auto_commit();
@@ -118,8 +120,12 @@ fn add_ends(program: &mut PreparedProgram, connection: &Arc<Connection>) -> Resu
     let may_defer = !program.write_databases.get(TEMP_DB_ID);
     let unused = programs::allocate(program, 1);
     let end = calls::instruction(connection, (unused, 0), unused, move |connection, _| {
-        if !(may_defer && State::of(connection)?.is_flush_deferred()) {
+        let state = State::of(connection)?;
+        if !(may_defer && state.is_flush_deferred()) {
             state::close_writers(connection)?;
+        }
+        if connection.get_auto_commit() && state.halts_alone.load(Ordering::Relaxed) {
+            state.prepare_commit(connection)?;
         }
         Ok(Value::Null)
     })?;

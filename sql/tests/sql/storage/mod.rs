@@ -2,6 +2,7 @@
 
 mod apply;
 mod checkpoints;
+mod large_commits;
 mod page_caches;
 mod pages;
 mod random_workload;
