@@ -114,7 +114,7 @@ impl Plan {
             let root = u32::try_from(entry.root).unwrap_or(0);
             match entry.kind.as_str() {
                 "table" if root == 0 => {
-                    let object = virtual_tables::table(entry, &entries)?;
+                    let object = virtual_tables::table(entry, &entries, &excluded.tables)?;
                     let is_kept = matches!(object.rows, Rows::None);
                     plan.objects.push(object);
                     if is_kept {
@@ -295,19 +295,11 @@ impl Excluded {
             names.insert(folded(name));
         }
         for entry in entries.iter().filter(|entry| is_virtual(entry)) {
-            let shadows = virtual_tables::shadow_tables(entry);
-            let mut shadows = shadows.iter().map(|name| folded(name));
-            if names.contains(&folded(&entry.name)) || virtual_tables::kept_text(entry).is_err() {
-                names.extend(shadows);
-            } else if let Some(shadow) = shadows.find(|name| tables.contains(name)) {
-                return Err(Stop::Unsupported(Unsupported {
-                    object: format!("table {shadow}"),
-                    reason: format!(
-                        "cannot exclude it: it is part of virtual table {}",
-                        entry.name
-                    ),
-                    remedy: "exclude the virtual table instead".to_owned(),
-                }));
+            if names.contains(&folded(&entry.name))
+                || virtual_tables::kept_text(entry, &tables).is_err()
+            {
+                let shadows = virtual_tables::shadow_tables(entry);
+                names.extend(shadows.iter().map(|name| folded(name)));
             }
         }
         Ok(Self { names, tables })

@@ -1,7 +1,7 @@
 //! Conversion of virtual tables.
 //!
 //! A supported table keeps its definition, and its shadow tables are copied like all others. A full-text table with an
-//! unsupported tokenizer or option becomes an ordinary table if `NAME_content` has its text:
+//! unsupported tokenizer or option, or an excluded shadow table, becomes an ordinary table if `NAME_content` has its text:
 //!
 //! ```sql
 //! CREATE VIRTUAL TABLE docs USING fts5(title, body UNINDEXED, tokenize = 'icu')
@@ -35,8 +35,13 @@ fn stores_text(entry: &SchemaEntry) -> bool {
         .any(|name| name.ends_with("_content"))
 }
 
-/// Returns the new definition of a table that remains virtual, or the reason why it cannot.
-pub(super) fn kept_text(entry: &SchemaEntry) -> Result<String, String> {
+/// Returns the new definition of a table that remains virtual, or the reason why it cannot. `excluded` has the
+/// lower-case names of the tables that the user has excluded.
+pub(super) fn kept_text(entry: &SchemaEntry, excluded: &[String]) -> Result<String, String> {
+    let mut shadows = shadow_tables(entry).into_iter();
+    if let Some(shadow) = shadows.find(|name| excluded.contains(&name.to_ascii_lowercase())) {
+        return Err(format!("its shadow table {shadow} is excluded"));
+    }
     let text = stored_text(entry)?;
     // The arguments of other tables may depend on the schema, and are checked when the engine has loaded it.
     if let Some(definition) = Definition::parse("main", &text).filter(|_| stores_text(entry)) {
@@ -46,8 +51,12 @@ pub(super) fn kept_text(entry: &SchemaEntry) -> Result<String, String> {
 }
 
 /// Returns a virtual table, or the ordinary table that replaces it.
-pub(super) fn table(entry: &SchemaEntry, entries: &[SchemaEntry]) -> Result<Object, Stop> {
-    match kept_text(entry) {
+pub(super) fn table(
+    entry: &SchemaEntry,
+    entries: &[SchemaEntry],
+    excluded: &[String],
+) -> Result<Object, Stop> {
+    match kept_text(entry, excluded) {
         Ok(sql) => Ok(Object {
             sql: Some(sql),
             ..Object::new(entry, Rows::None)

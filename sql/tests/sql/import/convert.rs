@@ -167,11 +167,28 @@ fn virtual_tables_are_kept() {
     for (without, expected) in [
         ("bare", "trigger feed: it uses bare"),
         ("nothing", "nothing: "),
-        ("five_data", "table five_data: cannot exclude it"),
+        (
+            "bare_data",
+            "virtual table bare: its shadow table bare_data is excluded",
+        ),
     ] {
         let said = refused(SEARCH, &[without]);
         assert!(said.starts_with(expected), "{said}");
     }
+}
+
+#[test]
+fn excluding_a_shadow_table_keeps_only_the_text() {
+    let options = ConversionOptions {
+        without: ["Five_data", "found"].map(str::to_owned).to_vec(),
+        lossy: false,
+    };
+    let mut database = attempt(SEARCH, 4, &options).unwrap();
+    database.is_sound();
+    let names = database.rows("SELECT name FROM sqlite_schema WHERE name LIKE 'five%'");
+    assert_eq!(names, ["five"]);
+    let rows = database.rows("SELECT rowid, title FROM five");
+    assert_eq!(rows, ["3|one", "9|two"]);
 }
 
 /// A table with an unknown tokenizer becomes an ordinary one if it stores its text, and is reported otherwise.
