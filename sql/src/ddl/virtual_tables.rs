@@ -300,7 +300,12 @@ pub(super) fn existing_shadows<'r>(
     rows: &'r [Row],
 ) -> impl Iterator<Item = &'r Row> {
     let is_ordinary = |row: &Row| row.kind == "table" && !row.is_virtual_table();
-    table.shadow_names().filter_map(move |name| {
+    // SQLite adds this table to an FTS3 index at the first `merge` or `automerge` command.
+    let Definition { name, module, .. } = &table.definition;
+    let added = module
+        .eq_ignore_ascii_case("fts3")
+        .then(|| format!("{name}_stat"));
+    table.shadow_names().chain(added).filter_map(move |name| {
         rows.iter().find(|row| {
             row.name.eq_ignore_ascii_case(&name)
                 && row.is_temporary == table.is_temporary()

@@ -48,6 +48,18 @@ fn any_spelling_can_be_opened_again() {
 }
 
 #[test]
+fn the_optional_stat_table_of_fts3_follows_its_owner() {
+    play(
+        "CREATE VIRTUAL TABLE f USING FTS3(a)
+        CREATE TABLE f_stat(id INTEGER PRIMARY KEY, value BLOB)
+        ALTER TABLE f RENAME TO g
+        SELECT name FROM sqlite_schema WHERE name LIKE '%stat' => g_stat
+        DROP TABLE g
+        SELECT count(*) FROM sqlite_schema => 0",
+    );
+}
+
+#[test]
 fn an_unusable_table_can_be_dropped() {
     let (directory, database, mut session) = open();
     let create = "CREATE VIRTUAL TABLE f USING fts4(content=t)";
