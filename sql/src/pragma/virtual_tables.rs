@@ -7,7 +7,7 @@ use ferrolite_search::{Definition, Error, MODULES};
 use ferrolite_sql_text::literal;
 use ferrolite_sql_text::virtual_table::VirtualTable;
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, Value};
+use limbo_core::{Connection, LimboError, Value};
 
 use crate::context::temporary::ROOT;
 use crate::context::{Result, current};
@@ -132,7 +132,12 @@ pub(super) fn check(
                 problems.push(format!("In RTree {database}.{name}:\n{}", found.join("\n")));
             }
             Ok(found) => problems.extend(found),
-            Err(error @ Error::Store(_)) => return Err(engine_error(error)),
+            // A parse error means that a shadow table or one of its columns is missing.
+            Err(Error::Store(error))
+                if !matches!(error.downcast_ref(), Some(LimboError::ParseError(_))) =>
+            {
+                return Err(engine_error(Error::Store(error)));
+            }
             Err(error) => {
                 problems.push(format!(
                     "unable to validate virtual table {database}.{name}: {error}"

@@ -64,6 +64,8 @@ fn integrity_check_covers_virtual_tables() {
         PRAGMA integrity_check => malformed inverted index for FTS5 table main.f
         PRAGMA integrity_check(r) => ok
         DELETE FROM r_rowid
-        SELECT integrity_check LIKE 'In RTree main.r:%' FROM pragma_integrity_check('r') => 1",
+        SELECT integrity_check LIKE 'In RTree main.r:%' FROM pragma_integrity_check('r') => 1
+        DROP TABLE f_data
+        SELECT integrity_check LIKE 'unable to validate % main.f_data' FROM pragma_integrity_check => 1 0",
     );
 }
