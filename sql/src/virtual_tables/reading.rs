@@ -11,6 +11,7 @@
 use std::sync::Arc;
 
 use ferrolite_search::{Error, Role, Store, ValueRef};
+use ferrolite_sql_text::literal::identifier;
 use limbo_core::native_ext::{VirtualTable, VirtualTableCursor};
 use limbo_core::types::IOResultOr;
 use limbo_core::{Connection, IOResult, LimboError, Value};
@@ -20,7 +21,6 @@ use turso_ext::{
 
 use super::request::{self, Request};
 use super::scan::Scan;
-use super::statements::quoted;
 use super::store::{SessionStore, borrowed, engine_error, owned};
 use super::{Hosted, State};
 use crate::budget;
@@ -51,7 +51,11 @@ fn request_column(hosted: &Hosted) -> usize {
 pub(crate) fn columns(hosted: &Hosted) -> Vec<String> {
     let own = hosted.table.columns().iter().map(|column| {
         let hidden = if column.hidden { " HIDDEN" } else { "" };
-        format!("{} {}{hidden}", quoted(&column.name), column.declared_type)
+        format!(
+            "{} {}{hidden}",
+            identifier(&column.name),
+            column.declared_type
+        )
     });
     let results = (0..RESULT_COLUMNS).map(|nth| result_column(nth) + " HIDDEN");
     let mut columns: Vec<_> = own.chain(results).collect();

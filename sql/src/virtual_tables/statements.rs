@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use ferrolite_search::{Direction, KeyRange, Relation, ValueRef};
+use ferrolite_sql_text::literal::identifier;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Connection, LimboError, Row, Statement, StepResult};
 use parking_lot::Mutex;
@@ -67,16 +68,12 @@ fn limit(bound: Bound<ValueRef<'_>>) -> Option<(ValueRef<'_>, bool)> {
     }
 }
 
-pub(super) fn quoted(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 impl Shape {
     fn sql(self, schema: &str, relation: &Relation) -> String {
-        let table = format!("{}.{}", quoted(schema), quoted(&relation.table));
+        let table = format!("{}.{}", identifier(schema), identifier(&relation.table));
         let columns = relation.key.iter().chain(&relation.columns);
         // Without a qualifier, a missing column would be read as a string.
-        let qualified = |name: &String| format!("T.{}", quoted(name));
+        let qualified = |name: &String| format!("T.{}", identifier(name));
         let clause = |keyword: &str, terms: Vec<String>, separator: &str| match terms.is_empty() {
             true => String::new(),
             false => format!(" {keyword} {}", terms.join(separator)),
@@ -95,7 +92,7 @@ impl Shape {
             Action::ScanDescending => " DESC",
             Action::Delete => return format!("DELETE FROM {table} AS T{condition}"),
             Action::Put => {
-                let names: Vec<_> = columns.map(|name| quoted(name)).collect();
+                let names: Vec<_> = columns.map(|name| identifier(name)).collect();
                 let values = vec!["?"; names.len()].join(", ");
                 return format!(
                     "REPLACE INTO {table}({}) VALUES ({values})",
