@@ -192,6 +192,7 @@ fn plan_select(one: &mut OneSelect, order_by: &mut Vec<SortedColumn>, outer: &Sc
     }
     if group_by.is_none() && order_by.is_empty() {
         push_count(columns, &mut join);
+        sort_order::push_extreme(columns, &mut join, &steps)?;
     }
     if !steps.is_sorted_by_key(|step| step.table)
         && let Some(expanded) = expand_stars(columns, &scope)

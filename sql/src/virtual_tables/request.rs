@@ -12,6 +12,7 @@
 //! | [`CALL`], a function name, its packed arguments | the next result column returns this auxiliary function |
 //! | [`DATABASE`], a schema name | the table is in this attached database |
 //! | [`COUNT`] | there is a single row, whose rowid is the number of matches |
+//! | [`FIRST`] | only the first row is returned |
 //!
 //! A request is never stored. A client can forge one, so it is validated.
 
@@ -25,6 +26,7 @@ pub(crate) const BRANCH: &str = "or";
 pub(crate) const CALL: &str = "call";
 pub(crate) const DATABASE: &str = "database";
 pub(crate) const COUNT: &str = "count";
+pub(crate) const FIRST: &str = "first";
 
 pub(crate) const OPERATORS: [(&str, Operator); 8] = [
     ("=", Operator::Equal),
@@ -60,6 +62,7 @@ pub(super) struct Request {
     pub(super) order: Option<Order>,
     pub(super) calls: Vec<(String, Vec<Value>)>,
     pub(super) counts: bool,
+    pub(super) only_first: bool,
     pub(super) database: Option<String>,
 }
 
@@ -78,6 +81,7 @@ impl Request {
                 BRANCH => request.branches.push(Conjunction::default()),
                 DATABASE => request.database = Some(values.next()?.to_text()?.into_owned()),
                 COUNT => request.counts = true,
+                FIRST => request.only_first = true,
                 CALL => {
                     let name = values.next()?.to_text()?.into_owned();
                     let arguments = unpack(values.next()?)?.map(Value::from);

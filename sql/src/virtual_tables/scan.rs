@@ -26,6 +26,7 @@ pub(super) struct Scan {
     searches: usize,
     /// The rows that were returned for an OR.
     seen: BTreeSet<i64>,
+    is_done: bool,
 }
 
 impl Scan {
@@ -42,11 +43,15 @@ impl Scan {
         store: &SessionStore<'_>,
         hosted: &Hosted,
     ) -> Result<Option<i64>> {
+        if self.is_done {
+            return Ok(None);
+        }
         loop {
             while let Some(cursor) = &mut self.cursor
                 && let Some(rowid) = cursor.next(store)?
             {
                 if self.accepts(rowid) {
+                    self.is_done = self.request.only_first;
                     return Ok(Some(rowid));
                 }
                 store.charge(1)?;

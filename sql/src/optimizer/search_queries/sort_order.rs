@@ -9,8 +9,10 @@ use super::join::{self, Join};
 use super::join_order::Step;
 use super::string;
 use crate::ast::aggregates::contents::{self, Shape};
+use crate::ast::row_values::unwrapped;
 use crate::ast::scope::aliased_in;
 use crate::ast::visit::Result;
+use crate::functions::application;
 use crate::virtual_tables::request;
 
 /// Returns the table and the order of its rows that would satisfy ORDER BY. `columns` is the result without `*`.
@@ -81,4 +83,52 @@ pub(super) fn push(
     let word = request::ORDERS.iter().find(|it| it.1 == order);
     table.request.extend(word.map(|it| string(it.0)));
     Ok(true)
+}
+
+/// Requests a single row if a query needs only `min(rowid)` or `max(rowid)`.
+pub(super) fn push_extreme(
+    columns: &[ResultColumn],
+    join: &mut Join<'_>,
+    steps: &[Step],
+) -> Result {
+    if let ([ResultColumn::Expr(expr, _)], [_]) = (columns, &*join.tables)
+        && join.terms.iter().all(|term| term.condition.is_none())
+        && let Some(order) = extreme(expr, join)
+        && push((0, order), join, steps)?
+        && let Some(table) = join.tables.first_mut()
+    {
+        table.request.push(string(request::FIRST));
+    }
+    Ok(())
+}
+
+/// Returns the order whose first row determines an expression such as `coalesce(max(rowid), 0) + 1`.
+fn extreme(expr: &Expr, join: &Join<'_>) -> Option<Order> {
+    let is_literal = |it: &Expr| matches!(it, Expr::Literal(_));
+    let (name, arguments) = match unwrapped(expr) {
+        Expr::Binary(left, _, right) if is_literal(right) => return extreme(left, join),
+        Expr::FunctionCall {
+            name,
+            args,
+            filter_over,
+            ..
+        } if (&filter_over.filter_clause, &filter_over.over_clause) == (&None, &None)
+            && application::find(name.as_str()).is_none() =>
+        {
+            (name.as_str().to_ascii_lowercase(), args.as_slice())
+        }
+        _ => return None,
+    };
+    let (order, operand) = match (&*name, arguments) {
+        ("coalesce" | "ifnull", [first, second]) if is_literal(second) => {
+            return extreme(first, join);
+        }
+        ("min", [only]) => (Order::Rowid(Direction::Ascending), only),
+        ("max", [only]) => (Order::Rowid(Direction::Descending), only),
+        _ => return None,
+    };
+    let (table, column) = join.column(operand)?;
+    let (hosted, _) = join.tables.get(table)?.hosted.as_ref()?;
+    let is_rowid = join::target(&column, hosted)?.1 == Role::Rowid;
+    (is_rowid && hosted.table.can_order(order)).then_some(order)
 }

@@ -48,6 +48,8 @@ fn selective_queries_scan_no_table() {
     .unwrap();
     let queries = "SELECT * FROM f WHERE rowid = 7
         SELECT * FROM f WHERE rowid IS 7
+        SELECT min(rowid) FROM f
+        SELECT * FROM doc WHERE id = (SELECT coalesce(max(rowid), 0) - 1 FROM f)
         SELECT * FROM f WHERE rowid BETWEEN 1000 AND 1003
         SELECT * FROM f WHERE rowid IN (1, 2000)
         SELECT * FROM f WHERE rowid IN (SELECT id FROM doc WHERE parent = 500)
@@ -79,6 +81,28 @@ fn selective_queries_scan_no_table() {
     );
     let snippets = "SELECT id, snippet(f, 0, '[', ']', '', 5) FROM doc JOIN f ON f.rowid = id WHERE f MATCH 'common' ORDER BY rank LIMIT 3";
     assert!(cost(&mut session, snippets) < ranking + ROWS);
+}
+
+#[test]
+fn extreme_rowids_respect_the_rest_of_the_query() {
+    for module in ["fts4", "fts5"] {
+        play(&format!(
+            "CREATE VIRTUAL TABLE f USING {module}(a)
+            SELECT max(rowid) FROM f => NULL
+            INSERT INTO f VALUES ('z'), ('x'), ('x'), ('y')
+            SELECT ifnull(MAX(rowid), 0) + 1 FROM f => 5
+            SELECT min(rowid) FROM f WHERE f MATCH 'x' => 2
+            SELECT max(rowid) FROM f WHERE f MATCH 'x' OR f MATCH 'y' => 4
+            SELECT max(rowid) FROM f WHERE rowid IN (1, 3, 9) => 3
+            SELECT max(rowid) FROM f WHERE a = 'x' => 3
+            SELECT max(rowid) FILTER (WHERE a = 'x') FROM f => 3
+            SELECT max(rowid) OVER () FROM f => 4 4 4 4
+            SELECT max(rowid) + count(*) FROM f => 8
+            SELECT max(rowid) FROM f HAVING count(*) = 4 => 4
+            SELECT max(a) FROM f => z
+            SELECT (SELECT max(rowid) FROM f WHERE rowid < o.rowid) FROM f AS o => NULL 1 2 3"
+        ));
+    }
 }
 
 /// Each of these queries does all its work inside one instruction.
