@@ -104,9 +104,9 @@ impl Definition {
         }
     }
 
-    /// Returns whether the change runs in place of the engine's statement.
-    pub(crate) fn replaces_statement(&self) -> bool {
-        matches!(self, Self::Alter(_) | Self::VirtualTable(_))
+    /// Returns whether the change writes even if the engine's statement is read-only.
+    pub(crate) fn always_writes(&self) -> bool {
+        matches!(self, Self::Analyze | Self::Alter(_) | Self::VirtualTable(_))
     }
 
     /// Runs the statement with `act`, and then restores the names and texts. `explain` finds the cause of an error in

@@ -153,7 +153,7 @@ impl Statement {
             Kind::BeginWrite => true,
             Kind::Attach => false,
             _ if self.findings.triggers.is_some() => true,
-            _ if definition.is_some_and(|definition| definition.replaces_statement()) => true,
+            _ if definition.is_some_and(|definition| definition.always_writes()) => true,
             // The engine does not consider a query read-only if it fills an ephemeral table.
             Kind::Query => program.prepared().write_databases.get(MAIN_DB_ID),
             _ => !program.is_readonly(),
