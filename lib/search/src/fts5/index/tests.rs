@@ -343,7 +343,7 @@ fn damage_is_reported_or_harmless() {
 #[test]
 fn optimize_slices_a_single_doclist_and_ends_despite_other_writers() {
     let mut it = Fixture::new(0, 32);
-    it.settings.automerge = 0;
+    (it.settings.automerge, it.settings.crisismerge) = (0, 5000);
     (0..8).for_each(|_| it.append(5000));
     let full_scan = it.work(|it| drop(it.open(b"a", false, Ascending).unwrap().count(&it.store)));
     let (mut slicing, mut slices) = (Slicing::First, 0);
