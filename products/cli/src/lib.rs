@@ -38,6 +38,7 @@ pub mod cluster;
 pub mod deletion;
 pub mod error;
 pub mod help;
+pub mod input;
 pub mod interrupt;
 mod invocation;
 pub mod private;

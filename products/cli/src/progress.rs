@@ -41,6 +41,17 @@ pub fn bytes_bar(total_bytes: u64, what: &'static str) -> Bar {
     Bar(bar)
 }
 
+/// Like [`bytes_bar`], for input of unknown length.
+pub(crate) fn bytes_counter(what: &'static str) -> Bar {
+    let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
+    if let Ok(style) =
+        ProgressStyle::with_template("{msg} {binary_bytes:>10} {binary_bytes_per_sec:>12}")
+    {
+        bar.set_style(style);
+    }
+    Bar(bar.with_message(what))
+}
+
 /// Formats a size in binary units: `1.5 MiB`, `640 KiB`.
 pub fn bytes(amount: u64) -> String {
     let mut unit = "B";

@@ -41,7 +41,7 @@ const ALIASES: &[(&str, &str)] = &[
 ];
 
 /// The size of one read.
-const CHUNK_BYTES: usize = 64 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 /// The replacement for undecodable input. It is invalid UTF-8, so that the record reader reports its line.
 const NO_CHARACTER: u8 = 0xff;
 
@@ -112,9 +112,19 @@ impl Encoding {
         // In UTF-16, separators, digits and line ends have a zero byte in any script. A single zero may be a stray
         // byte.
         let (some, few) = ((pairs / 8).max(1), pairs / 50);
-        if odd > some && even <= few {
+        // Non-Latin text has few zeros, but each line end has one.
+        let has_lines = |end: [u8; 2]| {
+            let ends = start
+                .as_chunks::<2>()
+                .0
+                .iter()
+                .filter(|pair| **pair == end)
+                .count();
+            ends > 1 && ends * 4 > start.iter().filter(|byte| **byte == b'\n').count()
+        };
+        if (odd > some && even <= few) || (odd > even && has_lines([b'\n', 0])) {
             (Self::Utf16Le, 0)
-        } else if even > some && odd <= few {
+        } else if (even > some && odd <= few) || (even > odd && has_lines([0, b'\n'])) {
             (Self::Utf16Be, 0)
         } else {
             (Self::Utf8, 0)
@@ -162,7 +172,7 @@ impl<R: Read> Decoder<R> {
 
     fn put(&mut self, c: Option<char>) {
         match c {
-            Some(c) if c != char::REPLACEMENT_CHARACTER => {
+            Some(c) => {
                 let mut utf8 = [0; 4];
                 self.text
                     .extend_from_slice(c.encode_utf8(&mut utf8).as_bytes());
@@ -185,7 +195,7 @@ impl<R: Read> Decoder<R> {
                         0..=127 => Some(char::from(byte)),
                         _ => self.high.get(usize::from(byte & 127)).copied(),
                     };
-                    self.put(c);
+                    self.put(c.filter(|c| *c != char::REPLACEMENT_CHARACTER));
                 }
                 return;
             }
@@ -220,12 +230,12 @@ impl<R: Read> Read for Decoder<R> {
             self.text.clear();
             self.served = 0;
             let before = self.rest.len();
-            let most = u64::try_from(CHUNK_BYTES).unwrap_or(u64::MAX);
-            self.source
-                .by_ref()
-                .take(most)
-                .read_to_end(&mut self.rest)?;
-            let ends = self.rest.len() == before;
+            self.rest.resize(before + CHUNK_BYTES, 0);
+            // A single read, so that a line from a pipe is available at once.
+            let read = self.source.read(self.rest.split_at_mut(before).1);
+            self.rest
+                .truncate(before + read.as_ref().map_or(0, |read| *read));
+            let ends = read? == 0;
             self.decode(ends);
             if ends && self.text.is_empty() {
                 return Ok(0);

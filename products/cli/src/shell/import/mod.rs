@@ -8,6 +8,7 @@
 //! option that overrides it.
 
 pub mod columns;
+mod command;
 pub mod encoding;
 pub mod header_row;
 pub mod load;
@@ -30,6 +31,7 @@ use crate::error::{Error, Result};
 use crate::progress;
 use crate::render::cell;
 use crate::sql::literal;
+pub use command::{TableArgs, import_table};
 use header_row::ExistingColumn;
 use load::{Failure, ImportProgress, Prepared};
 pub use options::ImportOptions;

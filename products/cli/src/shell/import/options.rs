@@ -70,13 +70,7 @@ pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
             }
             Some("separator") => options.separator = Some(separator(value()?)?),
             Some("encoding") => options.encoding = Some(Encoding::named(value()?)?),
-            Some("decimal") => {
-                options.decimal = match value()?.as_str() {
-                    "," => Some(b','),
-                    "." => Some(b'.'),
-                    other => return Err(format!("--decimal {other}: expected a comma or a point")),
-                }
-            }
+            Some("decimal") => options.decimal = Some(decimal(value()?)?),
             Some("null") => options.null_text = Some(value()?.clone()),
             Some("keep-blanks") => options.keep_blanks = true,
             Some("no-quotes") => options.no_quotes = true,
@@ -93,6 +87,15 @@ pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
             ..options
         }),
         Err(_) => Err(USAGE.to_owned()),
+    }
+}
+
+/// Parses the argument of `--decimal`.
+pub(super) fn decimal(text: &str) -> Result<u8, String> {
+    match text {
+        "," => Ok(b','),
+        "." => Ok(b'.'),
+        other => Err(format!("--decimal {other}: expected a comma or a point")),
     }
 }
 

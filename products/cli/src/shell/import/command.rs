@@ -1,0 +1,86 @@
+//! `ferrolite import` for tabular files.
+
+use anstream::println;
+use clap::Args;
+
+use super::encoding::Encoding;
+use super::options::{self, ImportOptions};
+use crate::error::{Error, Result};
+use crate::input::Input;
+use crate::servers::Servers;
+use crate::shell::reconnect::{ReconnectingSession, Target};
+use crate::shell::runner::counted;
+
+const HEADING: &str = "Options for CSV, JSON and xlsx";
+
+/// The options of `ferrolite import` for tabular files.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+pub struct TableArgs {
+    /// Table to create or append to; by default, the file name without its extension
+    #[arg(long, short = 't', value_name = "NAME", help_heading = HEADING)]
+    table: Option<String>,
+    /// Skip the first N lines instead of searching for the header row
+    #[arg(long, value_name = "N", help_heading = HEADING)]
+    skip: Option<u64>,
+    /// Field separator; \t for a tab, none for a single column
+    #[arg(long, alias = "delimiter", value_name = "C", value_parser = options::separator, help_heading = HEADING)]
+    separator: Option<u8>,
+    /// Character encoding other than UTF-8 or UTF-16, such as windows-1252
+    #[arg(long, value_name = "NAME", value_parser = Encoding::named, help_heading = HEADING)]
+    encoding: Option<Encoding>,
+    /// Decimal separator: a comma or a point
+    #[arg(long, value_name = "C", value_parser = options::decimal, help_heading = HEADING)]
+    decimal: Option<u8>,
+    /// Store NULL for fields equal to TEXT; by default, for unquoted empty fields
+    #[arg(long, value_name = "TEXT", allow_negative_numbers = true, help_heading = HEADING)]
+    null: Option<String>,
+    /// Keep spaces around unquoted values
+    #[arg(long, help_heading = HEADING)]
+    keep_blanks: bool,
+    /// Treat quotes as ordinary characters
+    #[arg(long, help_heading = HEADING)]
+    no_quotes: bool,
+}
+
+/// Imports a tabular file into a table, and prints the column types and a summary. `replace` replaces the table.
+///
+/// # Errors
+/// Fails if the file is invalid, the cluster is unreachable, or a row is rejected.
+pub async fn import_table(
+    input: Input,
+    args: &TableArgs,
+    servers: &Servers,
+    database: &str,
+    replace: bool,
+) -> Result<()> {
+    let Some(table) = args.table.as_deref().or(input.stem()) else {
+        return Err(Error::Input {
+            message: format!("cannot derive a table name from {}", input.name()),
+            advice: Some("name the table with --table".to_owned()),
+        });
+    };
+    let options = ImportOptions {
+        file: input.path().display().to_string(),
+        table: table.to_owned(),
+        skip_lines: args.skip,
+        separator: args.separator,
+        encoding: args.encoding,
+        decimal: args.decimal,
+        null_text: args.null.clone(),
+        keep_blanks: args.keep_blanks,
+        no_quotes: args.no_quotes,
+    };
+    let target = Target {
+        servers: servers.addresses.clone(),
+        access: servers.access.clone(),
+        database: database.to_owned(),
+        staleness: None,
+    };
+    if replace {
+        return Err(Error::input("--replace is not supported for tables"));
+    }
+    let mut connection = ReconnectingSession::connect(target, |_| {}).await?;
+    let imported = super::import(&mut connection, &options).await?;
+    println!("{} imported into {table}", counted(imported.rows, "row"));
+    Ok(())
+}
