@@ -96,9 +96,10 @@ impl Connections {
 
     /// A client that uses TLS and trusts the CA certificates in a file in addition to those of the system.
     pub(crate) fn with_additional_ca(path: &Path) -> Result<Self, Error> {
-        let pem = std::fs::read(path).map_err(|error| {
+        let pem = ferrolite_text::read_bytes(path).map_err(|error| {
             Error::setting("ca", format!("cannot read {}: {error}", path.display()))
         })?;
+        let pem = ferrolite_tls::normalize_pem(&pem);
         let mut authorities = rustls_native_certs::load_native_certs().certs;
         authorities.extend(CertificateDer::pem_slice_iter(&pem).flatten());
         Ok(Self::with(trusting(authorities)?))

@@ -1,6 +1,5 @@
 //! Certificate files: loading, validation and reloading.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -15,6 +14,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{ClientConfig, ClientConnection, InconsistentKeys, ServerConfig, version};
 use sha2::{Digest, Sha256};
 
+use crate::pem::normalize_pem;
 use crate::provider::has_aes;
 use crate::revocation::RevocationList;
 use crate::trust::{ClientVerifier, ServerVerifier, TrustStore};
@@ -192,9 +192,9 @@ pub(crate) struct FileContents {
 impl FileContents {
     pub(crate) fn new(certificate: &[u8], key: &[u8], trusted: &[u8]) -> Self {
         Self {
-            certificate: certificate.to_vec(),
-            key: key.to_vec(),
-            trusted: trusted.to_vec(),
+            certificate: normalize_pem(certificate),
+            key: normalize_pem(key),
+            trusted: normalize_pem(trusted),
             revoked: None,
         }
     }
@@ -294,7 +294,8 @@ pub(crate) fn configure_client(
 }
 
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>, Error> {
-    fs::read(path).map_err(|source| Error::Unreadable {
+    let text = ferrolite_text::read_bytes(path).map(|bytes| normalize_pem(&bytes));
+    text.map_err(|source| Error::Unreadable {
         path: path.to_owned(),
         source,
     })

@@ -15,6 +15,7 @@ mod details;
 mod error;
 mod files;
 mod issue;
+mod pem;
 mod provider;
 mod revocation;
 mod sniff;
@@ -26,6 +27,7 @@ pub use details::{Details, alternative_names};
 pub use error::{Error, explain, speaks_tls};
 pub use files::{Credentials, Files};
 pub use issue::{Authority, Issued, Purpose, shared};
+pub use pem::normalize_pem;
 pub use provider::provider;
 pub use rustls;
 #[doc(hidden)]

@@ -1,7 +1,6 @@
 //! Validates the settings of an object store, from a URL or a file, and completes them from the environment.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 
 use super::credentials::Selection;
 use super::environment::Environment;
@@ -28,14 +27,14 @@ pub(super) struct Draft {
     pub(super) bucket: String,
     pub(super) path: String,
     pub(super) in_path: Option<bool>,
-    pub(super) trusted: Option<PathBuf>,
+    pub(super) trusted: Option<String>,
     pub(super) proxy: Option<String>,
     /// The settings about credentials, by name.
     pub(super) credentials: BTreeMap<&'static str, String>,
 }
 
 impl Draft {
-    pub(super) fn finish(self, environment: &Environment) -> Result<Store, Error> {
+    pub(super) fn finish(mut self, environment: &Environment) -> Result<Store, Error> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
         if self.bucket.is_empty() || !self.bucket.chars().all(is_allowed) {
             let why = "expected a name of letters, digits, dots and hyphens";
@@ -71,6 +70,12 @@ impl Draft {
         let region = self.region.filter(|region| !region.is_empty());
         let region = region.or_else(|| environment.get(&["AWS_REGION", "AWS_DEFAULT_REGION"]));
         let region = region.unwrap_or_else(|| "us-east-1".to_owned());
+        for name in ["credentials_path", "token_file"] {
+            if let Some(path) = self.credentials.get_mut(name) {
+                *path = environment.path(name, path)?;
+            }
+        }
+        let trusted = self.trusted.map(|path| environment.path("ca_file", &path));
         let selection = Selection {
             settings: self.credentials,
             environment,
@@ -89,7 +94,7 @@ impl Draft {
             bucket: self.bucket,
             path: self.path.trim_matches('/').to_owned(),
             in_path: self.in_path,
-            trusted: self.trusted,
+            trusted: trusted.transpose()?.map(Into::into),
             credentials: Box::new(credentials),
             proxies: Box::new(proxies(self.proxy.as_deref(), environment)?),
         })

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
 
-use super::read_text;
+use ferrolite_text::{expand, ini};
+
 use crate::Error;
 
 /// The environment variables of the process or of a test.
@@ -37,6 +38,19 @@ impl Environment {
         values.find(|value| !value.is_empty()).cloned()
     }
 
+    /// Expands `~` and `%NAME%` in the path that the setting `name` holds.
+    pub(super) fn path(&self, name: &str, text: &str) -> Result<String, Error> {
+        if expand::is_in_use(text.as_ref()) {
+            return Ok(text.to_owned());
+        }
+        let lookup = |variable: &str| match variable {
+            "HOME" | "USERPROFILE" => self.get(&["HOME", "USERPROFILE"]),
+            _ => self.get(&[variable]),
+        };
+        // `$NAME` was expanded in the whole document.
+        expand::path(&text.replace('$', "$$"), &lookup).map_err(|why| Error::setting(name, why))
+    }
+
     /// Expands `$NAME` and `${NAME}` in a JSON document, as rqlite does. An unset variable expands to nothing. Inside a
     /// JSON string, the value is escaped.
     pub(super) fn expand(&self, text: &str) -> String {
@@ -57,7 +71,7 @@ impl Environment {
                     continue;
                 }
                 '$' => {
-                    if let Some((name, tail)) = variable(rest) {
+                    if let Some((name, tail)) = expand::split_variable(rest) {
                         let value = self.0.get(name).map(String::as_str).unwrap_or_default();
                         if is_string {
                             let quoted = serde_json::Value::from(value).to_string();
@@ -76,17 +90,6 @@ impl Environment {
         }
         expanded
     }
-}
-
-/// Splits the text after a dollar sign into the variable name and the rest.
-fn variable(text: &str) -> Option<(&str, &str)> {
-    let is_letter = |c: char| c == '_' || c.is_ascii_alphanumeric();
-    let (name, rest) = match text.strip_prefix('{') {
-        Some(text) => text.split_once('}')?,
-        None => text.split_at(text.find(|c| !is_letter(c)).unwrap_or(text.len())),
-    };
-    let is_name = !name.is_empty() && name.chars().all(is_letter);
-    is_name.then_some((name, rest))
 }
 
 /// Access keys for an object store.
@@ -151,9 +154,8 @@ impl Source {
         if let (Some(id), Some(secret)) = (id, secret) {
             return Ok(known(id, secret, environment.get(&["AWS_SESSION_TOKEN"])));
         }
-        let path = environment
-            .get(&["AWS_SHARED_CREDENTIALS_FILE"])
-            .map(PathBuf::from);
+        let path = environment.get(&["AWS_SHARED_CREDENTIALS_FILE"]);
+        let path = path.and_then(|path| expand::home(path).ok());
         let home = environment.get(&["HOME", "USERPROFILE"]).map(PathBuf::from);
         let path = path.or_else(|| Some(home?.join(".aws/credentials")));
         let profile = environment.get(&["AWS_PROFILE"]);
@@ -174,31 +176,45 @@ impl Source {
             Self::File { path, profile } => (path, profile.as_str()),
         };
         let failed = |why: String| Error::setting(path.display().to_string(), why);
-        let text = read_text(path).map_err(|error| failed(error.to_string()))?;
+        let text = ferrolite_text::read_lossy(path).map_err(|error| failed(error.to_string()))?;
         keys_in(&text, profile)
+            .map_err(failed)?
             .ok_or_else(|| failed(format!("the profile {profile:?} has no keys in it")))
     }
 }
 
 /// Parses the keys of a profile from the `name = value` lines under `[profile]`.
-fn keys_in(text: &str, profile: &str) -> Option<Keys> {
+fn keys_in(text: &str, profile: &str) -> Result<Option<Keys>, String> {
     let mut is_inside = false;
-    let mut values = BTreeMap::new();
-    for line in text.lines().map(str::trim) {
-        if let Some(name) = line
-            .strip_prefix('[')
-            .and_then(|line| line.strip_suffix(']'))
-        {
-            is_inside = name.trim() == profile;
+    let (mut id, mut secret, mut session) = (None, None, None);
+    for (number, line) in (1..).zip(text.lines().map(str::trim)) {
+        if let Some(header) = line.strip_prefix('[') {
+            is_inside = header
+                .split_once(']')
+                .is_some_and(|(name, _)| name.trim() == profile);
         } else if let Some((name, value)) = line.split_once('=').filter(|_| is_inside) {
-            values.insert(name.trim().to_lowercase(), value.trim().to_owned());
+            let key = match name.trim().to_lowercase().as_str() {
+                "aws_access_key_id" => &mut id,
+                "aws_secret_access_key" => &mut secret,
+                "aws_session_token" => &mut session,
+                _ => continue,
+            };
+            let value = value.trim();
+            // The secret of a self-hosted store may begin or end with any character, including a quote or `#`.
+            let is_enclosed = value.starts_with(['"', '\'', '“', '‘']) && ini::value(value).is_ok();
+            let value =
+                match is_enclosed || value.contains([' ', '\t', char::REPLACEMENT_CHARACTER]) {
+                    true => ini::value(value).map_err(|why| format!("line {number}: {why}"))?,
+                    false => value,
+                };
+            *key = Some(value.to_owned());
         }
     }
-    Some(Keys {
-        id: values.remove("aws_access_key_id")?,
-        secret: values.remove("aws_secret_access_key")?,
-        session: values.remove("aws_session_token"),
-    })
+    Ok(id.zip(secret).map(|(id, secret)| Keys {
+        id,
+        secret,
+        session,
+    }))
 }
 
 #[cfg(test)]
@@ -228,7 +244,7 @@ mod tests {
     fn keys_from_everywhere() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("credentials");
-        let text = "# mine\n[default]\naws_access_key_id = ID1\naws_secret_access_key=S=1\n\n[ other ]\nAWS_ACCESS_KEY_ID=ID2\naws_secret_access_key = S2\naws_session_token = T2\n[half]\naws_access_key_id = ID3";
+        let text = "# mine\n[default]\naws_access_key_id = ID1\naws_secret_access_key=S=1\n\n[ other ] ; work\nAWS_ACCESS_KEY_ID='ID2' # new\naws_secret_access_key = S2\naws_session_token = T2\n[half]\naws_access_key_id = ID3";
         std::fs::write(&path, text).unwrap();
         let path = path.to_str().unwrap();
         let find = |variables: &[(&str, &str)]| {

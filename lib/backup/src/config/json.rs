@@ -4,6 +4,7 @@
 
 use std::path::Path;
 
+use ferrolite_text::{expand, json};
 use serde_json::{Map, Value};
 
 use super::credentials::ROLE_SETTINGS;
@@ -12,9 +13,27 @@ use super::environment::Environment;
 use super::{Config, Location, duration};
 use crate::Error;
 
+/// The name of the whole document in errors.
+const DOCUMENT: &str = "the settings";
+
+/// Reads a settings file. Errors name the file and, if the setting is present, its line.
+pub(super) fn read_file(path: &Path, environment: &Environment) -> Result<Config, Error> {
+    let file = path.display().to_string();
+    let text = json::read(path).map_err(|error| Error::setting(&file, error.to_string()))?;
+    read(&text, environment).map_err(|error| match error {
+        Error::Setting { field, why } if field == DOCUMENT => Error::setting(file, why),
+        Error::Setting { field, why } => {
+            let line = json::line_of(&text, field.trim_start_matches("sub."));
+            let line = line.map(|line| format!(" line {line}")).unwrap_or_default();
+            Error::setting(format!("{file}{line}: {field}"), why)
+        }
+        other => other,
+    })
+}
+
 pub(super) fn read(text: &str, environment: &Environment) -> Result<Config, Error> {
     let value: Value = serde_json::from_str(&environment.expand(text))
-        .map_err(|error| Error::setting("the settings", format!("invalid JSON: {error}")))?;
+        .map_err(|error| Error::setting(DOCUMENT, format!("invalid JSON: {error}")))?;
     let mut fields = Fields::new("", value)?;
     match fields.take("version") {
         None => {}
@@ -31,7 +50,7 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Config, Erro
         "s3" => s3(&mut sub, environment)?,
         "gcs" => gcs(&mut sub, environment)?,
         "azure" => azure(&mut sub, environment)?,
-        "file" => file(&mut sub)?,
+        "file" => file(&mut sub, text, environment)?,
         other => {
             let why = format!("unknown type {other:?}: expected s3, gcs, azure or file");
             return Err(Error::setting("type", why));
@@ -43,7 +62,9 @@ pub(super) fn read(text: &str, environment: &Environment) -> Result<Config, Erro
         config.delay = interval;
     }
     config.keep = fields.duration("keep")?;
-    config.key_file = fields.text("key_file")?.map(Into::into);
+    if let Some(path) = fields.text("key_file")? {
+        config.key_file = Some(environment.path("key_file", &path)?.into());
+    }
     config.compress = !fields.flag("no_compress")?.unwrap_or_default();
     for name in ["timestamp", "vacuum", "continue_on_failure"] {
         fields.flag(name)?;
@@ -94,7 +115,7 @@ fn azure(sub: &mut Fields, environment: &Environment) -> Result<Location, Error>
 fn common(sub: &mut Fields, keys: &[&'static str]) -> Result<Draft, Error> {
     let mut draft = Draft {
         endpoint: sub.text("endpoint")?,
-        trusted: sub.text("ca_file")?.map(Into::into),
+        trusted: sub.text("ca_file")?,
         proxy: sub.text("proxy")?,
         ..Draft::default()
     };
@@ -106,8 +127,21 @@ fn common(sub: &mut Fields, keys: &[&'static str]) -> Result<Draft, Error> {
 }
 
 /// Where rqlite writes one file, this uses a directory with the same name.
-fn file(sub: &mut Fields) -> Result<Location, Error> {
+fn file(sub: &mut Fields, document: &str, environment: &Environment) -> Result<Location, Error> {
     let (folder, name) = (sub.needed("dir")?, sub.text("name")?.unwrap_or_default());
+    let folder = environment.path("sub.dir", &folder)?;
+    // With an unset variable, `$DISK/backup` would name a new directory in the root.
+    if !expand::is_in_use(&Path::new(&folder).join(&name))
+        && let Ok(written) = serde_json::from_str::<Value>(document)
+        && let Some(written) = written.pointer("/sub/dir").and_then(Value::as_str)
+        && let Some((variable, _)) = written.strip_prefix('$').and_then(expand::split_variable)
+        && environment.get(&[variable]).is_none()
+    {
+        return Err(sub.wrong(
+            "dir",
+            format!("the environment variable {variable} is not set"),
+        ));
+    }
     if !Path::new(&folder).is_absolute() {
         return Err(Error::setting("sub.dir", "must be an absolute path"));
     }
@@ -126,7 +160,7 @@ impl Fields {
         match value {
             Value::Object(rest) => Ok(Self { prefix, rest }),
             _ => {
-                let name = prefix.strip_suffix('.').unwrap_or("the settings");
+                let name = prefix.strip_suffix('.').unwrap_or(DOCUMENT);
                 Err(Error::setting(name, "expected an object with settings"))
             }
         }

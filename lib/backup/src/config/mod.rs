@@ -10,7 +10,6 @@ mod credentials;
 mod draft;
 mod environment;
 mod json;
-mod text;
 mod url;
 
 use std::fmt;
@@ -18,13 +17,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ferrolite_text::expand;
 use ferrolite_time::{Units, parse_nanos};
 
 pub(crate) use credentials::{
     AwsIdentity, AzureIdentity, Credentials, GoogleIdentity, Secret, amazon_endpoint,
 };
 pub(crate) use environment::{Environment, Source};
-pub(crate) use text::read_text;
 
 use crate::bucket::{Bucket, Folder, S3};
 use crate::http::Proxies;
@@ -96,17 +95,15 @@ impl Config {
         if let Some(place) = url::read(text, environment)? {
             return Ok(Self::new(place));
         }
-        let path = Path::new(text);
+        let path = expand::home(text).map_err(|why| Error::setting(text, why))?;
         let is_named = path.extension().is_some_and(|ending| ending == "json");
         let is_file = path.is_file() || (is_named && !path.is_dir());
         if text.is_empty() {
             Err(Error::setting("backup", "the location is empty"))
         } else if is_file {
-            let settings = read_text(path);
-            let settings = settings.map_err(|error| Error::setting(text, error.to_string()))?;
-            json::read(&settings, environment)
+            json::read_file(&path, environment)
         } else {
-            Ok(Self::new(Location::Folder(path.to_owned())))
+            Ok(Self::new(Location::Folder(path)))
         }
     }
 
@@ -139,28 +136,40 @@ impl Config {
     /// # Errors
     /// Returns [`Error::Setting`] if the secret cannot be read or is too short.
     pub fn codec(&self, cluster: Cluster) -> Result<Codec, Error> {
-        let key = match &self.key_file {
-            None => None,
-            Some(path) => {
-                let failed = |why: String| Error::setting(path.display().to_string(), why);
-                let secret = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
-                // Editors and `echo` append a line break.
-                let secret = secret.strip_suffix(b"\n").unwrap_or(&secret);
-                let secret = secret.strip_suffix(b"\r").unwrap_or(secret);
-                let key = Key::new(secret, cluster);
-                Some(key.map_err(|error| match error {
-                    Error::Setting { why, .. } => failed(why),
-                    other => other,
-                })?)
-            }
+        let codec = match &self.key_file {
+            None => Codec::new(None),
+            Some(path) => encrypting_codec(path, cluster)?,
         };
-        let codec = Codec::new(key);
         Ok(if self.compress {
             codec
         } else {
             codec.without_compression()
         })
     }
+}
+
+/// Creates a codec from a key file. The file may be binary, so it is decoded only if it has a byte order mark.
+fn encrypting_codec(path: &Path, cluster: Cluster) -> Result<Codec, Error> {
+    let failed = |why: String| Error::setting(path.display().to_string(), why);
+    let derive = |secret: &[u8]| {
+        // Editors and `echo` append a line break.
+        let secret = secret.strip_suffix(b"\n").unwrap_or(secret);
+        let secret = secret.strip_suffix(b"\r").unwrap_or(secret);
+        Key::new(secret, cluster).map_err(|error| match error {
+            Error::Setting { why, .. } => failed(why),
+            other => other,
+        })
+    };
+    let bytes = ferrolite_text::read_bytes(path).map_err(|error| failed(error.to_string()))?;
+    let verbatim = derive(&bytes)?;
+    if ferrolite_text::has_byte_order_mark(&bytes)
+        && let Ok(text) = ferrolite_text::decode(&bytes)
+        && let Ok(decoded) = derive(text.as_bytes())
+    {
+        // Earlier releases encrypted with the undecoded bytes.
+        return Ok(Codec::new(Some(decoded)).with_former_key(verbatim));
+    }
+    Ok(Codec::new(Some(verbatim)))
 }
 
 impl fmt::Display for Location {

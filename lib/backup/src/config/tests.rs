@@ -321,3 +321,59 @@ fn secrets() {
     };
     assert_eq!(codec.read_part(&part, object).unwrap(), "pages");
 }
+
+#[test]
+fn hand_written_settings() {
+    let directory = tempfile::tempdir().unwrap();
+    let (path, home) = (directory.path().join("b.json"), directory.path());
+    let environment = Environment::of(&[("HOME", home.to_str().unwrap())]);
+    let read = |sub: &str| {
+        let text = format!(
+            "// nightly\n{{\"type\": \"file\", \"key_file\": \"~/key\",\n\"sub\": {{{sub}}},\n}}"
+        );
+        std::fs::write(&path, text).unwrap();
+        Config::read_with(path.to_str().unwrap(), &environment)
+    };
+    let config = read(r#""dir": "~/backup""#).unwrap();
+    assert_eq!(config.place, Location::Folder(home.join("backup")));
+    assert_eq!(config.key_file, Some(home.join("key")));
+    for sub in [
+        r#""dir": "C:\temp""#,
+        r#""dir": "C:\data""#,
+        r#""dir": "$DISK/no-such-backup""#,
+        r#""dir": "~", "nmae": "x""#,
+        r#""dir" "~""#,
+        "“dir”: “~”",
+    ] {
+        let error = read(sub).unwrap_err().to_string();
+        assert!(
+            error.contains("b.json") && error.contains("line 3"),
+            "{error}"
+        );
+    }
+}
+
+/// A byte order mark is not part of the secret, but the objects of releases that included it stay readable.
+#[test]
+fn a_key_file_with_a_byte_order_mark() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let (secret, cluster) = ("\u{feff}correct horse", Cluster(0xfe));
+    std::fs::write(&file, secret).unwrap();
+    let codec = encrypting_codec(file.path(), cluster).unwrap();
+    let snapshot = crate::Snapshot {
+        cluster,
+        index: 9,
+        base: 0,
+        attempt: 1,
+    };
+    let released = Codec::new(Some(Key::new(secret.as_bytes(), cluster).unwrap()));
+    let with_mark = released.part(&snapshot, 3, b"pages").unwrap().bytes;
+    let without_mark = include_bytes!("../../testdata/part-1-encrypted");
+    for object in [&with_mark[..], without_mark] {
+        let part = crate::Part {
+            snapshot,
+            number: 3,
+        };
+        assert_eq!(codec.read_part(&part, object).unwrap(), "pages");
+    }
+}

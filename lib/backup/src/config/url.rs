@@ -55,7 +55,7 @@ fn store(scheme: &str, text: &str, environment: &Environment) -> Result<Store, E
         let value = decode(value).ok_or_else(|| wrong("invalid percent-encoding"))?;
         match name {
             "endpoint" => draft.endpoint = Some(value),
-            "ca" => draft.trusted = Some(value.into()),
+            "ca" => draft.trusted = Some(value),
             "proxy" if value.contains('@') => return Err(wrong(exposed)),
             "proxy" => draft.proxy = Some(value),
             "account" if is_azure => drop(draft.credentials.insert("account", value)),

@@ -51,6 +51,8 @@ pub struct EncodedObject {
 #[derive(Debug, Clone, Default)]
 pub struct Codec {
     key: Option<Key>,
+    /// A second key, which only decrypts.
+    former_key: Option<Key>,
     is_plain: bool,
 }
 
@@ -60,8 +62,15 @@ impl Codec {
     pub fn new(key: Option<Key>) -> Self {
         Self {
             key,
+            former_key: None,
             is_plain: false,
         }
+    }
+
+    /// Also reads the objects that were encrypted with `key`.
+    pub(crate) fn with_former_key(mut self, key: Key) -> Self {
+        self.former_key = Some(key);
+        self
     }
 
     /// Disables compression when encoding. Compressed objects can still be read.

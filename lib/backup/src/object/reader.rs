@@ -15,6 +15,11 @@ pub(super) fn read(
     name: Name,
     object: &[u8],
 ) -> Result<(u32, Bytes), Error> {
+    if let Some(key) = &codec.former_key
+        && header::read(kind, name, Some(key), object).is_ok()
+    {
+        return read(&Codec::new(Some(key.clone())), kind, name, object);
+    }
     let (version, header, mut rest) = header::read(kind, name, codec.key.as_ref(), object)?;
     let seal = Seal::of(codec, header);
     let mut content = Vec::new();

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use ferrolite_backup::duration;
+use ferrolite_text::{expand, json};
 use regex::Regex;
 use serde::Deserialize;
 
@@ -67,9 +68,9 @@ struct File {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Tls {
-    ca_cert_file: Option<PathBuf>,
-    cert_file: Option<PathBuf>,
-    key_file: Option<PathBuf>,
+    ca_cert_file: Option<String>,
+    cert_file: Option<String>,
+    key_file: Option<String>,
     insecure_skip_verify: bool,
     server_name: String,
 }
@@ -90,6 +91,14 @@ enum Policy {
     Word(String),
 }
 
+/// An invalid setting.
+#[derive(Debug, thiserror::Error)]
+#[error("{reason}")]
+struct Invalid {
+    key: &'static str,
+    reason: String,
+}
+
 impl WebhookConfig {
     /// Parses the value of `--cdc-config`: a URL, `stdout`, or the path of a JSON file in rqlite's format.
     ///
@@ -101,33 +110,51 @@ impl WebhookConfig {
             return Self::of(File {
                 endpoint: spec.to_owned(),
                 ..File::default()
-            });
+            })
+            .map_err(|invalid| Error::Options(invalid.reason));
         }
         let wrong = |error: &dyn std::fmt::Display| Error::Options(format!("{spec}: {error}"));
-        let text = std::fs::read_to_string(spec).map_err(|error| wrong(&error))?;
+        let path = expand::home(spec).map_err(|error| wrong(&error))?;
+        let text = json::read(&path).map_err(|error| wrong(&error))?;
         let file = serde_json::from_str(&text).map_err(|error| wrong(&error))?;
-        Self::of(file).map_err(|error| wrong(&error))
+        Self::of(file).map_err(|invalid| match json::line_of(&text, invalid.key) {
+            Some(line) => Error::Options(format!("{spec} line {line}: {invalid}")),
+            None => wrong(&invalid),
+        })
     }
 
-    fn of(file: File) -> Result<Self, Error> {
-        let wrong = |what: String| Err(Error::Options(what));
-        let span = |span: &Option<Span>, default: u64| match span {
+    fn of(file: File) -> Result<Self, Invalid> {
+        let wrong = |key, reason| Err(Invalid { key, reason });
+        let path = |key, text: String| {
+            let expanded = expand::path_unless_in_use(&text, &expand::environment);
+            expanded
+                .map(PathBuf::from)
+                .map_err(|reason| Invalid { key, reason })
+        };
+        let span = |key, span: &Option<Span>, default: u64| match span {
             None => Ok(Duration::from_millis(default)),
             Some(Span::Nanoseconds(nanoseconds)) => Ok(Duration::from_nanos(*nanoseconds)),
-            Some(Span::Text(text)) => duration(text).map_err(Error::Options),
+            Some(Span::Text(text)) => duration(text).map_err(|reason| Invalid { key, reason }),
         };
         let tls = file.tls.unwrap_or_default();
         if tls.insecure_skip_verify || !tls.server_name.is_empty() {
             return wrong(
-                "insecure_skip_verify and server_name are not supported: the receiver's certificate and host name are \
+"tls", "insecure_skip_verify and server_name are not supported: the receiver's certificate and host name are \
                  always verified; set ca_cert_file to trust its certificate"
                     .to_owned(),
             );
         }
         let own = match (tls.cert_file, tls.key_file) {
             (None, None) => None,
-            (Some(certificate), Some(key)) => Some((certificate, key)),
-            _ => return wrong("cert_file and key_file must be set together".to_owned()),
+            (Some(certificate), Some(key)) => {
+                Some((path("cert_file", certificate)?, path("key_file", key)?))
+            }
+            _ => {
+                return wrong(
+                    "tls",
+                    "cert_file and key_file must be set together".to_owned(),
+                );
+            }
         };
         let is_exponential = match file.transmit_retry_policy {
             None | Some(Policy::Number(1)) => true,
@@ -135,33 +162,48 @@ impl WebhookConfig {
             Some(Policy::Word(word)) if word.eq_ignore_ascii_case("exponential") => true,
             Some(Policy::Word(word)) if word.eq_ignore_ascii_case("linear") => false,
             Some(other) => {
-                return wrong(format!(
-                    "invalid retry policy {other:?}: use 0 (linear) or 1 (exponential)"
-                ));
+                return wrong(
+                    "transmit_retry_policy",
+                    format!("invalid retry policy {other:?}: use 0 (linear) or 1 (exponential)"),
+                );
             }
         };
         let tables = file.table_filter.filter(|filter| !filter.is_empty());
         let tables = tables.map(|filter| Regex::new(&filter)).transpose();
         let is_printed = file.log_only || file.endpoint == "stdout";
         if !is_printed && !file.endpoint.starts_with("http") {
-            return wrong(format!("invalid webhook URL {:?}", file.endpoint));
+            return wrong(
+                "endpoint",
+                format!("invalid webhook URL {:?}", file.endpoint),
+            );
         }
-        span(&file.max_batch_delay, 0)?;
+        span("max_batch_delay", &file.max_batch_delay, 0)?;
         Ok(Self {
             endpoint: (!is_printed).then_some(file.endpoint),
             service: file.service_id,
             database: file.database.unwrap_or_else(|| "default".to_owned()),
             only_row_ids: file.row_ids_only,
-            tables: tables.map_err(|error| Error::Options(error.to_string()))?,
-            trusted: tls.ca_cert_file,
+            tables: tables.map_err(|error| Invalid {
+                key: "table_filter",
+                reason: error.to_string(),
+            })?,
+            trusted: tls
+                .ca_cert_file
+                .map(|text| path("ca_cert_file", text))
+                .transpose()?,
             own,
             batch: file.max_batch_size.unwrap_or(10).max(1),
-            timeout: span(&file.transmit_timeout, 5000)?,
+            timeout: span("transmit_timeout", &file.transmit_timeout, 5000)?,
             attempts: file.transmit_max_retries,
             is_exponential,
-            min_backoff: span(&file.transmit_min_backoff, 100)?.max(Duration::from_millis(1)),
-            max_backoff: span(&file.transmit_max_backoff, 60_000)?,
-            store_interval: span(&file.high_watermark_interval, 1000)?,
+            min_backoff: span("transmit_min_backoff", &file.transmit_min_backoff, 100)?
+                .max(Duration::from_millis(1)),
+            max_backoff: span("transmit_max_backoff", &file.transmit_max_backoff, 60_000)?,
+            store_interval: span(
+                "high_watermark_interval",
+                &file.high_watermark_interval,
+                1000,
+            )?,
         })
     }
 

@@ -14,6 +14,7 @@ const CRATES: &[&str] = &[
     "sql",
     "lib/wire",
     "lib/socket",
+    "lib/text",
     "lib/time",
     "lib/tls",
     "lib/users",

@@ -19,7 +19,7 @@ use super::super::crypto::Crypto;
 use super::cache::{Cached, Issuer};
 use super::{Checked, Failure, Kind, Service, address, connect, is_header_value};
 use crate::Error;
-use crate::config::{GoogleIdentity, Store, read_text};
+use crate::config::{GoogleIdentity, Store};
 use crate::http::Body;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/devstorage.read_write";
@@ -93,7 +93,7 @@ struct Account {
 impl Account {
     fn read(path: &Path) -> Result<Self, Error> {
         let invalid = |why: &str| Error::setting(path.display().to_string(), why);
-        let text = read_text(path).map_err(|error| invalid(&error.to_string()))?;
+        let text = ferrolite_text::json::read(path).map_err(|error| invalid(&error.to_string()))?;
         let file: Value = serde_json::from_str(&text).map_err(|_| invalid("invalid JSON"))?;
         let field = |name: &str| file.get(name).and_then(Value::as_str);
         let required = |name: &str| {

@@ -20,7 +20,7 @@ use super::address;
 use super::failure::{Failure, Kind};
 use super::transport::{Service, Transport};
 use crate::Error;
-use crate::config::{Credentials, Store, read_text};
+use crate::config::{Credentials, Store};
 
 pub(super) enum Provider {
     Aws(AwsCredentialProvider),
@@ -56,7 +56,7 @@ fn build_failed(error: &object_store::Error) -> Error {
 }
 
 fn read_token(path: &Path) -> Result<String, Failure> {
-    let token = read_text(path).map_err(|error| {
+    let token = ferrolite_text::read(path).map_err(|error| {
         let why = format!("cannot read the token file: {error}");
         Failure::new(Kind::Setting, &path.display().to_string(), why)
     });

@@ -1,0 +1,125 @@
+//! Encodings, byte order marks and line endings.
+
+use std::char::REPLACEMENT_CHARACTER;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use crate::Error;
+
+/// The size limit. The largest legitimate files are certificate revocation lists.
+const MAX_MIB: u64 = 256;
+
+pub(crate) const UNDECODABLE: &str = "unsupported text encoding: save the file as UTF-8";
+
+/// Reads a file without decoding it.
+///
+/// # Errors
+/// Fails if the file cannot be read or is larger than 256 MiB.
+pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut file = File::open(path)?.take((MAX_MIB << 20) + 1);
+    file.read_to_end(&mut bytes)?;
+    if file.limit() == 0 {
+        let reason = format!("the file is larger than {MAX_MIB} MiB");
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, reason));
+    }
+    Ok(bytes)
+}
+
+/// Reads a file with [`decode`].
+///
+/// # Errors
+/// Returns the errors of [`read_bytes`] and [`decode`].
+pub fn read(path: &Path) -> io::Result<String> {
+    Ok(decode(&read_bytes(path)?)?)
+}
+
+/// Reads a file with [`decode_lossy`].
+///
+/// # Errors
+/// Same as [`read_bytes`].
+pub fn read_lossy(path: &Path) -> io::Result<String> {
+    Ok(decode_lossy(&read_bytes(path)?))
+}
+
+/// Whether the bytes begin with the byte order mark of UTF-8 or UTF-16.
+#[must_use]
+pub fn has_byte_order_mark(bytes: &[u8]) -> bool {
+    matches!(
+        bytes,
+        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]
+    )
+}
+
+/// Decodes UTF-8 or UTF-16, removes byte order marks, and converts line endings to LF.
+///
+/// # Errors
+/// Returns the first line that has another encoding.
+pub fn decode(bytes: &[u8]) -> Result<String, Error> {
+    let text = decode_lossy(bytes);
+    match text.split_once(REPLACEMENT_CHARACTER) {
+        Some((preceding, _)) => Err(Error::after(preceding, UNDECODABLE)),
+        None => Ok(text),
+    }
+}
+
+/// Like [`decode`], but undecodable input and NUL become U+FFFD. The parsers of this crate reject that character except in
+/// comments, so a file in a legacy code page is accepted if its settings are ASCII.
+#[must_use]
+pub fn decode_lossy(bytes: &[u8]) -> String {
+    let text = match bytes {
+        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes),
+        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes),
+        _ => String::from_utf8_lossy(bytes).into_owned(),
+    };
+    // The `copy` command of Windows appends Ctrl-Z, and concatenated files have a byte order mark each.
+    text.trim_start_matches('\u{feff}')
+        .trim_end_matches('\u{1a}')
+        .replace("\r\n", "\n")
+        .replace('\r', "\n")
+        .replace("\n\u{feff}", "\n")
+        .replace('\0', "\u{fffd}")
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
+    let units = bytes
+        .chunks(2)
+        .map(|pair| pair.try_into().map_or(0xfffd, unit));
+    char::decode_utf16(units)
+        .map(|decoded| decoded.unwrap_or(REPLACEMENT_CHARACTER))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn every_way_of_saving_gives_the_same_text() {
+        for mark in ["", "\u{feff}"] {
+            for ending in ["\n", "\r\n", "\r"] {
+                let text = format!("{mark}a é{ending}{mark}上🦀{ending}\u{1a}");
+                let utf16 = |unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
+                let utf8 = text.clone().into_bytes();
+                for bytes in [utf8, utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)] {
+                    assert_eq!(decode(&bytes).unwrap(), "a é\n上🦀\n", "{bytes:x?}");
+                    assert_eq!(has_byte_order_mark(&bytes), !mark.is_empty());
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn other_encodings_are_rejected_with_their_line() {
+        for (bytes, line) in [
+            (&b"a\r\n\xe9"[..], 2),
+            (b"ab\n\nc\0d\0", 3),
+            (b"\xff\xfea\0\n\0b", 2),
+            (b"\xff\xfe\0\0a\0\0\0", 1),
+        ] {
+            assert_eq!(decode(bytes).unwrap_err().line, line, "{bytes:x?}");
+        }
+    }
+}
