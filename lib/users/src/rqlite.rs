@@ -11,10 +11,11 @@
 //! | `status`, `ready`, `ui` | allowed for every user |
 //! | `join…`, `remove`, `snapshot`, `leader-ops` | allowed only for administrators |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 #[doc(hidden)]
 pub use self::ImportedUser as Taken;
@@ -61,11 +62,15 @@ pub enum Error {
 
 #[derive(Deserialize)]
 struct Entry {
+    // Go, and therefore rqlite, ignores the case of keys.
+    #[serde(alias = "Username")]
     username: String,
-    #[serde(default)]
+    #[serde(default, alias = "Password")]
     password: String,
-    #[serde(default)]
+    #[serde(default, alias = "Perms")]
     perms: Vec<String>,
+    #[serde(flatten)]
+    unknown: BTreeMap<String, IgnoredAny>,
 }
 
 /// Parses rqlite's user file.
@@ -93,7 +98,8 @@ impl Entry {
         let has = |permission: &str| self.perms.iter().any(|known| known == permission);
         let is_everybody = self.username == EVERY;
         let mut level = Level::None;
-        let mut notes = Vec::new();
+        let ignored = |key| format!("ignored the unknown key {key:?}");
+        let mut notes: Vec<String> = self.unknown.keys().map(ignored).collect();
         for permission in &self.perms {
             let (gives, note) = match permission.as_str() {
                 "all" => (Level::Admin, None),

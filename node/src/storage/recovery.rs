@@ -62,6 +62,17 @@ pub fn owner(directory: &Path) -> Result<Option<u64>, Error> {
     identity::owner(directory)
 }
 
+/// Returns the ids and addresses of the members that a data directory knows. Like the start of a node, this recovers the log
+/// after a crash.
+///
+/// # Errors
+/// Returns an error if `directory` is not a data directory, or is corrupt, in use by a running process, or not writable.
+pub fn members(directory: &Path) -> Result<Vec<(u64, String)>, Error> {
+    let id = owner(directory)?.ok_or_else(|| Error::NoDataDirectory(directory.to_owned()))?;
+    let (_, past) = storage::open(Environment::system(directory)?, id, &Options::default())?;
+    Ok(members_of(&past.recovered))
+}
+
 /// Returns the index and term of the last entry in a directory's log, or (0, 0) if there is no data. Changes nothing,
 /// and does not check the owner. Of several directories, the one with the highest term, and among those the highest
 /// index, is the most up to date.

@@ -12,6 +12,7 @@ mod counter_metrics;
 mod files;
 mod gate;
 mod metrics;
+mod missing_table;
 mod node_adapter;
 mod overview;
 mod permit;

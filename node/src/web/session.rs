@@ -11,6 +11,7 @@ use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 use tokio::task::coop::consume_budget;
 
+use super::missing_table;
 use super::permit::level;
 use super::pool::{Pool, PooledSession};
 use crate::context::Context;
@@ -140,8 +141,11 @@ impl WebSession {
 
     /// Converts a failure, and remembers it if it is fatal: the client's next statements would be meant for a lost
     /// transaction.
-    fn note(&mut self, failure: failure::Failure) -> Failure {
+    async fn note(&mut self, mut failure: failure::Failure) -> Failure {
         let ends = failure.close;
+        if !ends && let Some(kept) = &mut self.kept {
+            Box::pin(missing_table::add_hint(kept, &mut failure)).await;
+        }
         let failure = http_failure(failure);
         if ends {
             self.ended = Some(failure.clone());
@@ -246,7 +250,9 @@ impl Session for WebSession {
         };
         let ran = ran.await;
         self.is_busy = false;
-        ran.map_err(|failure| self.note(failure))?;
+        if let Err(failure) = ran {
+            return Err(self.note(failure).await);
+        }
         let done = reader.done.ok_or_else(|| {
             Failure::new(
                 ErrorCode::INTERNAL,
@@ -275,7 +281,10 @@ impl Session for WebSession {
         };
         let described = described.await;
         self.is_busy = false;
-        let (found, end) = described.map_err(|failure| self.note(failure))?;
+        let (found, end) = match described {
+            Ok(described) => described,
+            Err(failure) => return Err(self.note(failure).await),
+        };
         Ok(Description {
             head: head(&found, explains(sql)),
             next: has_tail(sql, end).then_some(end),

@@ -5,9 +5,14 @@
 //!
 //! The shell also accepts sqlite3's single-dash output options, such as `-csv` and `-header`.
 
-use std::ffi::OsString;
+mod synonyms;
 
-use clap::{Arg, Command, Parser};
+use std::any::TypeId;
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use clap::builder::{PathBufValueParser, TypedValueParser};
+use clap::{Arg, Command, Parser, ValueHint};
 
 use crate::help;
 use crate::render::Mode;
@@ -17,15 +22,30 @@ use crate::render::Mode;
 /// # Errors
 /// Returns a clap error for invalid arguments and for help requests. See [`clap::Error::exit`].
 pub fn parse<P: Parser>(given: impl IntoIterator<Item = OsString>) -> Result<P, clap::Error> {
-    let mut program = help::fitted(P::command());
+    let mut program = help::fitted(expand_paths(P::command()));
     let given = in_order(&program, given);
     let matches = program.try_get_matches_from_mut(given)?;
     P::from_arg_matches(&matches).map_err(|error| error.format(&mut program))
 }
 
+/// Expands `~` in all plain path arguments. A shell does not expand it after an equals sign, and service managers and Windows
+/// never do.
+fn expand_paths(command: Command) -> Command {
+    let parser = PathBufValueParser::new().try_map(ferrolite_text::expand::home);
+    let expand = |arg: Arg| {
+        let is_path = arg.get_value_parser().type_id() == TypeId::of::<PathBuf>();
+        // An argument with its own validation has a more specific hint.
+        match is_path && arg.get_value_hint() == ValueHint::AnyPath {
+            true => arg.value_parser(parser.clone()),
+            false => arg,
+        }
+    };
+    command.mut_args(expand).mut_subcommands(expand_paths)
+}
+
 /// Moves options that precede a subcommand to after it. Invalid arguments are left for clap to report.
 pub fn in_order(program: &Command, given: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
-    let ordered = move_after_subcommand(program, given);
+    let ordered = synonyms::translate(program, move_after_subcommand(program, given));
     match ordered.get(1) {
         Some(command) if command == "shell" => translate_sqlite3_options(ordered),
         _ => ordered,
@@ -92,17 +112,25 @@ fn move_after_subcommand(
 
 /// Finds the option that `word` names in any subcommand of `command`.
 fn option_below<'c>(command: &'c Command, word: &str) -> Option<&'c Arg> {
-    let is_meant = |option: &&Arg| match word.strip_prefix("--") {
-        Some(long) => option.get_long() == long.split('=').next(),
+    command.get_subcommands().find_map(|below| {
+        let here = below.get_arguments().find(|it| names_option(word, it));
+        here.or_else(|| option_below(below, word))
+    })
+}
+
+/// Whether `word` is a spelling of the option.
+fn names_option(word: &str, option: &Arg) -> bool {
+    match word.strip_prefix("--") {
+        Some(long) => {
+            let aliases = option.get_all_aliases().unwrap_or_default();
+            let mut names = aliases.into_iter().chain(option.get_long());
+            names.any(|name| Some(name) == long.split('=').next())
+        }
         None => {
             let short = word.strip_prefix('-').and_then(|word| word.chars().next());
             short.is_some() && option.get_short() == short
         }
-    };
-    command.get_subcommands().find_map(|below| {
-        let here = below.get_arguments().find(is_meant);
-        here.or_else(|| option_below(below, word))
-    })
+    }
 }
 
 /// Whether the option's value is the next argument.
@@ -154,6 +182,20 @@ mod tests {
             ),
             ("shell main -- -csv", "shell main -- -csv"),
             ("status -csv", "status -csv"),
+            // The database is an option or a positional argument.
+            ("shell .tables --database shop", "shell shop .tables"),
+            ("-d shop drop -y", "drop shop -y"),
+            ("changes --off --database=shop", "changes shop --off"),
+            ("user grant -d shop app read", "user grant app read shop"),
+            ("bench --rows 9 shop", "bench --rows 9 --database shop"),
+            (
+                "import-dqlite --list old shop",
+                "import-dqlite --list old --database shop",
+            ),
+            ("drop -d a -d b", "drop -d a -d b"),
+            ("drop -d -y", "drop -d -y"),
+            ("shell a -- -d b", "shell a -- -d b"),
+            ("version", "--version"),
             // A value may look like a command.
             ("--user status status", "status --user status"),
             ("--yes drop shop", "drop --yes shop"),

@@ -26,7 +26,7 @@ Examples:
 
 The database is deleted on all nodes, including nodes that are offline. Clients that have it open receive an error.")]
 pub struct DropArgs {
-    /// Database name
+    /// Database name; also accepted as --database NAME
     pub database: String,
     /// Do not ask for confirmation
     #[arg(long, short = 'y')]

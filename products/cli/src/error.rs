@@ -27,11 +27,11 @@ pub enum Error {
     #[error("{0}")]
     Statement(#[source] ferrolite_client::Error),
     /// A statement in a script failed.
-    #[error("{script} line {line}: {source}")]
+    #[error("{}{source}", location(script, *line))]
     Script {
         /// The script's name.
         script: String,
-        /// The one-based line on which the statement begins.
+        /// The one-based line on which the statement begins, or 0 for a command-line argument of one line.
         line: u64,
         /// The statement's error.
         source: Box<Error>,
@@ -219,6 +219,15 @@ impl Error {
             text.push_str(pointer);
         }
         cell::escape_controls(text.into(), true).into_owned()
+    }
+}
+
+/// The prefix of an error in a script.
+fn location(script: &str, line: u64) -> String {
+    match (script, line) {
+        ("", 0) => String::new(),
+        (_, 0) => format!("{script}: "),
+        _ => format!("{script} line {line}: "),
     }
 }
 

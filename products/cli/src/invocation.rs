@@ -3,14 +3,18 @@
 use clap::{ArgMatches, FromArgMatches, Subcommand};
 use ferrolite_client::changes::History;
 
-use crate::{Command, Result, changes};
+use crate::{Command, Result, changes, users};
 
 /// A [`Command`] with everything on its command line. Prefer this type for embedding: `Command` alone drops the history of the position
 /// in `changes --from`, so a position of another cluster may go undetected.
 #[derive(Debug, Clone)]
-pub struct Invocation {
-    command: Command,
-    history: Option<History>,
+pub struct Invocation(Action);
+
+#[derive(Debug, Clone)]
+enum Action {
+    Revoke(users::RevokeArgs),
+    Changes(changes::ChangesArgs, Option<History>),
+    Other(Command),
 }
 
 impl Invocation {
@@ -19,20 +23,34 @@ impl Invocation {
     /// # Errors
     /// Same as [`run`](crate::run).
     pub async fn run(self) -> Result<()> {
-        match self.command {
-            Command::Changes(args) => changes::run_in(args, self.history).await,
-            command => crate::run(command).await,
+        match self.0 {
+            Action::Revoke(args) => users::revoke(args).await,
+            Action::Changes(args, history) => changes::run_in(args, history).await,
+            Action::Other(command) => crate::run(command).await,
         }
+    }
+}
+
+/// Adds the arguments that a subcommand's public struct lacks.
+fn extend(command: clap::Command) -> clap::Command {
+    match command.get_name() {
+        "user" => users::with_revoke(command),
+        _ => command,
     }
 }
 
 impl FromArgMatches for Invocation {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let changes = matches.subcommand().filter(|(name, _)| *name == "changes");
-        Ok(Self {
-            command: Command::from_arg_matches(matches)?,
-            history: changes.and_then(|(_, matches)| changes::history_in(matches)),
-        })
+        let (name, own) = matches.subcommand().unwrap_or(("", matches));
+        Ok(Self(match name {
+            "user" if let Some(revoke) = own.subcommand_matches("revoke") => {
+                Action::Revoke(users::RevokeArgs::from_arg_matches(revoke)?)
+            }
+            _ => match Command::from_arg_matches(matches)? {
+                Command::Changes(args) => Action::Changes(args, changes::history_in(own)),
+                command => Action::Other(command),
+            },
+        }))
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -43,11 +61,11 @@ impl FromArgMatches for Invocation {
 
 impl Subcommand for Invocation {
     fn augment_subcommands(command: clap::Command) -> clap::Command {
-        Command::augment_subcommands(command)
+        Command::augment_subcommands(command).mut_subcommands(extend)
     }
 
     fn augment_subcommands_for_update(command: clap::Command) -> clap::Command {
-        Command::augment_subcommands_for_update(command)
+        Command::augment_subcommands_for_update(command).mut_subcommands(extend)
     }
 
     fn has_subcommand(name: &str) -> bool {
@@ -71,9 +89,10 @@ mod tests {
     fn keeps_the_history_of_a_position() {
         let history = |from| {
             let line = Line::parse_from(["ferrolite", "changes", "app", "--from", from]);
-            line.invocation
-                .history
-                .map(|it| (it.cluster, it.fingerprint))
+            let Action::Changes(_, history) = line.invocation.0 else {
+                panic!("another command")
+            };
+            history.map(|it| (it.cluster, it.fingerprint))
         };
         assert_eq!(history("7@00000001.00000002-3"), Some((1, 2)));
         assert_eq!([history("7"), history("first")], [None; 2]);

@@ -48,6 +48,7 @@ pub mod render;
 pub mod report;
 pub mod servers;
 pub mod shell;
+mod spelling;
 pub mod status;
 mod sys;
 pub mod transfer;

@@ -78,7 +78,7 @@ impl Access {
         let secret = |name| std::env::var(name).ok().filter(|secret| !secret.is_empty());
         match (&self.user, secret(PASSWORD), secret(TOKEN)) {
             (Some(name), Some(password), _) => Ok(builder.user(name, password)),
-            (_, _, Some(token)) => Ok(builder.token(token)),
+            (_, _, Some(token)) => Ok(builder.token(token.trim_start_matches('\u{feff}').trim())),
             (Some(name), None, None) if std::io::stdin().is_terminal() => {
                 // Some commands connect more than once.
                 static TYPED: OnceLock<String> = OnceLock::new();
@@ -103,11 +103,11 @@ impl Access {
 /// Validates a server address, which may name a Unix socket.
 fn parse_server(text: &str) -> Result<String, String> {
     let text = text.trim();
-    let socket = text
-        .strip_prefix("unix:")
-        .or_else(|| text.strip_prefix('@'));
-    match socket {
-        Some(name) if !name.is_empty() => Ok(text.to_owned()),
+    match (text.strip_prefix("unix:"), text.strip_prefix('@')) {
+        (Some(path), _) if !path.is_empty() => {
+            Ok(format!("unix:{}", ferrolite_text::expand::home_in(path)?))
+        }
+        (_, Some(name)) if !name.is_empty() => Ok(text.to_owned()),
         _ => parse_address(text),
     }
 }

@@ -58,31 +58,63 @@ pub async fn run(args: StatusArgs) -> Result<()> {
     Interrupts::listen().or_interrupt(status(args)).await
 }
 
-async fn status(args: StatusArgs) -> Result<()> {
-    // Prompt for a password before the timeout starts.
-    drop(args.servers.access.builder()?);
-    let started = Instant::now();
-    let mut probe = probe::run(&args.servers, true).await?;
-    // During a failover, the old leader may have responded just before the new one.
-    if split::leaders(&probe).is_some() {
-        probe = probe::run(&args.servers, true).await?;
+/// The result of a health check.
+pub(crate) struct Status {
+    servers: Servers,
+    started: Instant,
+    probe: ClusterProbe,
+}
+
+impl Status {
+    pub(crate) async fn probe(servers: &Servers) -> Result<Self> {
+        // Prompt for a password before the timeout starts.
+        drop(servers.access.builder()?);
+        let started = Instant::now();
+        let mut probe = probe::run(servers, true).await?;
+        // During a failover, the old leader may have responded just before the new one.
+        if split::leaders(&probe).is_some() {
+            probe = probe::run(servers, true).await?;
+        }
+        Ok(Self {
+            servers: servers.clone(),
+            started,
+            probe,
+        })
     }
+
+    pub(crate) fn table(&self) -> Report {
+        report(&self.probe)
+    }
+
+    /// The lines below the table.
+    pub(crate) async fn summary(&self) -> Vec<String> {
+        let probe = &self.probe;
+        let mut lines: Vec<String> = missing(probe)
+            .into_iter()
+            .chain(full_disks(probe))
+            .collect();
+        if probe.leader.is_some() {
+            let left = TOTAL_TIMEOUT.saturating_sub(self.started.elapsed());
+            lines.push(sizes(&self.servers, left.min(SIZES_TIMEOUT)).await);
+        }
+        lines.extend(backup(probe));
+        lines.extend(webhook::lines(states(probe)));
+        lines
+    }
+
+    /// Fails if the cluster is unhealthy.
+    pub(crate) fn check(&self) -> Result<()> {
+        check_health(&self.probe)
+    }
+}
+
+async fn status(args: StatusArgs) -> Result<()> {
+    let status = Status::probe(&args.servers).await?;
+    let probe = &status.probe;
     match args.format {
         ReportFormat::Table => {
-            report(&probe).print(ReportFormat::Table)?;
-            for advice in missing(&probe).into_iter().chain(full_disks(&probe)) {
-                println!("{advice}");
-            }
-            if probe.leader.is_some() {
-                let left = TOTAL_TIMEOUT
-                    .saturating_sub(started.elapsed())
-                    .min(SIZES_TIMEOUT);
-                println!("{}", sizes(&args.servers, left).await);
-            }
-            if let Some(backup) = backup(&probe) {
-                println!("{backup}");
-            }
-            for line in webhook::lines(states(&probe)) {
+            status.table().print(ReportFormat::Table)?;
+            for line in status.summary().await {
                 println!("{line}");
             }
         }
@@ -92,12 +124,12 @@ async fn status(args: StatusArgs) -> Result<()> {
             let nodes: Vec<Json> = probe
                 .answers
                 .iter()
-                .map(|answer| to_json(answer, &probe))
+                .map(|answer| to_json(answer, probe))
                 .collect();
             println!("{:#}", json!({ "leader": leader, "nodes": nodes }));
         }
     }
-    check_health(&probe)
+    status.check()
 }
 
 /// Whether this node is the leader.

@@ -2,16 +2,19 @@
 
 mod edit;
 mod password_prompt;
+mod permissions;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anstream::println;
 use clap::{Args, Subcommand, ValueEnum};
+use ferrolite_client::Client;
 use ferrolite_client::users::{EVERY, Level, TokenInfo, Users};
 use serde_json::json;
 
 pub(crate) use self::password_prompt::read_hidden;
+pub(crate) use self::permissions::RevokeArgs;
 use crate::cluster::{self, Common};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
@@ -24,7 +27,7 @@ Examples:
   ferrolite user add root --admin
   ferrolite user add app --write shop --read prices
   ferrolite user grant app read news
-  ferrolite user grant app none news
+  ferrolite user revoke app news
   ferrolite user token app --name backup --days 90
 
 Authentication is disabled until the first user is added. The first user must be an administrator.
@@ -188,17 +191,47 @@ pub async fn run(args: UserArgs) -> Result<()> {
         .await
 }
 
+/// Adds `revoke` to the `user` command. It is not a [`UserCommand`], because programs match that enum exhaustively.
+pub(crate) fn with_revoke(user: clap::Command) -> clap::Command {
+    // It is listed after `grant`, the third subcommand.
+    user.subcommand(
+        RevokeArgs::augment_args(clap::Command::new("revoke"))
+            .about("Revoke a user's permission on a database, or all of the user's permissions")
+            .display_order(2),
+    )
+}
+
+/// Runs `ferrolite user revoke`.
+pub(crate) async fn revoke(args: RevokeArgs) -> Result<()> {
+    let revoking =
+        async { permissions::revoke(&connect(&args.common.servers).await?, &args).await };
+    print(
+        Interrupts::listen().or_interrupt(revoking).await?,
+        args.common.format,
+    );
+    Ok(())
+}
+
+async fn connect(servers: &crate::Servers) -> Result<Client> {
+    let client = cluster::connect(servers).await?;
+    // A dqlite cluster may never respond to this request, which the client would wait for much longer.
+    cluster::databases(&client).await?;
+    Ok(client)
+}
+
 async fn execute(command: UserCommand) -> Result<()> {
     let Common { servers, format } = command.common().clone();
     // Connect first, so that the user is not prompted for a password if the cluster is unreachable.
-    let client = cluster::connect(&servers).await?;
-    // A dqlite cluster may never respond to this request, which the client would wait for much longer.
-    cluster::databases(&client).await?;
+    let client = connect(&servers).await?;
     if matches!(command, UserCommand::List { .. }) {
         let report = list(&client.users()).await;
         return (report.map_err(Error::client("cannot list the users"))?).print(format);
     }
-    let summary = edit::apply(&client.users(), command).await?;
+    print(edit::apply(&client, command).await?, format);
+    Ok(())
+}
+
+fn print(summary: edit::Summary, format: ReportFormat) {
     for note in &summary.notes {
         eprintln!("{note}");
     }
@@ -209,7 +242,6 @@ async fn execute(command: UserCommand) -> Result<()> {
             println!("{}", json!({ "done": summary.done, "token": token }))
         }
     }
-    Ok(())
 }
 
 /// Lists the users and their permissions.

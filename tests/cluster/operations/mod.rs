@@ -4,3 +4,5 @@ mod certificates;
 mod commands;
 mod embedding;
 mod listening;
+mod names;
+mod settings;

@@ -1,5 +1,6 @@
 //! `ferrolite changes`: prints a database's change feed line by line until Ctrl-C.
 
+mod filter;
 mod script;
 mod sql;
 mod text;
@@ -9,7 +10,7 @@ use std::io::{self, IsTerminal, Write};
 use anstream::println;
 use clap::{Args, ValueEnum};
 use ferrolite_client::changes::{Change, FullPosition, History, InvalidPosition};
-use ferrolite_client::{ChangesFrom, ChangesOptions, Client};
+use ferrolite_client::{ChangesFrom, ChangesOptions, Client, ErrorCode, Staleness};
 
 use self::script::Script;
 pub use self::sql::statement;
@@ -31,7 +32,7 @@ Change data capture is enabled for a database by the first request for its chang
 resume without a gap, on any node, pass the position of the last processed change to --from. A position from \
 another cluster or history is rejected.")]
 pub struct ChangesArgs {
-    /// Database name
+    /// Database name; also accepted as --database NAME
     #[arg(value_name = "NAME")]
     pub database: String,
     /// Start after this position of a change or an export, or at the `first` retained change [default: now]
@@ -41,10 +42,10 @@ pub struct ChangesArgs {
     #[arg(long, value_enum, default_value_t)]
     pub format: ChangesFormat,
     /// Include only these tables
-    #[arg(long, value_name = "TABLE,…", value_delimiter = ',')]
+    #[arg(long, alias = "table", value_name = "TABLE,…", value_delimiter = ',')]
     pub tables: Vec<String>,
     /// Include only these columns, and only changes that affect them; accepts TABLE.COLUMN
-    #[arg(long, value_name = "COLUMN,…", value_delimiter = ',')]
+    #[arg(long, alias = "column", value_name = "COLUMN,…", value_delimiter = ',')]
     pub columns: Vec<String>,
     /// Exit after the changes that are already committed
     #[arg(long)]
@@ -118,6 +119,13 @@ async fn end(client: &Client) -> Result<()> {
     client.end_changes().await.map_err(Error::client(format!(
         "cannot disable change data capture for {name}"
     )))?;
+    // A database that has never been written to is not listed, but can have a feed.
+    if let Err(unlisted) = crate::deletion::find(client, name).await {
+        let opened = client.stale(Staleness::Unlimited).session().await;
+        if opened.is_err_and(|error| error.server_code() == Some(ErrorCode::DQLITE_NOTFOUND)) {
+            return Err(unlisted);
+        }
+    }
     println!("change data capture is disabled for {name}");
     Ok(())
 }
@@ -129,6 +137,7 @@ async fn follow(client: &Client, args: &ChangesArgs, history: Option<History>) -
     options.until_now = args.until_now;
     options.tables.clone_from(&args.tables);
     options.columns.clone_from(&args.columns);
+    filter::check(client, &options).await?;
     let doing = || format!("cannot read the changes of {}", args.database);
     let changes = client.changes(options).await;
     let mut changes = changes.map_err(Error::client(doing()))?;

@@ -1,5 +1,7 @@
 //! Catalog queries: the schema objects of a database, and the databases of the cluster.
 
+pub(super) mod missing;
+
 use ferrolite_wire::Value;
 use serde_json::json;
 

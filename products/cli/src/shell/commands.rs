@@ -9,6 +9,8 @@ pub(super) struct Entry {
     details: &'static str,
     /// Whether the command exists only for sqlite3 compatibility. An ambiguous abbreviation prefers the other commands.
     is_sqlite3_compat: bool,
+    /// The length of the shortest abbreviation, so that a new command leaves existing abbreviations unambiguous.
+    min_prefix: usize,
 }
 
 const fn entry(
@@ -23,6 +25,7 @@ const fn entry(
         about,
         details,
         is_sqlite3_compat: false,
+        min_prefix: 1,
     }
 }
 
@@ -114,6 +117,15 @@ const ENTRIES: &[Entry] = &[
          the leader. A node that lags by more than MS waits to catch up, or returns an error.\n\
          With 0, reads on any node are linearizable and need a leader.",
     ),
+    Entry {
+        min_prefix: 4,
+        ..entry(
+            "status",
+            "",
+            "Show the health of the cluster and its nodes",
+            "",
+        )
+    },
     entry(
         "tables",
         "[PATTERN]",
@@ -211,7 +223,7 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("session", "use ferrolite changes to stream row changes"),
     ("sha3sum", "use ferrolite shell NAME .dump | sha256sum"),
     ("shell", "use another terminal, or Ctrl-Z and fg"),
-    ("stats", "use .timer on or ferrolite status"),
+    ("stats", "use .timer on or .status"),
     ("system", "use another terminal, or Ctrl-Z and fg"),
     (
         "testcase",
@@ -277,7 +289,11 @@ pub(super) fn lookup(name: &str) -> Result<&'static Entry, String> {
     if let Some((_, instead)) = UNSUPPORTED.iter().find(|(known, _)| *known == name) {
         return Err(format!(".{name} is not supported: {instead}"));
     }
-    let candidates = || ENTRIES.iter().filter(|entry| entry.name.starts_with(name));
+    let candidates = || {
+        ENTRIES
+            .iter()
+            .filter(|entry| entry.name.starts_with(name) && name.len() >= entry.min_prefix)
+    };
     let own: Vec<&Entry> = candidates()
         .filter(|entry| !entry.is_sqlite3_compat)
         .collect();
@@ -330,6 +346,8 @@ mod tests {
             ("e", "exit"),
             ("q", "quit"),
             ("r", "read"),
+            ("sta", "stale"),
+            ("stat", "status"),
             ("tab", "tables"),
             ("param", "parameter"),
             ("sep", "separator"),

@@ -21,7 +21,7 @@ pub enum DotCommand {
     ChangeDirectory(String),
     /// `.changes on|off`
     Changes(bool),
-    /// `.cluster`: the nodes and their roles.
+    /// `.cluster`: the nodes and their roles. Also `.status`, for which the shell adds their health.
     Cluster,
     /// `.databases`: the databases of the cluster.
     Databases,
@@ -90,6 +90,21 @@ pub enum DotCommand {
     Version,
     /// `.width N…`
     Width(Vec<i32>),
+}
+
+impl DotCommand {
+    /// The local path that the command names.
+    pub(super) fn path_mut(&mut self) -> Option<&mut String> {
+        match self {
+            Self::Backup(path)
+            | Self::ChangeDirectory(path)
+            | Self::Once(path)
+            | Self::Output(Some(path))
+            | Self::Read(path) => Some(path),
+            Self::Import(options) => Some(&mut options.file),
+            _ => None,
+        }
+    }
 }
 
 /// A subcommand of `.parameter`.
@@ -163,11 +178,13 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
         "bail" => switch().map(DotCommand::Bail),
         "cd" => required().map(DotCommand::ChangeDirectory),
         "changes" => switch().map(DotCommand::Changes),
-        "cluster" => none(DotCommand::Cluster),
+        "cluster" | "status" => none(DotCommand::Cluster),
         "databases" => none(DotCommand::Databases),
         "drop" => match arguments {
             [name] if name != "--yes" => Ok((name, false)),
-            [name, yes] | [yes, name] if yes == "--yes" && name != yes => Ok((name, true)),
+            [name, yes] | [yes, name] if (yes == "--yes" || yes == "-y") && name != yes => {
+                Ok((name, true))
+            }
             _ => Err(wrong()),
         }
         .map(|(name, yes)| DotCommand::Drop {
@@ -249,6 +266,12 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
         // "exit" and "quit".
         _ => none(DotCommand::Quit),
     }
+}
+
+/// Whether the line is `.status`. It has no variant of its own, because programs match [`DotCommand`] exhaustively.
+pub(super) fn is_status(line: &str) -> bool {
+    let name = line.trim_matches(|c: char| !c.is_alphabetic());
+    lookup(name).is_ok_and(|entry| entry.name == "status")
 }
 
 /// Extracts these options from the arguments. As in sqlite3, they may have one dash or two.

@@ -73,14 +73,14 @@ pub struct ShellArgs {
     /// Where the cluster is.
     #[command(flatten)]
     pub servers: Servers,
-    /// Database to open; created if missing
+    /// Database to open; created if missing. Also accepted as --database NAME
     #[arg(default_value = DEFAULT_DATABASE, value_parser = parse_database)]
     pub database: String,
     /// SQL or dot commands to run instead of reading them from standard input
     #[arg(value_name = "SQL")]
     pub sql: Vec<String>,
     /// Output mode [default: box on a terminal, otherwise list]
-    #[arg(long, short = 'm', value_enum)]
+    #[arg(long, short = 'm', visible_alias = "format", value_enum)]
     pub mode: Option<Mode>,
     /// Show column names in every mode
     #[arg(long, overrides_with = "no_headers")]
@@ -217,17 +217,7 @@ pub async fn run(options: ShellOptions) -> Result<()> {
     if options.sql.is_empty() {
         return shell.run_script(Lines::of_stdin()?).await;
     }
-    for (index, sql) in options.sql.iter().enumerate() {
-        let name = if options.sql.len() == 1 {
-            "SQL".to_owned()
-        } else {
-            format!("SQL {}", index.saturating_add(1))
-        };
-        shell
-            .run_script(Lines::of_text(&name, sql.clone())?)
-            .await?;
-    }
-    Ok(())
+    shell.run_arguments(&options.sql).await
 }
 
 // Former names, kept for compatibility.

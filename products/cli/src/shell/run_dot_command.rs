@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::catalog::missing::{self, NewDatabase};
 use super::dot::{DotCommand, ParameterCommand};
 use super::lines::Lines;
 use super::output::Output;
@@ -13,13 +14,18 @@ use crate::error::{Error, Result};
 use crate::render::cell;
 use crate::servers::Servers;
 use crate::sql::lexer::{TokenKind, tokens};
+use crate::status::Status;
 use crate::transfer::export::{self, ExportArgs};
 
 /// The maximum nesting depth of `.read`.
 const MAX_NESTED_READS: u32 = 16;
 
 impl Shell {
-    pub(super) async fn run_dot_command(&mut self, command: DotCommand) -> Result<Flow> {
+    pub(super) async fn run_dot_command(&mut self, mut command: DotCommand) -> Result<Flow> {
+        if let Some(path) = command.path_mut() {
+            *path = ferrolite_text::expand::home_in(path).map_err(Error::input)?;
+        }
+        self.check_names(&command).await?;
         match command {
             DotCommand::Quit => return Ok(Flow::Quit),
             DotCommand::Read(file) => return self.read(&file).await,
@@ -153,6 +159,56 @@ impl Shell {
         }
         self.output.flush()?;
         Ok(Flow::Continue)
+    }
+
+    /// Fails if a command would print nothing because its table or the database is misspelled.
+    async fn check_names(&mut self, command: &DotCommand) -> Result<()> {
+        use DotCommand::{Dump, DumpRows, Indexes, Schema, Tables};
+        let table = match command {
+            Dump(table) | DumpRows(table) | Indexes(table) | Schema(table) => table.as_deref(),
+            Tables(_) => None,
+            _ => return Ok(()),
+        };
+        // The prompt reports a new database when it opens one.
+        if !self.is_interactive
+            && let Some(new) = NewDatabase::detect(&mut self.connection).await
+        {
+            // Scripts list the tables of a new database to decide whether to create them, but an empty dump would pass for a
+            // backup.
+            if new.similar.is_some() || matches!(command, Dump(_) | DumpRows(_)) {
+                return Err(new.into_error());
+            }
+            eprintln!("{}", new.notice());
+        }
+        match table {
+            Some(table) => missing::require_table(&mut self.connection, table).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Runs `.status`, which is equivalent to `ferrolite status`.
+    pub(super) async fn show_status(&mut self) -> Result<()> {
+        let (mut addresses, access) = self.connection.servers();
+        // The node that the shell was started with may have failed since.
+        let server = self.connection.server().to_owned();
+        let mut status = Status::probe(&Servers {
+            addresses: addresses.clone(),
+            access: access.clone(),
+        })
+        .await?;
+        if status.check().is_err() && !addresses.contains(&server) {
+            addresses.push(server);
+            status = Status::probe(&Servers { addresses, access }).await?;
+        }
+        self.print_report(&status.table())?;
+        for line in status.summary().await {
+            match self.output.is_terminal() {
+                true => self.output.print(&format!("{line}\n"))?,
+                false => eprintln!("-- {line}"),
+            }
+        }
+        self.output.flush()?;
+        status.check()
     }
 
     async fn drop_database(&mut self, name: &str, yes: bool) -> Result<()> {

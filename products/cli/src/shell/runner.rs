@@ -7,6 +7,7 @@ use std::path::Path;
 use ferrolite_client::Staleness;
 
 use super::batch_inserts::InsertBatch;
+use super::catalog::missing::NewDatabase;
 use super::editor::{Editor, PromptInput};
 use super::output::Output;
 use super::pager::Pager;
@@ -39,6 +40,8 @@ pub struct Shell {
     pub(super) is_interactive: bool,
     pub(super) continue_on_error: bool,
     pub(super) failures: u64,
+    /// False while a command-line argument of one line runs.
+    pub(super) has_line_numbers: bool,
     /// The current nesting depth of `.read`.
     pub(super) nested_reads: u32,
     pub(super) interrupts: Interrupts,
@@ -99,6 +102,7 @@ impl Shell {
             is_interactive,
             continue_on_error: options.continue_on_error,
             failures: 0,
+            has_line_numbers: true,
             nested_reads: 0,
             interrupts,
             insert_batch: InsertBatch::default(),
@@ -110,11 +114,16 @@ impl Shell {
         Ok(shell)
     }
 
-    /// Prints a hint if a new database has the name of a local SQLite file, which the user probably meant to open.
+    /// Prints a hint if the database is new, because the user may have meant another one, or a local SQLite file.
     pub(super) async fn mention_file(&mut self) {
         let name = self.connection.database().to_owned();
         let is_file = is_sqlite_file(Path::new(&name));
         if !is_file && name != ":memory:" {
+            if self.is_typed()
+                && let Some(new) = NewDatabase::detect(&mut self.connection).await
+            {
+                eprintln!("{}", new.notice());
+            }
             return;
         }
         // Errors are ignored here; the first statement reports them.

@@ -22,6 +22,30 @@ impl Shell {
         let ran = self.run_lines(lines).await;
         self.output.flush()?;
         ran?;
+        self.check_failures()
+    }
+
+    /// Runs the SQL and the dot commands of the command line as one script.
+    pub(super) async fn run_arguments(&mut self, arguments: &[String]) -> Result<()> {
+        for text in arguments {
+            self.has_line_numbers = text.trim_end().contains('\n');
+            let name = match (arguments, self.has_line_numbers) {
+                ([_], true) => "SQL".to_owned(),
+                ([_], false) => String::new(),
+                // The errors of dot commands name their subject.
+                (_, false) if text.starts_with('.') => String::new(),
+                _ => excerpt(text),
+            };
+            let ran = self.run_lines(Lines::of_text(&name, text.clone())?).await;
+            self.output.flush()?;
+            if ran? == Flow::Quit {
+                break;
+            }
+        }
+        self.check_failures()
+    }
+
+    fn check_failures(&self) -> Result<()> {
         match self.failures {
             0 => Ok(()),
             failures => Err(Error::ScriptFailures { failures }),
@@ -274,7 +298,11 @@ impl Shell {
             located @ Error::Script { .. } => located,
             source => Error::Script {
                 script: name.to_owned(),
-                line,
+                line: if self.has_line_numbers || self.nested_reads > 0 {
+                    line
+                } else {
+                    0
+                },
                 source: Box::new(source),
             },
         };
@@ -294,9 +322,27 @@ impl Shell {
             return Ok(Flow::Quit);
         }
         let mut interrupts = self.interrupts.clone();
-        let running = Box::pin(self.run_dot_command(command));
+        let running = Box::pin(async {
+            match dot::is_status(line) {
+                true => self.show_status().await.map(|()| Flow::Continue),
+                false => self.run_dot_command(command).await,
+            }
+        });
         let ran = interrupts.or_interrupt(running).await;
         self.interrupts.forget();
         ran
     }
+}
+
+/// Identifies an argument by its beginning.
+fn excerpt(text: &str) -> String {
+    const MAX_CHARS: usize = 32;
+    let text = text.trim();
+    let start: String = text
+        .chars()
+        .take(MAX_CHARS)
+        .take_while(|c| !c.is_control())
+        .collect();
+    let ellipsis = if start.len() < text.len() { "…" } else { "" };
+    format!("in \"{start}{ellipsis}\"")
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use ferrolite_wire::Value;
 
+use super::catalog::missing;
 use super::pager::Paged;
 use super::reconnect::{RowSink, StatementOutcome};
 use super::runner::{Shell, counted};
@@ -68,6 +69,20 @@ impl Shell {
             let suggestion =
                 caret::suggestion(sql).map(|suggestion| format!("  hint: {suggestion}"));
             self.pointer = suggestion.or_else(|| caret::point(sql, message));
+            // A script that continues after errors searches only once.
+            if let Some(table) = message.strip_prefix("no such table: ")
+                && self.failures == 0
+            {
+                let connection = &self.connection;
+                let searching =
+                    Box::pin(async { Ok(missing::table_hint(connection, table).await) });
+                if let Some(hint) = self.interrupts.or_interrupt(searching).await? {
+                    let hint = format!("  hint: {}", cell::escape_controls(hint.into(), false));
+                    let lines: Vec<String> =
+                        self.pointer.take().into_iter().chain([hint]).collect();
+                    self.pointer = Some(lines.join("\n"));
+                }
+            }
         }
         ran
     }

@@ -40,7 +40,7 @@ pub struct ImportDqliteArgs {
     #[arg(long, value_name = "NEWDIR", conflicts_with = "list")]
     pub extract: Option<PathBuf>,
     /// Replace existing databases of the same names
-    #[arg(long)]
+    #[arg(long, short = 'f', visible_alias = "force")]
     pub replace: bool,
     /// Skip a table, index, view or trigger; may be repeated
     #[arg(long, value_name = "NAME")]

@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::time::Duration;
 
-use ferrolite_client::users::{Key, Level, NewUser, UserError, Users, rqlite};
+use ferrolite_client::Client;
+use ferrolite_client::users::{Key, Level, NewUser, UserError, rqlite};
 
-use super::{UserCommand, password_prompt};
+use super::{UserCommand, password_prompt, permissions};
 use crate::error::{Error, Result};
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -20,7 +21,8 @@ pub(super) struct Summary {
 }
 
 /// Runs a command other than `list`.
-pub(super) async fn apply(users: &Users, command: UserCommand) -> Result<Summary> {
+pub(super) async fn apply(client: &Client, command: UserCommand) -> Result<Summary> {
+    let users = client.users();
     let mut summary = Summary::default();
     summary.done = match command {
         UserCommand::Add {
@@ -31,6 +33,8 @@ pub(super) async fn apply(users: &Users, command: UserCommand) -> Result<Summary
             no_password,
             ..
         } => {
+            summary.notes =
+                permissions::missing_databases(client, &[&read[..], &write].concat()).await?;
             let mut user = NewUser::new(&name);
             if !no_password {
                 user = user.password(password_prompt::ask(name.clone()).await?);
@@ -55,9 +59,7 @@ pub(super) async fn apply(users: &Users, command: UserCommand) -> Result<Summary
             database,
             ..
         } => {
-            let level = Level::from(level);
-            users.grant(&name, level, &database).await.map_err(failed)?;
-            format!("{name} has {level} on {database}")
+            return permissions::grant(client, &name, level.into(), &database).await;
         }
         UserCommand::Remove { name, yes, .. } => {
             let removed = match yes {
@@ -88,7 +90,8 @@ pub(super) async fn apply(users: &Users, command: UserCommand) -> Result<Summary
             file: Some(file),
             ..
         } => {
-            let key = Key::read(&read(&file)?).map_err(|error| unusable(&file, &error))?;
+            let text = ferrolite_text::read(&file).map_err(Error::file("cannot read", &file))?;
+            let key = Key::read(&text).map_err(|error| unusable(&file, &error))?;
             users.add_key(&name, &key).await.map_err(failed)?;
             format!("tokens signed with {name} are accepted")
         }
@@ -97,7 +100,11 @@ pub(super) async fn apply(users: &Users, command: UserCommand) -> Result<Summary
             format!("key {name} removed")
         }
         UserCommand::Import { file, .. } => {
-            let imported = rqlite::read(&read(&file)?).map_err(|error| unusable(&file, &error))?;
+            let text =
+                ferrolite_text::read_lossy(&file).map_err(Error::file("cannot read", &file))?;
+            let json = ferrolite_text::json::standardize(&text)
+                .map_err(|error| unusable(&file, &error))?;
+            let imported = rqlite::read(&json).map_err(|error| unusable(&file, &error))?;
             users.import(&imported).await.map_err(failed)?;
             for user in &imported {
                 let notes = user.notes.iter();
@@ -111,7 +118,7 @@ pub(super) async fn apply(users: &Users, command: UserCommand) -> Result<Summary
 }
 
 /// Converts a client error, and adds the command that remedies it.
-fn failed(error: ferrolite_client::Error) -> Error {
+pub(super) fn failed(error: ferrolite_client::Error) -> Error {
     let ferrolite_client::Error::Users(rejected) = error else {
         return Error::client("cannot change the users")(error);
     };
@@ -129,10 +136,6 @@ fn failed(error: ferrolite_client::Error) -> Error {
     };
     let message = rejected.to_string();
     Error::Input { message, advice }
-}
-
-fn read(file: &Path) -> Result<String> {
-    std::fs::read_to_string(file).map_err(Error::file("cannot read", file))
 }
 
 fn unusable(file: &Path, error: &dyn std::fmt::Display) -> Error {

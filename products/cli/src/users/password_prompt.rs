@@ -22,9 +22,7 @@ pub(crate) fn read_hidden(prompt: &str) -> Result<String> {
     };
     let input = io::stdin();
     if !input.is_terminal() {
-        let mut line = String::new();
-        input.lock().read_line(&mut line).map_err(failed)?;
-        return Ok(line.trim_end_matches(['\r', '\n']).to_owned());
+        return first_line(input.lock()).map_err(failed);
     }
     let hidden = HiddenInput::begin().map_err(failed)?;
     let mut said = io::stderr();
@@ -33,6 +31,18 @@ pub(crate) fn read_hidden(prompt: &str) -> Result<String> {
     drop(hidden);
     writeln!(said).map_err(failed)?;
     typed.map_err(failed)?.ok_or(Error::Interrupted)
+}
+
+/// Reads a password from a pipe or a file.
+fn first_line(mut input: impl BufRead) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    input.read_until(b'\n', &mut bytes)?;
+    // In UTF-16, that byte is only half of a character.
+    if bytes.contains(&0) || matches!(bytes.first(), Some(0xfe | 0xff)) {
+        input.read_to_end(&mut bytes)?;
+    }
+    let text = ferrolite_text::decode(&bytes)?;
+    Ok(text.lines().next().unwrap_or_default().to_owned())
 }
 
 /// Reads keys up to Enter. Returns `None` if the user cancels.
@@ -75,6 +85,15 @@ fn type_twice(name: &str) -> Result<String> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn a_password_file_from_windows() {
+        let text = "\u{feff}上 #pw \r\nnext";
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), &utf16] {
+            assert_eq!(first_line(bytes).unwrap(), "上 #pw ");
+        }
+    }
 
     /// Editing keys are applied, and Ctrl-C cancels the prompt.
     #[test]

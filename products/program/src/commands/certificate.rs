@@ -50,7 +50,7 @@ pub(crate) struct CertificateArgs {
     #[arg(long, default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=i64::from(AUTHORITY_DAYS)))]
     days: u32,
     /// Replace the existing certificates of the given nodes and clients
-    #[arg(long)]
+    #[arg(long, visible_aliases = ["replace", "force"])]
     renew: bool,
 }
 
@@ -77,6 +77,11 @@ pub(crate) fn run(args: &CertificateArgs) -> ExitCode {
 }
 
 fn make(args: &CertificateArgs) -> Result<()> {
+    // A new authority would issue certificates that no node trusts.
+    if args.renew && !args.directory.is_dir() {
+        let directory = args.directory.display();
+        return Err(format!("cannot renew: the directory {directory} does not exist").into());
+    }
     let lifetime = DAY * args.days;
     if let Some(names) = &args.shared {
         return write_holder_files(args, names, || {
@@ -118,7 +123,7 @@ fn authority(directory: &Path) -> Result<(Authority, String)> {
 }
 
 fn read(path: &Path) -> Result<String> {
-    let text = fs::read_to_string(path);
+    let text = ferrolite_text::read(path);
     text.map_err(|error| format!("cannot read {}: {error}", path.display()).into())
 }
 

@@ -5,6 +5,7 @@ pub(crate) mod backup;
 #[cfg(feature = "shell")]
 pub(crate) mod certificate;
 pub(crate) mod config;
+mod identity;
 #[cfg(feature = "shell")]
 pub(crate) mod inspect;
 mod logging;
@@ -22,19 +23,29 @@ use std::path::PathBuf;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 pub(crate) use logging::log_to_stderr;
 
+/// The exit status for a usage error.
+const EXIT_USAGE: u8 = 2;
+
 /// Validates a `HOST:PORT` argument.
 pub(crate) fn address(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    let is_host = |host: &str| {
+        !host.is_empty() && !host.contains(|c: char| c.is_whitespace() || ",;/'\"".contains(c))
+    };
     match text.rsplit_once(':') {
-        Some((host, port)) if !host.is_empty() && port.parse::<u16>().is_ok() => {
-            Ok(text.to_owned())
-        }
+        Some((host, port)) if is_host(host) && port.parse::<u16>().is_ok() => Ok(text.to_owned()),
         _ => Err("expected HOST:PORT, for example 127.0.0.1:9001".to_owned()),
     }
 }
 
+/// Expands `~` in a path argument, which a shell does not do after an equals sign.
+pub(crate) fn path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(ferrolite_text::expand::home)
+}
+
 /// Validates a directory argument. The directory need not exist yet.
 pub(crate) fn directory() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().try_map(|path| match path.is_file() {
+    path().try_map(|path| match path.is_file() {
         true => Err("expected a directory, but this is a file"),
         false => Ok(path),
     })

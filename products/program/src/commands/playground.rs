@@ -42,7 +42,7 @@ pub(crate) struct PlaygroundArgs {
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=9))]
     nodes: u64,
     /// Data directory [default: a temporary directory that is deleted on exit]
-    #[arg(long, value_name = "DIR", value_parser = super::directory())]
+    #[arg(long, value_name = "DIR", value_hint = clap::ValueHint::DirPath, value_parser = super::directory())]
     data_dir: Option<PathBuf>,
     /// Log level of the nodes: error, warn, info, debug or trace
     #[arg(
@@ -98,6 +98,9 @@ async fn play(args: &PlaygroundArgs) -> Result<ExitCode, Error> {
         );
         for node in &nodes {
             println!("  node {} on {}", node.id(), node.address());
+        }
+        if let Some(address) = addresses.first() {
+            println!("The status page is at http://{address}/");
         }
         let place = match &temporary {
             Some(_) => "deleted on exit (use --data-dir DIR to keep it)".to_owned(),
@@ -225,7 +228,7 @@ async fn start(count: u64, directory: &Path) -> Result<Vec<Node>, Error> {
 }
 
 fn read_addresses(directory: &Path) -> Result<Vec<String>, Error> {
-    match std::fs::read_to_string(directory.join(ADDRESSES)) {
+    match ferrolite_text::read(&directory.join(ADDRESSES)) {
         Ok(text) => Ok(text.lines().map(str::to_owned).collect()),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Vec::new()),
         Err(source) => Err(Error::Io {

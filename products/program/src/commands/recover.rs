@@ -28,7 +28,7 @@ index), and empty the data directories of the others before they join.
 With --copies, copy the recovered directory to every voter and start each voter on its copy.")]
 pub(crate) struct RecoverArgs {
     /// Data directory of the surviving node
-    #[arg(value_name = "DIR")]
+    #[arg(value_name = "DIR", value_parser = super::path())]
     directory: PathBuf,
     /// Voters of the new cluster: this directory's node and the nodes that will join with empty directories
     #[arg(

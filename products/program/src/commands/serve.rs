@@ -5,11 +5,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueHint};
 use ferrolite_node::{
     Certificates, Error, Listener, Node, NodeBuilder, Options, WebhookConfig, backup,
 };
+use ferrolite_text::expand;
 
+use super::identity::{self, Identity};
 use super::notify;
 use super::temporary::Temporary;
 use crate::sys;
@@ -17,6 +19,8 @@ use crate::sys;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
+  # a single local node, to which ferrolite shell connects by default
+  ferrolite serve
   # a node of a three-node cluster; the nodes may start in any order
   ferrolite serve --id 1 --address db1:9001 --data-dir /var/lib/ferrolite --bootstrap --join db1:9001,db2:9001,db3:9001
   # the first node of a cluster that grows one node at a time
@@ -28,6 +32,9 @@ Examples:
   # a node that waits for ferrolite cluster add
   ferrolite serve --id 3 --address 10.0.0.3:9001 --data-dir /var/lib/ferrolite
 
+Without --id, --join and --config, the node is a single node that creates its own cluster. With any of them, --id, \
+--address and --data-dir are required.
+
 A node that restarts on the same data directory needs neither --bootstrap nor --join. If the addresses of all nodes \
 have changed, start one node with --join and the new addresses of the others.
 
@@ -35,14 +42,10 @@ On SIGTERM or Ctrl-C, the node transfers leadership, checkpoints its databases a
 pub(crate) struct ServeArgs {
     /// Settings file of `name = value` lines, named like these options without the leading dashes. Command-line options
     /// take precedence
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = super::path(), requires_all = identity::REQUIRED)]
     config: Option<PathBuf>,
-    /// Node ID: a positive integer that is unique in the cluster
-    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
-    id: u64,
-    /// Address at which clients and other nodes reach this node; port 0 selects a free port
-    #[arg(long, value_name = "HOST:PORT", value_parser = super::address)]
-    address: String,
+    #[command(flatten)]
+    identity: Identity,
     /// Listen address, if different from --address (for NAT, containers and tunnels); may be repeated. unix:PATH is a
     /// Unix socket with mode 0660, @NAME is an abstract Unix socket, and systemd selects socket activation
     #[arg(long, value_name = "HOST:PORT|unix:PATH|@NAME|systemd", value_parser = listen_address)]
@@ -55,13 +58,13 @@ pub(crate) struct ServeArgs {
     no_http: bool,
     /// Node certificate, in PEM format (see `ferrolite certificate`). Enables TLS and rejects plaintext connections
     /// except on unix:PATH. The TLS files are reloaded when they change
-    #[arg(long, value_name = "FILE", requires_all = ["tls_key", "tls_ca"])]
+    #[arg(long, value_name = "FILE", value_parser = super::path(), requires_all = ["tls_key", "tls_ca"])]
     tls_cert: Option<PathBuf>,
     /// Private key for --tls-cert, in PEM format
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    #[arg(long, value_name = "FILE", value_parser = super::path(), requires = "tls_cert")]
     tls_key: Option<PathBuf>,
     /// Trusted certificates, in PEM format: a CA certificate, or those of the nodes and clients
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    #[arg(long, value_name = "FILE", value_parser = super::path(), requires = "tls_cert")]
     tls_ca: Option<PathBuf>,
     /// Also accept plaintext connections, and use plaintext with nodes that have no certificate yet. Use only while
     /// enabling TLS with a rolling restart
@@ -77,7 +80,7 @@ pub(crate) struct ServeArgs {
     )]
     tls_node_names: Vec<String>,
     /// Revoked certificates, in PEM format. The file is reloaded when it changes
-    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    #[arg(long, value_name = "FILE", value_parser = super::path(), requires = "tls_cert")]
     tls_revoked: Option<PathBuf>,
     /// Accepted value of a JSON Web Token's `aud` claim; may be repeated [default: tokens that name an audience are
     /// rejected]
@@ -90,17 +93,6 @@ pub(crate) struct ServeArgs {
     /// Host names under which browsers may reach this node, in addition to IP addresses, localhost and the members' names
     #[arg(long, value_name = "HOST,…", value_delimiter = ',')]
     allow_host: Vec<String>,
-    /// Data directory; created if missing
-    #[arg(long, value_name = "DIR", value_parser = super::directory())]
-    data_dir: PathBuf,
-    /// Create a new cluster if the data directory has none. With --join, only if all listed nodes report that they have
-    /// none either; the bootstrapping node with the lowest ID creates it
-    #[arg(long)]
-    bootstrap: bool,
-    /// Join the cluster of any of these nodes. If the cluster has users and no node certificates, set an
-    /// administrator's FERROLITE_USER and FERROLITE_PASSWORD, or FERROLITE_TOKEN
-    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', value_parser = super::address)]
-    join: Vec<String>,
     /// One-way network latency between nodes, in milliseconds. The heartbeat interval is 10 times this value, and the
     /// election timeout 40 to 80 times
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=10_000))]
@@ -186,21 +178,21 @@ pub(crate) struct ServeArgs {
     changes_hours: u64,
     /// Destination of rqlite-compatible change events: a webhook URL, stdout, or an rqlite CDC settings file. Use the
     /// same value on all nodes
-    #[arg(long, value_name = "URL|stdout|FILE")]
+    #[arg(long, value_name = "URL|stdout|FILE", value_hint = ValueHint::AnyPath)]
     cdc_config: Option<String>,
     /// Disk space to keep free, in MiB, capped at a quarter of the file system; below it writes are rejected
     #[arg(long, value_name = "N", default_value_t = 32)]
     min_free_mib: u64,
     /// Continuous backup location: s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file (rqlite's
     /// format is accepted). The leader writes the backup; use the same value on all nodes
-    #[arg(long, value_name = "LOCATION")]
+    #[arg(long, value_name = "LOCATION", value_hint = ValueHint::AnyPath)]
     backup: Option<String>,
     /// Maximum delay before a write is backed up, in milliseconds [default: 10000, unless the backup settings file sets
     /// it]
     #[arg(long, value_name = "N", requires = "backup", value_parser = clap::value_parser!(u64).range(100..=86_400_000))]
     backup_delay_ms: Option<u64>,
     /// Key file for backup encryption
-    #[arg(long, value_name = "FILE", requires = "backup")]
+    #[arg(long, value_name = "FILE", value_parser = super::path(), requires = "backup")]
     backup_key: Option<PathBuf>,
     /// Backup retention period, such as 30d or 12h; older objects are deleted unless newer restore points need them
     #[arg(long, value_name = "TIME", requires = "backup", value_parser = backup::duration)]
@@ -284,11 +276,10 @@ const SYSTEMD: &str = "systemd";
 
 /// Validates a listen address.
 fn listen_address(text: &str) -> Result<String, String> {
-    let is_unix = text.starts_with('@')
-        || text
-            .strip_prefix("unix:")
-            .is_some_and(|path| !path.is_empty());
-    if is_unix || text == SYSTEMD {
+    if let Some(path) = text.strip_prefix("unix:").filter(|path| !path.is_empty()) {
+        return Ok(format!("unix:{}", expand::home_in(path)?));
+    }
+    if text.starts_with('@') || text == SYSTEMD {
         return Ok(text.to_owned());
     }
     super::address(text).map_err(|expected| format!("{expected}; or unix:PATH, @NAME or systemd"))
@@ -319,6 +310,10 @@ pub(crate) async fn run(args: ServeArgs) -> ExitCode {
         eprintln!("ferrolite serve: {error}");
         return ExitCode::FAILURE;
     }
+    if let Err(error) = args.identity.check() {
+        eprintln!("ferrolite serve: {error}");
+        return ExitCode::from(super::EXIT_USAGE);
+    }
     match serve(args).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -344,6 +339,13 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     if let Some(file) = &args.config {
         log::info!(file:% = file.display(); "loaded the settings file");
     }
+    let directory = args.identity.directory();
+    if expand::below_home(directory).is_some() {
+        let directory = directory.display();
+        log::warn!(
+            "the data is in ./{directory}, not in the home directory; stop the node and move it"
+        );
+    }
     let signals = |source| Error::Io {
         what: "waiting for signals".to_owned(),
         source,
@@ -358,12 +360,11 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         source,
     };
     sys::restrict_umask();
-    let temporary = Temporary::replace_missing(&args.data_dir).map_err(no_temporary)?;
+    let temporary = Temporary::replace_missing(directory).map_err(no_temporary)?;
     let listeners = listeners_of(&args.listen)?;
     let listen_addresses: Vec<String> =
         listeners.iter().map(|on| on.address().to_owned()).collect();
-    let mut builder = Node::builder(args.id, args.address.clone(), args.data_dir.clone());
-    builder = builder.options(args.options()?).join(args.join.clone());
+    let mut builder = args.identity.builder().options(args.options()?);
     builder = builder.listen(listeners).http(listeners_of(&args.http)?);
     if let Some(certificates) = args.certificates() {
         builder = builder.certificates(certificates);
@@ -378,9 +379,6 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         builder = builder.post_changes(WebhookConfig::read(config)?);
     }
     builder = with_login(builder);
-    if args.bootstrap {
-        builder = builder.bootstrap();
-    }
     let node = tokio::select! {
         started = builder.start() => started?,
         _ = terminate.recv() => return Ok(()),
@@ -397,6 +395,10 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         source,
     })?;
     notify::ready(&state);
+    if args.identity.is_single_node() {
+        let (directory, address) = (directory.display(), node.address());
+        log::info!("the data is in {directory}; connect with: ferrolite shell --servers {address}");
+    }
     let reloading = async {
         while hangup.recv().await.is_some() {
             log::info!("SIGHUP: reloading TLS certificates, if configured");

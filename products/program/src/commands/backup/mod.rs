@@ -33,10 +33,18 @@ pub(crate) fn is_backup(text: &str) -> bool {
     if !path.is_file() {
         return text.contains("://");
     }
-    let mut first = [0; 256];
-    let read = std::fs::File::open(path).and_then(|mut file| file.read(&mut first));
-    let first = first.get(..read.unwrap_or(0)).unwrap_or_default();
-    first.trim_ascii_start().starts_with(b"{")
+    let mut start = Vec::new();
+    let read =
+        std::fs::File::open(path).and_then(|file| file.take(64 << 10).read_to_end(&mut start));
+    // Only comments may precede the opening brace of a settings file.
+    let text = ferrolite_text::decode_lossy(&start);
+    let is_object = |text| {
+        ferrolite_text::json::standardize(text).is_ok_and(|json| json.trim_start().starts_with('{'))
+    };
+    let prefixes = text
+        .match_indices('{')
+        .filter_map(|(at, _)| text.get(..=at));
+    read.is_ok() && prefixes.take(64).any(is_object)
 }
 
 /// Converts an error from reading a backup, with advice if the encryption key is needed.

@@ -40,11 +40,14 @@ Reading a backup does not require a running node. Object store credentials come 
 sources: see docs/object-stores.md.")]
 pub(crate) struct RestoreArgs {
     /// Backup location (s3://BUCKET/PATH, file:///PATH, a directory, or a backup settings file), or an SQLite file
-    #[arg(value_name = "BACKUP|FILE")]
+    #[arg(value_name = "BACKUP|FILE", value_parser = ferrolite_text::expand::home_in)]
     source: String,
-    /// SQLite file to write, or a directory when restoring all databases
+    /// SQLite file to write, or a directory when restoring all databases; the database name may precede it
     #[arg(value_name = "TO")]
     file: Option<PathBuf>,
+    /// The destination, if the previous argument is the database name
+    #[arg(hide = true, value_name = "FILE", conflicts_with_all = ["database", "into"])]
+    third: Option<PathBuf>,
     /// Database to restore [default: all databases in the backup]
     #[arg(long, short = 'd', value_name = "NAME")]
     database: Option<String>,
@@ -65,12 +68,12 @@ pub(crate) struct RestoreArgs {
     #[arg(long, value_enum, default_value_t, requires = "list")]
     format: ReportFormat,
     /// Restore into the cluster at --servers, optionally under another name
-    #[arg(long, value_name = "NAME", num_args = 0..=1, conflicts_with = "file")]
+    #[arg(long, value_name = "NAME", num_args = 0..=1)]
     into: Option<Option<String>>,
     #[command(flatten)]
     selector: BackupSelector,
     /// Replace an existing file or database of the same name
-    #[arg(long)]
+    #[arg(long, short = 'f', visible_alias = "force")]
     replace: bool,
     /// Skip a table, index, view or trigger when restoring into a cluster; may be repeated
     #[arg(long, value_name = "NAME")]
@@ -84,6 +87,27 @@ pub(crate) struct RestoreArgs {
 }
 
 impl RestoreArgs {
+    /// Whether the source is a file to import, not a backup.
+    fn is_import(&self) -> bool {
+        !is_backup(&self.source)
+            && Path::new(&self.source).is_file()
+            && !self.source.ends_with(".json")
+    }
+
+    /// Accepts the database as the second argument, wherever that cannot be the destination.
+    fn take_positional_database(&mut self) -> Result<()> {
+        if (self.third.is_some() || self.into.is_some() || self.is_import())
+            && let Some(name) = std::mem::replace(&mut self.file, self.third.take())
+            && self.database.replace(name.display().to_string()).is_some()
+        {
+            return Err(failed(format!(
+                "unexpected argument {}: the destination is the cluster",
+                name.display()
+            )));
+        }
+        Ok(())
+    }
+
     fn import(&self, file: PathBuf, database: String) -> ImportArgs {
         ImportArgs {
             file,
@@ -106,12 +130,17 @@ impl RestoreArgs {
     }
 }
 
-pub(crate) async fn run(args: RestoreArgs) -> Result<()> {
+pub(crate) async fn run(mut args: RestoreArgs) -> Result<()> {
     if args.list {
         return Interrupts::listen().or_interrupt(list(&args)).await;
     }
+    args.take_positional_database()?;
     let is_file = args.file.is_none() && args.into.is_none();
     if is_file && !is_backup(&args.source) && !Path::new(&args.source).is_dir() {
+        if args.database.is_none() && args.source != "-" {
+            let unreadable = |error| failed(format!("cannot read {}: {error}", args.source));
+            std::fs::metadata(&args.source).map_err(unreadable)?;
+        }
         let database = args.database.clone().ok_or_else(|| Error::Input {
             message: format!("no database name was given for {}", args.source),
             advice: Some("specify the name with --database".to_owned()),

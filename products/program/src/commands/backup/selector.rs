@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use ferrolite_cli::Error;
-use ferrolite_node::backup::{Archive, Backup, Cluster, Config, History};
+use ferrolite_node::backup::{Archive, Backup, Cluster, Config, History, Location};
 
 use super::{failed, local_time, number};
 
@@ -18,13 +18,18 @@ pub(crate) struct BackupSelector {
     #[arg(long, value_name = "ID")]
     pub(super) history: Option<History>,
     /// Key file of an encrypted backup
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, visible_alias = "backup-key", value_name = "FILE")]
     pub(super) key: Option<PathBuf>,
 }
 
 impl BackupSelector {
     pub(crate) async fn open(&self, place: &str) -> Result<Backup, Error> {
         let mut config = Config::read(place).map_err(failed)?;
+        if let Location::Folder(path) = &config.place {
+            let unreadable =
+                |error| failed(format!("there is no backup in {}: {error}", path.display()));
+            path.read_dir().map_err(unreadable)?;
+        }
         if self.key.is_some() {
             config.key_file.clone_from(&self.key);
         }

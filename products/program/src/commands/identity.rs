@@ -1,0 +1,107 @@
+//! The options of `ferrolite serve` that identify a node and its cluster.
+//!
+//! Without `--id`, `--join` and `--config`, the node is a single local node and everything has a default. With any of them,
+//! nothing has: an incomplete configuration must not start an empty cluster.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueHint};
+use ferrolite_node::{Node, NodeBuilder, recovery};
+
+const DEFAULT_ID: u64 = 1;
+/// The address to which the client commands connect by default.
+const DEFAULT_ADDRESS: &str = "127.0.0.1:9001";
+const DEFAULT_DIRECTORY: &str = "ferrolite-data";
+
+/// The options that a member of a cluster must set.
+pub(super) const REQUIRED: [&str; 3] = ["id", "address", "data_dir"];
+
+#[derive(Debug, Clone, Args)]
+pub(super) struct Identity {
+    /// Node ID: a positive integer that is unique in the cluster [default: 1 for a single node]
+    #[arg(long, requires_all = ["address", "data_dir"], value_parser = clap::value_parser!(u64).range(1..))]
+    id: Option<u64>,
+    /// Address at which clients and other nodes reach this node; port 0 selects a free port [default: 127.0.0.1:9001 for
+    /// a single node]
+    #[arg(long, value_name = "HOST:PORT", value_parser = super::address)]
+    address: Option<String>,
+    /// Data directory; created if missing [default: ./ferrolite-data for a single node]
+    #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath, value_parser = super::directory())]
+    data_dir: Option<PathBuf>,
+    /// Create a new cluster if the data directory has none. With --join, only if all listed nodes report that they have
+    /// none either; the bootstrapping node with the lowest ID creates it
+    #[arg(long)]
+    bootstrap: bool,
+    /// Join the cluster of any of these nodes. If the cluster has users and no node certificates, set an
+    /// administrator's FERROLITE_USER and FERROLITE_PASSWORD, or FERROLITE_TOKEN
+    #[arg(long, value_name = "HOST:PORT,…", value_delimiter = ',', requires_all = REQUIRED, value_parser = super::address)]
+    join: Vec<String>,
+}
+
+impl Identity {
+    pub(super) fn directory(&self) -> &Path {
+        self.data_dir
+            .as_deref()
+            .unwrap_or(Path::new(DEFAULT_DIRECTORY))
+    }
+
+    fn address(&self) -> &str {
+        self.address.as_deref().unwrap_or(DEFAULT_ADDRESS)
+    }
+
+    pub(super) fn is_single_node(&self) -> bool {
+        self.id.is_none()
+    }
+
+    /// Rejects the defaults of a single node if the node is probably a member of a larger cluster.
+    pub(super) fn check(&self) -> Result<(), String> {
+        let address = self.address();
+        let is_local = address.starts_with("localhost:")
+            || address
+                .parse()
+                .is_ok_and(|it: SocketAddr| it.ip().is_loopback());
+        if self.is_single_node() && !is_local && !self.bootstrap {
+            return Err(format!(
+                "{address} is not a loopback address: pass --id for a member of a cluster, or --bootstrap for a single node"
+            ));
+        }
+        // A member must not announce the default address to its peers. The node reports an unreadable directory.
+        if self.address.is_none()
+            && let Ok(Some(owner)) = recovery::owner(self.directory())
+            && let Ok(members) = recovery::members(self.directory())
+            && let Some((_, known)) = members.iter().find(|(id, _)| *id == owner)
+            && (owner != DEFAULT_ID || (members.len() > 1 && known != address))
+        {
+            let directory = self.directory().display();
+            return Err(format!(
+                "{directory} belongs to a member of a cluster: start it with --id {owner} --address {known} --data-dir {directory}"
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) fn builder(&self) -> NodeBuilder {
+        let id = self.id.unwrap_or(DEFAULT_ID);
+        let builder = Node::builder(id, self.address(), self.directory().to_owned());
+        let builder = builder.join(self.join.clone());
+        match self.bootstrap || self.is_single_node() {
+            true => builder.bootstrap(),
+            false => builder,
+        }
+    }
+}
+
+#[cfg(all(test, feature = "shell"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clients_find_a_single_node_by_default() {
+        let client = ferrolite_cli::Servers::augment_args(clap::Command::new("client"));
+        let mut defaults = client
+            .get_arguments()
+            .flat_map(clap::Arg::get_default_values);
+        assert!(defaults.any(|default| default == DEFAULT_ADDRESS));
+    }
+}
