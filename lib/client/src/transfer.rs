@@ -100,9 +100,53 @@ impl Client {
         &self,
         options: &ImportOptions,
         conversion: &ConversionOptions,
-        mut source: impl AsyncRead + Unpin,
+        source: impl AsyncRead + Unpin,
         mut progress: impl FnMut(ImportProgress),
     ) -> Result<()> {
+        let mut session = self.upload(options, source, &mut progress).await?;
+        session.prepare(conversion, &mut progress).await?;
+        session.commit().await
+    }
+
+    /// Like [`import_with`](Self::import_with), and returns a description of each change that the server has made, or
+    /// `None` if its release does not report them. With `skip_unsupported`, the server omits unsupported objects instead
+    /// of rejecting the file.
+    ///
+    /// # Errors
+    /// Same as [`import_with`](Self::import_with).
+    pub async fn import_with_report(
+        &self,
+        options: &ImportOptions,
+        conversion: &ConversionOptions,
+        skip_unsupported: bool,
+        source: impl AsyncRead + Unpin,
+        mut progress: impl FnMut(ImportProgress),
+    ) -> Result<Option<Vec<String>>> {
+        let mut session = self.upload(options, source, &mut progress).await?;
+        let request = Request::ConvertImport {
+            lossy: conversion.lossy,
+            skip_unsupported,
+            without: conversion.without.clone(),
+        };
+        let notes = session.poll(&request, &mut progress).await?;
+        if notes.is_none() {
+            if skip_unsupported {
+                return Err(Error::Misuse(
+                    "the server runs an earlier release that cannot skip unsupported objects; upgrade it",
+                ));
+            }
+            session.prepare(conversion, &mut progress).await?;
+        }
+        session.commit().await.map(|()| notes)
+    }
+
+    /// Starts an import and sends its pages.
+    async fn upload(
+        &self,
+        options: &ImportOptions,
+        mut source: impl AsyncRead + Unpin,
+        progress: &mut impl FnMut(ImportProgress),
+    ) -> Result<SingleUseSession> {
         let &ImportOptions {
             page_size,
             pages: pages_total,
@@ -145,11 +189,7 @@ impl Client {
                 page_size,
             }));
         }
-        session.prepare(conversion, &mut progress).await?;
-        session
-            .empty(&Request::ImportCommit)
-            .await
-            .map_err(CallError::into_write_error)
+        Ok(session)
     }
 
     /// Exports a database as a stream of pages.
@@ -222,30 +262,43 @@ impl SingleUseSession {
             lossy: conversion.lossy,
             without: conversion.without.clone(),
         };
+        // A server of an earlier release validates at commit and does not convert.
+        if self.poll(&request, progress).await?.is_none()
+            && *conversion != ConversionOptions::default()
+        {
+            return Err(Error::Misuse(
+                "the server runs an earlier release that cannot modify a database during import; upgrade it",
+            ));
+        }
+        Ok(())
+    }
+
+    /// Repeats a request until its work is complete. Returns the server's notes, or `None` if it does not know the request.
+    async fn poll(
+        &mut self,
+        request: &Request,
+        progress: &mut impl FnMut(ImportProgress),
+    ) -> Result<Option<Vec<String>>> {
         loop {
-            let answer = self.0.connection.call(&request).await;
+            let answer = self.0.connection.call(request).await;
             match answer.map_err(CallError::into_read_error)? {
                 Response::Result {
                     last_insert_id: total,
                     rows_affected: done,
-                } => {
-                    if done >= total {
-                        return Ok(());
-                    }
-                    progress(ImportProgress::Converting { done, total });
-                }
-                // A server of an earlier release validates at commit and does not convert.
-                Response::Failure { code, .. } if code == ErrorCode::PARSE => {
-                    if *conversion == ConversionOptions::default() {
-                        return Ok(());
-                    }
-                    return Err(Error::Misuse(
-                        "the server runs an earlier release that cannot modify a database during import; upgrade it",
-                    ));
-                }
-                other => return Err(unexpected(&request, &other)),
+                } if done < total => progress(ImportProgress::Converting { done, total }),
+                Response::Result { .. } => return Ok(Some(Vec::new())),
+                Response::Notes(notes) => return Ok(Some(notes)),
+                Response::Failure { code, .. } if code == ErrorCode::PARSE => return Ok(None),
+                Response::Empty => return Ok(None),
+                other => return Err(unexpected(request, &other)),
             }
         }
+    }
+
+    async fn commit(mut self) -> Result<()> {
+        self.empty(&Request::ImportCommit)
+            .await
+            .map_err(CallError::into_write_error)
     }
 
     /// Sends a request whose response is EMPTY.

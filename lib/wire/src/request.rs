@@ -44,6 +44,7 @@ mod kind {
     pub(super) const END_CHANGES: u8 = 202;
     pub(super) const HISTORY: u8 = 203;
     pub(super) const EXPORT_POSITION: u8 = 204;
+    pub(super) const CONVERT_IMPORT: u8 = 205;
 }
 
 /// The DATABASES flag that allows a stale list.
@@ -52,6 +53,8 @@ const DATABASES_STALE: u64 = 1;
 const IMPORT_REPLACE: u64 = 1;
 /// The PREPARE_IMPORT flag that allows replacing invalid bytes in text values.
 const IMPORT_LOSSY: u64 = 1;
+/// The flag of CONVERT_IMPORT that omits unsupported objects.
+const IMPORT_SKIP: u64 = 2;
 /// The CHANGES flags: start at the oldest retained change, start after a position, stop at the current commit, and
 /// include user names.
 const CHANGES_FROM_FIRST: u64 = 1;
@@ -276,6 +279,16 @@ pub enum Request {
     },
     /// Requests the feed position of the connection's last export. The response is POSITION. A Ferrolite extension.
     ExportPosition,
+    /// Like [`PrepareImport`](Self::PrepareImport), but the last response is a [`Response::Notes`](crate::Response::Notes)
+    /// with the changes that the import makes. A Ferrolite extension.
+    ConvertImport {
+        /// Whether invalid bytes in text values may be replaced.
+        lossy: bool,
+        /// Whether unsupported schema objects may be omitted.
+        skip_unsupported: bool,
+        /// The names of schema objects to omit.
+        without: Vec<String>,
+    },
 }
 
 /// Where a change feed starts.
@@ -407,6 +420,14 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
             let without = names(r)?;
             Request::PrepareImport { lossy, without }
         }
+        kind::CONVERT_IMPORT => {
+            let flags = r.u64("import flags")?;
+            Request::ConvertImport {
+                lossy: flags & IMPORT_LOSSY != 0,
+                skip_unsupported: flags & IMPORT_SKIP != 0,
+                without: names(r)?,
+            }
+        }
         kind::CHANGES => {
             let name = r.text()?;
             let flags = r.u64("flags of a feed")?;
@@ -471,7 +492,7 @@ fn schema_of(header: Header) -> Result<ParamsSchema, WireError> {
 }
 
 fn is_request(kind: u8) -> bool {
-    matches!(kind, kind::LEADER..=kind::CLIENT | kind::OPEN..=kind::WEIGHT | kind::IMPORT..=kind::EXPORT_POSITION)
+    matches!(kind, kind::LEADER..=kind::CLIENT | kind::OPEN..=kind::WEIGHT | kind::IMPORT..=kind::CONVERT_IMPORT)
 }
 
 impl Request {
@@ -529,6 +550,7 @@ impl Request {
             Self::EndChanges { .. } => kind::END_CHANGES,
             Self::History { .. } => kind::HISTORY,
             Self::ExportPosition => kind::EXPORT_POSITION,
+            Self::ConvertImport { .. } => kind::CONVERT_IMPORT,
         }
     }
 
@@ -567,6 +589,7 @@ impl Request {
             Self::EndChanges { .. } => "END_CHANGES",
             Self::History { .. } => "HISTORY",
             Self::ExportPosition => "EXPORT_POSITION",
+            Self::ConvertImport { .. } => "CONVERT_IMPORT",
         }
     }
 
@@ -672,6 +695,15 @@ impl Request {
             Self::Login { name, secret } => {
                 put_text(out, name)?;
                 put_text(out, &secret.0)?;
+            }
+            Self::ConvertImport {
+                lossy,
+                skip_unsupported,
+                without,
+            } => {
+                let skip = if *skip_unsupported { IMPORT_SKIP } else { 0 };
+                put_u64(out, skip | if *lossy { IMPORT_LOSSY } else { 0 });
+                put_names(out, without)?;
             }
             Self::PrepareImport { lossy, without } => {
                 put_u64(out, if *lossy { IMPORT_LOSSY } else { 0 });

@@ -31,6 +31,7 @@ pub(crate) mod kind {
     pub(crate) const STATUS: u8 = 194;
     pub(crate) const CHANGES: u8 = 195;
     pub(crate) const POSITION: u8 = 196;
+    pub(crate) const NOTES: u8 = 197;
 }
 
 /// A database file in the response to DUMP.
@@ -151,6 +152,8 @@ pub enum Response {
     },
     /// A position of the change feed at the end of a transaction, if there is one. A Ferrolite extension.
     Position(Option<FullPosition>),
+    /// Messages for the user. A Ferrolite extension.
+    Notes(Vec<String>),
 }
 
 /// Decodes a response's body, assuming version 1 and nodes in format 1. Blobs share the body's memory.
@@ -162,7 +165,7 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
     let kind = header.kind;
     match (kind, header.schema) {
         (_, 0) | (kind::STATEMENT, 1) => {}
-        (kind::FAILURE..=kind::METADATA | kind::EXPORT_PAGES..=kind::POSITION, schema) => {
+        (kind::FAILURE..=kind::METADATA | kind::EXPORT_PAGES..=kind::NOTES, schema) => {
             return Err(WireError::UnknownSchema { kind, schema });
         }
         (other, _) => return Err(WireError::UnknownResponse(other)),
@@ -236,6 +239,10 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
             Response::Databases(databases)
         }
         kind::STATUS => Response::Status { json: r.text()? },
+        kind::NOTES => {
+            let notes = (0..r.u64("a number of notes")?).map(|_| r.text());
+            Response::Notes(notes.collect::<Result<_, _>>()?)
+        }
         kind::POSITION => {
             let index = r.u64("a position")?;
             let history = History::from_word(r.u64("a history")?);
@@ -300,6 +307,7 @@ impl Response {
             Self::Status { .. } => kind::STATUS,
             Self::Changes { .. } => kind::CHANGES,
             Self::Position(_) => kind::POSITION,
+            Self::Notes(_) => kind::NOTES,
         }
     }
 
@@ -322,6 +330,7 @@ impl Response {
             Self::Status { .. } => "STATUS",
             Self::Changes { .. } => "CHANGES",
             Self::Position(_) => "POSITION",
+            Self::Notes(_) => "NOTES",
         }
     }
 
@@ -401,6 +410,10 @@ impl Response {
                 }
             }
             Self::Status { json } => put_text(out, json)?,
+            Self::Notes(notes) => {
+                put_u64(out, notes.len() as u64);
+                notes.iter().try_for_each(|note| put_text(out, note))?;
+            }
             Self::Position(full) => {
                 put_u64(out, full.map_or(0, |full| full.position.whole()));
                 put_u64(out, History::to_word(full.and_then(|full| full.history)));

@@ -77,6 +77,21 @@ impl Connection {
         })
     }
 
+    /// Like [`prepare_import`](Self::prepare_import), but responds with the import's notes once it is ready.
+    pub(super) async fn convert_import(
+        &mut self,
+        lossy: bool,
+        skip_unsupported: bool,
+        without: Vec<String>,
+    ) -> Result<Response, Failure> {
+        if let Some(import) = &mut self.import {
+            import.skips_unsupported = skip_unsupported;
+        }
+        let progress = self.prepare_import(lossy, without).await?;
+        let ready = self.import.as_ref();
+        Ok(ready.map_or(progress, |import| Response::Notes(import.notes.clone())))
+    }
+
     pub(super) async fn commit_import(&mut self) -> Result<Response, Failure> {
         let import = match (self.import.take(), self.preparing.take()) {
             (Some(import), _) => import,

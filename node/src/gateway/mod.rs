@@ -329,6 +329,14 @@ impl Connection {
             Request::PrepareImport { lossy, without } => {
                 self.prepare_import(lossy, without).await?
             }
+            Request::ConvertImport {
+                lossy,
+                skip_unsupported,
+                without,
+            } => {
+                self.convert_import(lossy, skip_unsupported, without)
+                    .await?
+            }
             Request::ImportCommit => self.commit_import().await?,
             Request::Export { name } => return self.export(name).await,
             request @ Request::Changes { .. } => return self.stream_changes(request).await,

@@ -12,6 +12,7 @@
 //! A file whose pages cannot be used directly is [converted](ferrolite_sql::convert) once it is complete, and the
 //! result is imported. [`prepare`] does this while the client polls for progress.
 
+mod obstacles;
 mod prepare;
 mod reserved;
 mod staging;
@@ -76,6 +77,10 @@ pub(crate) struct Import {
     writer: Option<PartWriter>,
     /// Whether only the commit remains.
     is_ready: bool,
+    /// Whether unsupported objects are omitted instead of failing the import.
+    pub(crate) skips_unsupported: bool,
+    /// The changes to the file, for the user.
+    pub(crate) notes: Vec<String>,
     in_flight: VecDeque<oneshot::Receiver<Result<(), Error>>>,
     staging: StagingFile,
     _lock: WriteLock,
@@ -158,6 +163,8 @@ impl Import {
             freed: None,
             writer: None,
             is_ready: false,
+            skips_unsupported: false,
+            notes: Vec::new(),
             in_flight: VecDeque::new(),
             staging: StagingFile::create(handle)?,
             _lock: lock,
@@ -282,6 +289,15 @@ impl Import {
             return Err(refused("it is not an SQLite database, or it is encrypted"));
         }
         self.schema_format = header.schema_format();
+        if (1..NEWEST_SCHEMA_FORMAT).contains(&self.schema_format) {
+            self.notes.push(format!(
+                "converted the schema format from {} to {NEWEST_SCHEMA_FORMAT}",
+                self.schema_format
+            ));
+        }
+        if has_pointer_map(image) {
+            self.notes.push("disabled auto_vacuum".to_owned());
+        }
         if self.page_size == self.cluster_page_size as usize && !is_foreign(header) {
             self.begin_transaction()?;
         }

@@ -48,9 +48,10 @@ impl<'r> Need<'r> {
             Request::Import { name, .. } | Request::DropDatabase { name } => {
                 Self::Named(name, Level::Admin)
             }
-            Request::ImportPages { .. } | Request::PrepareImport { .. } | Request::ImportCommit => {
-                Self::Import
-            }
+            Request::ImportPages { .. }
+            | Request::PrepareImport { .. }
+            | Request::ConvertImport { .. }
+            | Request::ImportCommit => Self::Import,
             // dqlite clients send the first three before anything else, and nodes use the fourth to discover each
             // other.
             Request::Leader

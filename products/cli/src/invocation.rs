@@ -1,19 +1,26 @@
 //! A command together with arguments that the public argument structs cannot hold.
 
-use clap::{ArgMatches, FromArgMatches, Subcommand};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
+use clap::{Arg, ArgMatches, FromArgMatches, Subcommand, ValueEnum};
 use ferrolite_client::changes::History;
 
-use crate::{Command, Result, changes, users};
+use crate::render::{Mode, SPREADSHEET_MODE, Variant};
+use crate::transfer::{export, import};
+use crate::{Command, Result, changes, shell, users};
 
-/// A [`Command`] with everything on its command line. Prefer this type for embedding: `Command` alone drops the history of the position
-/// in `changes --from`, so a position of another cluster may go undetected.
+/// A [`Command`] with everything on its command line. Prefer this type for embedding. `Command` alone lacks the newer
+/// options of `import`, `export` and `shell`. It also drops the history of the position in `changes --from`, so a
+/// position of another cluster may go undetected.
 #[derive(Debug, Clone)]
 pub struct Invocation(Action);
 
 #[derive(Debug, Clone)]
 enum Action {
-    Revoke(users::RevokeArgs),
+    Import(Box<import::Job>),
+    Export(export::Job),
     Changes(changes::ChangesArgs, Option<History>),
+    Shell(shell::ShellArgs, Variant),
+    Revoke(users::RevokeArgs),
     Other(Command),
 }
 
@@ -24,8 +31,11 @@ impl Invocation {
     /// Same as [`run`](crate::run).
     pub async fn run(self) -> Result<()> {
         match self.0 {
-            Action::Revoke(args) => users::revoke(args).await,
+            Action::Import(job) => job.run().await,
+            Action::Export(job) => job.run().await,
             Action::Changes(args, history) => changes::run_in(args, history).await,
+            Action::Shell(args, variant) => shell::run_with_variant(args.into(), variant).await,
+            Action::Revoke(args) => users::revoke(args).await,
             Action::Other(command) => crate::run(command).await,
         }
     }
@@ -34,8 +44,30 @@ impl Invocation {
 /// Adds the arguments that a subcommand's public struct lacks.
 fn extend(command: clap::Command) -> clap::Command {
     match command.get_name() {
+        "import" => import::Job::augment(command),
+        "export" | "backup" => export::Job::augment(command),
+        "shell" => command.mut_args(with_spreadsheet_mode),
         "user" => users::with_revoke(command),
         _ => command,
+    }
+}
+
+/// Lets `--mode` accept the spreadsheet mode, which parses as CSV. [`variant_in`] distinguishes the two.
+fn with_spreadsheet_mode(arg: Arg) -> Arg {
+    if arg.get_id() != "mode" {
+        return arg;
+    }
+    let spreadsheet =
+        PossibleValue::new(SPREADSHEET_MODE).help("CSV in which no text runs as a formula");
+    let modes = Mode::ALL.iter().filter_map(Mode::to_possible_value);
+    let names = PossibleValuesParser::new(modes.chain([spreadsheet]));
+    arg.value_parser(names.map(|name| Mode::from_name(&name).unwrap_or(Mode::Csv)))
+}
+
+fn variant_in(shell: &ArgMatches) -> Variant {
+    match shell.get_raw("mode").and_then(Iterator::last) {
+        Some(name) if name == SPREADSHEET_MODE => Variant::Spreadsheet,
+        _ => Variant::Standard,
     }
 }
 
@@ -43,11 +75,14 @@ impl FromArgMatches for Invocation {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
         let (name, own) = matches.subcommand().unwrap_or(("", matches));
         Ok(Self(match name {
+            "import" => Action::Import(Box::new(import::Job::from_matches(own)?)),
+            "export" | "backup" => Action::Export(export::Job::from_matches(own)?),
             "user" if let Some(revoke) = own.subcommand_matches("revoke") => {
                 Action::Revoke(users::RevokeArgs::from_arg_matches(revoke)?)
             }
             _ => match Command::from_arg_matches(matches)? {
                 Command::Changes(args) => Action::Changes(args, changes::history_in(own)),
+                Command::Shell(args) => Action::Shell(args, variant_in(own)),
                 command => Action::Other(command),
             },
         }))

@@ -9,7 +9,7 @@
 //! - [`cluster`]: membership, roles and leadership.
 //! - [`status`]: a health check.
 //! - [`mod@bench`]: a benchmark.
-//! - [`transfer`]: import and export of databases as SQLite files.
+//! - [`transfer`]: import and export of databases and tables.
 //! - [`changes`]: change data capture.
 //! - [`deletion`]: deletion of a database.
 //! - [`users`]: users and permissions.
@@ -72,12 +72,12 @@ pub enum Command {
     Cluster(cluster::ClusterArgs),
     /// Show the health of the cluster and its nodes
     Status(status::StatusArgs),
-    /// Import an SQLite file into a cluster
+    /// Import an SQLite file, an SQL dump, or a CSV, JSON or xlsx table
     #[command(visible_alias = "restore")]
     Import(transfer::import::ImportArgs),
     /// Import the databases of a dqlite or cowsql server into a cluster
     ImportDqlite(transfer::dqlite::ImportDqliteArgs),
-    /// Export a live database to an SQLite file
+    /// Export a live database as SQLite, SQL, CSV, JSON or xlsx
     Export(transfer::export::ExportArgs),
     /// Export a live database, optionally from a follower
     Backup(transfer::export::BackupArgs),

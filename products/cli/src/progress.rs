@@ -43,13 +43,20 @@ pub fn bytes_bar(total_bytes: u64, what: &'static str) -> Bar {
 
 /// Like [`bytes_bar`], for input of unknown length.
 pub(crate) fn bytes_counter(what: &'static str) -> Bar {
-    let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr());
-    if let Ok(style) =
-        ProgressStyle::with_template("{msg} {binary_bytes:>10} {binary_bytes_per_sec:>12}")
-    {
+    counter(&format!("{what} {{binary_bytes}}"), true)
+}
+
+/// Creates a display for work of unknown size. `text` is an `indicatif` template.
+pub(crate) fn counter(text: &str, is_visible: bool) -> Bar {
+    let bar = if is_visible {
+        ProgressBar::no_length()
+    } else {
+        ProgressBar::hidden()
+    };
+    if let Ok(style) = ProgressStyle::with_template(&format!("{text} in {{elapsed}}")) {
         bar.set_style(style);
     }
-    Bar(bar.with_message(what))
+    Bar(bar)
 }
 
 /// Formats a size in binary units: `1.5 MiB`, `640 KiB`.

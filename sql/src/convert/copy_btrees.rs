@@ -256,6 +256,16 @@ impl<'a> TreeCopier<'a> {
         self.write_sorted(object, order, sorter, to)
     }
 
+    /// Describes the TEXT values whose invalid bytes were replaced.
+    pub(super) fn replacement_note(&self) -> Option<String> {
+        (self.texts.lost > 0).then(|| {
+            format!(
+                "replaced invalid text with U+FFFD: {}",
+                self.texts.locations()
+            )
+        })
+    }
+
     pub(super) fn sorter(
         &self,
         object: &Object,
@@ -405,6 +415,17 @@ impl TextConverter {
         self.encoding.read_lossy(bytes)
     }
 
+    /// Lists the first invalid values.
+    fn locations(&self) -> String {
+        let more = self.lost - self.named.len() as u64;
+        let more = if more > 0 {
+            format!("; and {more} more")
+        } else {
+            String::new()
+        };
+        format!("{}{more}", self.named.join("; "))
+    }
+
     fn check(&self) -> Result<(), Stop> {
         if let (0, Some(index)) = (self.lost, &self.index) {
             return Err(Stop::Unsupported(Unsupported {
@@ -419,14 +440,8 @@ impl TextConverter {
         if self.lossy || self.lost == 0 {
             return Ok(());
         }
-        let more = self.lost - self.named.len() as u64;
-        let more = if more > 0 {
-            format!("; and {more} more")
-        } else {
-            String::new()
-        };
         Err(Stop::Unsupported(Unsupported {
-            object: format!("{}{more}", self.named.join("; ")),
+            object: self.locations(),
             reason: "the TEXT value is not valid in the database's encoding".to_owned(),
             remedy: "import the file with --lossy, which replaces invalid bytes with U+FFFD"
                 .to_owned(),

@@ -16,7 +16,9 @@ use turso_parser::ast::{
 };
 
 use super::Stop;
+use super::definitions::with_string_literals;
 use super::plan::collation;
+use crate::ast::scope::EMPTY_SCHEMA;
 use crate::database::{connect, open_engine};
 use crate::dialect;
 use crate::import_check::{plain, unsupported};
@@ -40,6 +42,7 @@ pub(super) struct Layout {
 pub(super) struct Changed {
     pub(super) sql: String,
     pub(super) layout: Layout,
+    pub(super) has_stored_columns: bool,
     /// The indexes of its constraints.
     pub(super) indexes: Vec<String>,
 }
@@ -66,7 +69,8 @@ pub(super) fn table(
         return Ok(None);
     };
     let generated: Vec<_> = columns.iter().map(generated).collect();
-    if !is_without_rowid && !generated.contains(&Some(GeneratedColumnType::Stored)) {
+    let has_stored_columns = generated.contains(&Some(GeneratedColumnType::Stored));
+    if !is_without_rowid && !has_stored_columns {
         return Ok(None);
     }
     let is_kept =
@@ -95,6 +99,7 @@ pub(super) fn table(
     Ok(Some(Changed {
         sql,
         layout,
+        has_stored_columns,
         indexes,
     }))
 }
@@ -164,10 +169,14 @@ fn key(
 }
 
 /// Returns the names that the engine gives to the indexes of a table's constraints, in order.
-fn indexes(sql: &str) -> Result<Vec<String>, LimboError> {
+pub(super) fn indexes(sql: &str) -> Result<Vec<String>, LimboError> {
     let scratch = open_engine(Arc::new(MemoryIO::new()), ":memory:")?;
     let connection = connect(&scratch)?;
-    connection.execute(sql)?;
+    connection.execute(
+        with_string_literals(sql, &EMPTY_SCHEMA)
+            .as_deref()
+            .unwrap_or(sql),
+    )?;
     let mut names = connection.prepare("SELECT name FROM sqlite_schema WHERE type = 'index'")?;
     let rows = names.run_collect_rows()?;
     Ok(rows

@@ -12,15 +12,17 @@
 //! | UTF-16 | UTF-8 text, and indexes in UTF-8 order |
 //! | an old schema format with descending indexes | indexes in their declared order |
 //! | WITHOUT ROWID, STORED | the dialect's emulation of such a table, with the values that it stores (`layout`) |
-//! | a definition that the engine misparses | an equivalent spelling |
+//! | a definition that the engine misparses | an equivalent spelling (`definitions`) |
 //! | a full-text table with unsupported options | an ordinary table with the indexed text (`virtual_tables`) |
 //!
 //! The old file has been validated. Its content is still not trusted where it could cause a large allocation or a
 //! panic.
 
 mod copy_btrees;
+mod definitions;
 mod dependents;
 mod layout;
+mod obstacles;
 mod plan;
 mod reindex;
 mod rowid_indexes;
@@ -32,11 +34,13 @@ use std::io::BufWriter;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use ferrolite_pager::content::{Builder, Content, Settings};
+use ferrolite_pager::content::{Builder, Content, Encoding, Settings};
+use ferrolite_pager::validate::SchemaEntry;
 
 use crate::apply::NEWEST_SCHEMA_FORMAT;
 use crate::error::Error;
 use crate::import_check::{Unsupported, examine};
+use definitions::Definitions;
 use plan::Plan;
 
 // Earlier public names.
@@ -101,6 +105,17 @@ enum Stop {
     Error(Error),
 }
 
+impl Stop {
+    /// Separates a refusal from an error.
+    fn split<T>(result: Result<T, Self>) -> Result<Result<T, Unsupported>, Error> {
+        match result {
+            Ok(value) => Ok(Ok(value)),
+            Err(Self::Unsupported(unsupported)) => Ok(Err(unsupported)),
+            Err(Self::Error(error)) => Err(error),
+        }
+    }
+}
+
 impl From<Error> for Stop {
     fn from(error: Error) -> Self {
         Self::Error(error)
@@ -131,11 +146,9 @@ pub fn convert(
     options: &ConversionOptions,
     progress: &Progress,
 ) -> Result<Option<Unsupported>, Error> {
-    match attempt(from, to, target, options, progress) {
-        Ok(()) => Ok(None),
-        Err(Stop::Unsupported(unsupported)) => Ok(Some(unsupported)),
-        Err(Stop::Error(error)) => Err(error),
-    }
+    Ok(Conversion::new(from, to, target, options, progress)
+        .run()?
+        .err())
 }
 
 /// Returns whether a valid database needs a conversion even if the engine could open it: it has tables whose rows are
@@ -146,50 +159,127 @@ pub fn convert(
 pub fn is_needed(path: &Path) -> Result<bool, Error> {
     let look = || {
         let content = Content::open(path)?;
-        Ok(Plan::new(path, &content, &ConversionOptions::default())?.changes_rows())
+        let definitions = Definitions::read(path)?;
+        let plan = Plan::new(&definitions, &content, &ConversionOptions::default(), &[])?;
+        Ok(plan.changes_rows() || definitions.corrects_rowids)
     };
-    match look() {
-        Err(Stop::Unsupported(_)) => Ok(true),
-        Err(Stop::Error(error)) => Err(error),
-        Ok(changes) => Ok(changes),
+    Ok(Stop::split(look())?.unwrap_or(true))
+}
+
+/// A conversion that can skip unsupported objects, and reports its changes.
+#[derive(Debug)]
+pub struct Conversion<'c> {
+    from: &'c Path,
+    to: &'c Path,
+    target: &'c Target,
+    options: &'c ConversionOptions,
+    progress: &'c Progress,
+    skipped: Vec<SchemaEntry>,
+}
+
+impl<'c> Conversion<'c> {
+    /// Prepares a conversion with the arguments of [`convert`].
+    #[must_use]
+    pub fn new(
+        from: &'c Path,
+        to: &'c Path,
+        target: &'c Target,
+        options: &'c ConversionOptions,
+        progress: &'c Progress,
+    ) -> Self {
+        Self {
+            from,
+            to,
+            target,
+            options,
+            progress,
+            skipped: Vec::new(),
+        }
+    }
+
+    /// Returns all unsupported objects and those that depend on them, which [`run`](Self::run) will then omit. The inner
+    /// error is an obstacle that no omission removes. Only the schema is examined.
+    ///
+    /// # Errors
+    /// Same as [`convert`].
+    pub fn skip_unsupported(&mut self) -> Result<Result<Vec<Unsupported>, Unsupported>, Error> {
+        Stop::split(self.skip_obstacles())
+    }
+
+    /// Writes the new file. Returns a description of each change, or the first obstacle.
+    ///
+    /// # Errors
+    /// Same as [`convert`].
+    pub fn run(&self) -> Result<Result<Vec<String>, Unsupported>, Error> {
+        Stop::split(self.write())
+    }
+
+    /// Writes the schema without rows, and has the engine load it.
+    fn load_schema(&self, plan: &mut Plan) -> Result<(), Stop> {
+        let page_size = self.target.page_size;
+        let settings = Settings {
+            schema_cookie: self.target.schema_cookie,
+            user_version: 0,
+            application_id: 0,
+        };
+        let mut builder = Builder::new(BufWriter::new(create(self.to)?), page_size)?;
+        let roots = copy_btrees::empty(plan, &mut builder)?;
+        let out = builder.finish(plan.schema(&roots), &settings)?;
+        out.into_inner()
+            .map_err(std::io::IntoInnerError::into_error)?;
+        if let Some(unsupported) = examine(self.to, page_size, NEWEST_SCHEMA_FORMAT)? {
+            return Err(Stop::Unsupported(unsupported));
+        }
+        plan.load_index_orders(self.to, page_size)
+    }
+
+    fn write(&self) -> Result<Vec<String>, Stop> {
+        let Self {
+            from,
+            to,
+            target,
+            options,
+            progress,
+            ..
+        } = *self;
+        let content = Content::open(from)?;
+        let mut plan = Plan::new(&Definitions::read(from)?, &content, options, &self.skipped)?;
+        self.load_schema(&mut plan)?;
+        let (page_size, header) = (target.page_size, content.header());
+        let settings = Settings {
+            schema_cookie: target.schema_cookie,
+            user_version: header.user_version,
+            application_id: header.application_id,
+        };
+        let mut builder = Builder::new(
+            BufWriter::with_capacity(WRITE_BYTES, create(to)?),
+            page_size,
+        )?;
+        let spill = to.with_extension("sort");
+        let mut copier =
+            copy_btrees::TreeCopier::new(&content, &plan, target, options, &spill, progress)?;
+        let roots = copier.all(&mut builder)?;
+        let out = builder.finish(plan.schema(&roots), &settings)?;
+        out.into_inner()
+            .map_err(std::io::IntoInnerError::into_error)?;
+        reindex::rebuild(to, page_size, &copier.to_rebuild)?;
+        let notes = format_notes(&content, page_size).chain(plan.notes.iter().cloned());
+        Ok(notes.chain(copier.replacement_note()).collect())
     }
 }
 
-fn attempt(
-    from: &Path,
-    to: &Path,
-    target: &Target,
-    options: &ConversionOptions,
-    progress: &Progress,
-) -> Result<(), Stop> {
-    let content = Content::open(from)?;
-    let mut plan = Plan::new(from, &content, options)?;
-    let (page_size, header) = (target.page_size, content.header());
-    let settings = Settings {
-        schema_cookie: target.schema_cookie,
-        user_version: header.user_version,
-        application_id: header.application_id,
-    };
-    // First the schema without rows.
-    let mut builder = Builder::new(BufWriter::new(create(to)?), page_size)?;
-    let roots = copy_btrees::empty(&plan, &mut builder)?;
-    builder.finish(plan.schema(&roots), &settings)?;
-    if let Some(unsupported) = examine(to, page_size, NEWEST_SCHEMA_FORMAT)? {
-        return Err(Stop::Unsupported(unsupported));
-    }
-    plan.load_index_orders(to, page_size)?;
-    let mut builder = Builder::new(
-        BufWriter::with_capacity(WRITE_BYTES, create(to)?),
-        page_size,
-    )?;
-    let spill = to.with_extension("sort");
-    let mut copier =
-        copy_btrees::TreeCopier::new(&content, &plan, target, options, &spill, progress)?;
-    let roots = copier.all(&mut builder)?;
-    let out = builder.finish(plan.schema(&roots), &settings)?;
-    out.into_inner()
-        .map_err(std::io::IntoInnerError::into_error)?;
-    reindex::rebuild(to, page_size, &copier.to_rebuild)
+/// Describes the changes of the file format.
+fn format_notes(content: &Content<'_>, page_size: u32) -> impl Iterator<Item = String> {
+    let (old_size, reserved) = (content.header().page_size, content.header().reserved_bytes);
+    [
+        (old_size != page_size)
+            .then(|| format!("converted the page size from {old_size} to {page_size} bytes")),
+        (content.encoding() != Encoding::Utf8)
+            .then(|| "converted the text from UTF-16 to UTF-8".to_owned()),
+        (reserved != 0).then(|| format!("removed the {reserved} reserved bytes of each page")),
+    ]
+    .into_iter()
+    .flatten()
 }
 
 /// The size of the write buffer.

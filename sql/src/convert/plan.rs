@@ -6,21 +6,22 @@ use std::sync::Arc;
 
 use ferrolite_pager::PageFile;
 use ferrolite_pager::content::{Collation, Column, Content, Encoding, Kind, Value};
-use ferrolite_pager::validate::{self, SchemaEntry};
+use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_wal::view::{NoPages, WalView};
 use limbo_core::NamespaceId;
 use turso_parser::ast::SortOrder;
 
+use super::definitions::Definitions;
 use super::layout::{self, Layout};
+use super::obstacles::label;
 use super::{ConversionOptions, Stop, dependents, virtual_tables};
 use crate::database::{Database, connect};
 use crate::error::Error;
 use crate::import_check::virtual_tables::{is_virtual, uses};
 use crate::import_check::{NO_LOG_BYTES, Unsupported, exclusion_remedy, find_unsafe_definition};
-use crate::parser::bracket_identifiers;
 
 /// An object of the new schema.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Object {
     pub(super) kind: String,
     pub(super) name: String,
@@ -78,27 +79,28 @@ pub(super) struct Order {
 }
 
 /// See the [module documentation](self).
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Plan {
     pub(super) objects: Vec<Object>,
     /// The sort orders of the indexes, by name.
     orders: HashMap<String, Order>,
     /// The views and triggers that use a virtual table that becomes an ordinary one.
     users: Vec<SchemaEntry>,
+    /// The changes to report to the user.
+    pub(super) notes: Vec<String>,
 }
 
 impl Plan {
-    /// Plans the conversion of each object of the database at `from`, which is open as `content`.
+    /// Plans the conversion of each object of a database, except for the `skipped` ones.
     pub(super) fn new(
-        from: &Path,
+        definitions: &Definitions,
         content: &Content<'_>,
         options: &ConversionOptions,
+        skipped: &[SchemaEntry],
     ) -> Result<Self, Stop> {
-        let mut entries = validate::schema(from)?;
-        entries.iter_mut().for_each(replace_brackets);
-        super::vector_indexes::convert(&mut entries);
-        let excluded = Excluded::new(&entries, options)?;
-        excluded.check(&entries)?;
+        let entries = &definitions.entries;
+        let excluded = Excluded::new(entries, options, skipped)?;
+        excluded.check(entries)?;
         if let Some(unsupported) =
             find_unsafe_definition(entries.iter().filter(|entry| !excluded.has(entry)))
         {
@@ -108,18 +110,33 @@ impl Plan {
             objects: Vec::new(),
             orders: HashMap::new(),
             users: Vec::new(),
+            notes: Vec::new(),
         };
+        for (entry, change) in definitions
+            .changes
+            .iter()
+            .filter(|(it, _)| !excluded.has(it))
+        {
+            plan.note(entry, change);
+        }
         let mut changed = HashMap::new();
         for entry in entries.iter().filter(|entry| !excluded.has(entry)) {
             let root = u32::try_from(entry.root).unwrap_or(0);
             match entry.kind.as_str() {
                 "table" if root == 0 => {
-                    let object = virtual_tables::table(entry, &entries, &excluded.tables)?;
-                    let is_kept = matches!(object.rows, Rows::None);
+                    let object = virtual_tables::table(entry, entries, &excluded.tables)?;
+                    let is_respelled = object.sql != entry.sql;
                     plan.objects.push(object);
-                    if is_kept {
+                    let Err(reason) = virtual_tables::kept_text(entry, &excluded.tables) else {
+                        if is_respelled {
+                            plan.note(entry, "its definition has an equivalent spelling");
+                        }
                         continue;
-                    }
+                    };
+                    plan.notes.push(format!(
+                        "{} is now an ordinary table without a full-text index: {reason}",
+                        entry.name
+                    ));
                     let users = entries.iter().filter(|user| uses(user, &entry.name));
                     plan.users
                         .extend(users.filter(|user| !excluded.has(user)).cloned());
@@ -135,6 +152,27 @@ impl Plan {
             }
         }
         Ok(plan)
+    }
+
+    /// Returns the plan for only these objects. The indexes of constraints stay with their tables.
+    pub(super) fn restricted(&self, entries: &[&SchemaEntry]) -> Self {
+        let kept: HashSet<_> = entries
+            .iter()
+            .map(|it| (it.kind.as_str(), folded(&it.name)))
+            .collect();
+        let is_kept = |kind: &str, name: &str| kept.contains(&(kind, folded(name)));
+        let mut plan = self.clone();
+        plan.objects.retain(|it| match it.sql {
+            Some(_) => is_kept(&it.kind, &it.name),
+            None => is_kept("table", &it.table),
+        });
+        plan.users.retain(|it| is_kept(&it.kind, &it.name));
+        plan
+    }
+
+    fn note(&mut self, entry: &SchemaEntry, change: &str) {
+        self.notes
+            .push(format!("converted {}: {change}", label(entry)));
     }
 
     fn add(&mut self, entry: &SchemaEntry, rows: Rows) {
@@ -153,6 +191,7 @@ impl Plan {
         // Its samples are records inside blobs, whose text would not be converted.
         if content.encoding() != Encoding::Utf8 && folded(&entry.name) == "sqlite_stat4" {
             self.add(entry, Rows::Empty);
+            self.note(entry, "its UTF-16 samples are omitted");
             return Ok(());
         }
         let mut tree = content.tree(root);
@@ -165,9 +204,16 @@ impl Plan {
         let mut object = Object::new(entry, Rows::Table(Arc::clone(&layout)));
         object.sql = Some(table.sql);
         self.objects.push(object);
+        if table.has_stored_columns {
+            self.note(entry, "its STORED columns are now computed on read");
+        }
         if layout.keeps_row_ids {
             return Ok(());
         }
+        self.note(
+            entry,
+            "WITHOUT ROWID is emulated with an index on its primary key",
+        );
         for index in table.indexes {
             self.objects.push(Object {
                 kind: "index".to_owned(),
@@ -257,13 +303,6 @@ pub(super) fn collation(name: &str) -> Option<Collation> {
     }
 }
 
-/// Replaces the brackets that the engine would misparse, as a session does when it creates the object.
-fn replace_brackets(entry: &mut SchemaEntry) {
-    if let Some(Ok(Some(edited))) = entry.sql.as_deref().map(bracket_identifiers::with_quotes) {
-        entry.sql = Some(edited.text);
-    }
-}
-
 fn folded(name: &str) -> String {
     name.to_ascii_lowercase()
 }
@@ -272,27 +311,41 @@ fn folded(name: &str) -> String {
 /// are excluded or become ordinary tables.
 struct Excluded {
     names: HashSet<String>,
+    /// A trigger may have the name of another object.
+    triggers: HashSet<String>,
     /// The tables and views that the user has excluded.
     tables: Vec<String>,
 }
 
 impl Excluded {
-    fn new(entries: &[SchemaEntry], options: &ConversionOptions) -> Result<Self, Stop> {
-        let mut names = HashSet::new();
+    fn new(
+        entries: &[SchemaEntry],
+        options: &ConversionOptions,
+        skipped: &[SchemaEntry],
+    ) -> Result<Self, Stop> {
+        let mut omitted: Vec<_> = skipped.iter().collect();
+        let (mut names, mut triggers) = (HashSet::new(), HashSet::new());
         let mut tables = Vec::new();
         for name in &options.without {
             let is_it = |entry: &&SchemaEntry| entry.name.eq_ignore_ascii_case(name);
-            let Some(entry) = entries.iter().find(is_it) else {
+            if !entries.iter().any(|entry| is_it(&entry)) {
                 return Err(Stop::Unsupported(Unsupported {
                     object: name.clone(),
                     reason: "cannot exclude it: no object has that name".to_owned(),
                     remedy: "list the names with: sqlite3 FILE .schema".to_owned(),
                 }));
-            };
-            if matches!(entry.kind.as_str(), "table" | "view") {
-                tables.push(folded(name));
             }
-            names.insert(folded(name));
+            omitted.extend(entries.iter().filter(is_it));
+        }
+        for entry in omitted {
+            let name = folded(&entry.name);
+            if matches!(entry.kind.as_str(), "table" | "view") {
+                tables.push(name.clone());
+            }
+            match entry.kind.as_str() {
+                "trigger" => triggers.insert(name),
+                _ => names.insert(name),
+            };
         }
         for entry in entries.iter().filter(|entry| is_virtual(entry)) {
             if names.contains(&folded(&entry.name))
@@ -302,11 +355,20 @@ impl Excluded {
                 names.extend(shadows.iter().map(|name| folded(name)));
             }
         }
-        Ok(Self { names, tables })
+        Ok(Self {
+            names,
+            triggers,
+            tables,
+        })
     }
 
     fn has(&self, entry: &SchemaEntry) -> bool {
-        self.names.contains(&folded(&entry.name)) || self.names.contains(&folded(&entry.table))
+        let own = if entry.kind == "trigger" {
+            &self.triggers
+        } else {
+            &self.names
+        };
+        own.contains(&folded(&entry.name)) || self.names.contains(&folded(&entry.table))
     }
 
     /// Refuses views and triggers that refer to an excluded table.

@@ -35,7 +35,7 @@ use crate::{budget, dialect};
 use alter_table::Alteration;
 use new_objects::Loaded;
 
-pub(crate) use stored_text::is_equivalent_renamed;
+pub(crate) use stored_text::{is_equivalent_renamed, with_string_literals};
 
 /// The name prefix of indexes that a constraint creates.
 const AUTOMATIC: &str = "sqlite_autoindex_";

@@ -24,7 +24,7 @@ pub(super) fn of_new(written: &str, engine_text: &str, schema: &Schema) -> Strin
 ///
 /// SQLite rewrites the whole schema in this way before it changes a column. For an index the engine accepts no other
 /// form.
-pub(super) fn with_string_literals(written: &str, schema: &Schema) -> Option<String> {
+pub(crate) fn with_string_literals(written: &str, schema: &Schema) -> Option<String> {
     if !written.contains('"') {
         return Some(written.to_owned());
     }

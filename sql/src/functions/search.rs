@@ -3,6 +3,8 @@
 //! The engine cannot be interrupted inside a function. It gets the calls that are certain to end soon. The others run here, either in
 //! linear time or with checks for an interrupt.
 
+pub(super) mod regexp;
+
 use std::collections::HashSet;
 
 use limbo_core::{Connection, LimboError, Value};
@@ -12,8 +14,6 @@ use super::pattern::{Case, MAX_PATTERN_BYTES, Pattern};
 
 /// The most comparisons that are made without a check for an interrupt.
 const UNINTERRUPTED_STEPS: usize = 1 << 23;
-/// The most steps of a function that cannot be interrupted, in its worst case. Typical input needs far fewer.
-const MAX_STEPS: u64 = 10_000_000_000;
 
 /// An upper bound of the comparisons that the first two arguments need.
 fn steps(arguments: Arguments<'_>) -> usize {
@@ -156,46 +156,4 @@ pub(super) fn unhex(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
         .map_or(Value::Null, |digits| {
             Value::build_text(digits).exec_unhex(Some(&space))
         }))
-}
-
-/// Refuses a regular expression that could take minutes to compile or match. The engine's matcher cannot be replaced.
-pub(super) fn admit_regexp(arguments: Arguments<'_>) -> Result {
-    let [pattern, text] = [0, 1].map(|index| bytes(arguments.get(index)));
-    if pattern.len() > MAX_PATTERN_BYTES
-        || expanded_length(pattern).saturating_mul(text.len() as u64) > MAX_STEPS
-    {
-        let message = "REGEXP pattern too complex";
-        return Err(LimboError::ParseError(message.to_owned()));
-    }
-    Ok(())
-}
-
-/// An estimate of the states of a regular expression: its length with counted repetitions written out.
-fn expanded_length(pattern: &[u8]) -> u64 {
-    /// The engine returns NULL for a pattern with more.
-    const MAX_STATES: u64 = 500_000;
-
-    // The total length at each open group, and the length of what a repetition would repeat.
-    let (mut groups, mut length, mut atom) = (Vec::new(), 0_u64, 1_u64);
-    let mut rest = pattern.iter();
-    while let Some(byte) = rest.next() {
-        match byte {
-            b'(' => groups.push(length),
-            b')' => atom = length - groups.pop().unwrap_or(0),
-            b'{' => {
-                let inside: Vec<u8> = rest.by_ref().copied().take_while(|b| *b != b'}').collect();
-                let inside = String::from_utf8_lossy(&inside);
-                let counts = inside.split(',').filter_map(|n| n.trim().parse().ok());
-                atom = atom.saturating_mul(counts.max().unwrap_or(1));
-                length = length.saturating_add(atom.max(inside.len() as u64));
-            }
-            _ => {
-                if *byte == b'\\' {
-                    rest.next();
-                }
-                (length, atom) = (length.saturating_add(1), 1);
-            }
-        }
-    }
-    length.min(MAX_STATES)
 }

@@ -122,7 +122,7 @@ const GUARDED: &[(&str, Guard)] = &[
     ("printf", Replaced(strings::printf, 0, ANY)),
     ("quote", Replaced(strings::quote, 1, 1)),
     ("randomblob", Volatile(strings::randomblob, 1, 1)),
-    ("regexp", Admitted(search::admit_regexp)),
+    ("regexp", Swapped(search::regexp::run)),
     ("repeat", Replaced(strings::repeat, 2, 2)),
     ("replace", Replaced(strings::replace, 3, 3)),
     ("reverse", Admitted(strings::admit_text)),

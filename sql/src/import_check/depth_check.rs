@@ -40,6 +40,10 @@ fn expands_too_far(entries: &[&SchemaEntry]) -> Option<Unsupported> {
     Some(unsupported(entry, Error::from(error).to_string()))
 }
 
+pub(crate) fn is_safe_to_parse(sql: &str) -> bool {
+    reason(sql).is_none()
+}
+
 /// Returns the reason why a statement must not be parsed, if there is one.
 fn reason(sql: &str) -> Option<String> {
     let looked_at =

@@ -24,7 +24,9 @@ use ferrolite_sql_text::literal;
 use ferrolite_wal::view::{NoPages, WalView};
 use limbo_core::{Connection, MemoryIO, NamespaceId, Numeric, Value};
 
+use crate::ast::scope::EMPTY_SCHEMA;
 use crate::database::{Database, connect, open_engine};
+use crate::ddl;
 use crate::error::Error;
 use crate::session::Session;
 use virtual_tables::is_virtual;
@@ -33,7 +35,7 @@ use virtual_tables::is_virtual;
 #[doc(hidden)]
 pub use self::Unsupported as Obstacle;
 
-pub(crate) use depth_check::find_unsafe_definition;
+pub(crate) use depth_check::{find_unsafe_definition, is_safe_to_parse};
 
 /// The name prefix of indexes that a constraint creates.
 const AUTOMATIC: &str = "sqlite_autoindex_";
@@ -104,7 +106,7 @@ pub fn examine(
     Ok(unknown(&entries, &connection)
         .or_else(|| virtual_tables::find_rejected(&entries, &connection))
         .or_else(|| descending(&entries, &connection, schema_format))
-        .or_else(|| unwritable(&entries, &connection, session.as_ref())))
+        .or_else(|| unwritable(&entries, &database, &connection, session.as_ref())))
 }
 
 /// Returns whether opening a database has failed for a reason that is unrelated to its content.
@@ -152,7 +154,10 @@ fn first_rejected<'e>(
                 continue;
             }
             let Some(sql) = &entry.sql else { continue };
-            if let Err(error) = connection.execute(sql) {
+            // The engine loads a table with double-quoted strings, but does not create one.
+            let plain_table =
+                (kind == "table").then(|| ddl::with_string_literals(sql, &EMPTY_SCHEMA));
+            if let Err(error) = connection.execute(plain_table.flatten().as_ref().unwrap_or(sql)) {
                 return Some(unsupported(entry, plain(error)));
             }
         }
@@ -317,6 +322,7 @@ fn descending(
 /// only a session can compile the triggers that use them.
 fn unwritable(
     entries: &[SchemaEntry],
+    database: &Arc<Database>,
     connection: &Arc<Connection>,
     session: Option<&Session>,
 ) -> Option<Unsupported> {
@@ -348,6 +354,10 @@ fn unwritable(
                 ..first_rejected
             });
         }
+        // A trigger may also name dropped columns, or need the rewrites of a session.
+        if reason.contains("no such column") || compiles(database, &insert) {
+            continue;
+        }
         // The triggers of a GeoPackage call the application's functions. As in SQLite, the table is read-only without
         // them. Omitting the triggers instead would let the index become stale.
         if reason.contains("no such function")
@@ -365,6 +375,13 @@ fn unwritable(
         return Some(unsupported(trigger.unwrap_or(table), reason));
     }
     None
+}
+
+fn compiles(database: &Arc<Database>, sql: &str) -> bool {
+    database.connect().is_ok_and(|session| {
+        session.connection().set_foreign_keys_enabled(false);
+        session.prepare(sql).is_ok()
+    })
 }
 
 impl Database {

@@ -73,6 +73,22 @@ pub(crate) fn kept_as(sql: &str, name: Option<&str>) -> Result<Option<String>> {
     Ok(Some(references_not_null::spelled_out(edits.apply(sql))))
 }
 
+/// Returns a CREATE TABLE with only the edits that the engine's parser needs, or `None` for another statement.
+pub(crate) fn with_parsable_constraints(sql: &str) -> Option<String> {
+    with_edit(sql, constraint_syntax::edit).map(references_not_null::spelled_out)
+}
+
+/// Returns a CREATE TABLE with only the edit of its [key's type](rowid_type), or `None` for another statement.
+pub(crate) fn with_rowid_type(sql: &str) -> Option<String> {
+    with_edit(sql, rowid_type::edit)
+}
+
+fn with_edit(sql: &str, edit: fn(&TableText<'_>, &mut Edits)) -> Option<String> {
+    let mut edits = Edits::default();
+    edit(&TableText::of(sql)?, &mut edits);
+    Some(edits.apply(sql))
+}
+
 fn edits(table: &TableText<'_>) -> Result<Edits> {
     let mut edits = Edits::default();
     without_rowid::edit(table, &mut edits)?;

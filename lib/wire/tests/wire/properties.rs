@@ -112,6 +112,13 @@ fn request() -> impl Strategy<Value = Request> {
         text().prop_map(|name| Request::EndChanges { name }),
         feed(),
         Just(Request::ExportPosition),
+        (any::<[bool; 2]>(), vec(text(), 0..3)).prop_map(|([lossy, skip_unsupported], without)| {
+            Request::ConvertImport {
+                lossy,
+                skip_unsupported,
+                without,
+            }
+        }),
         prop::option::of((1..=u32::MAX, any::<u32>())).prop_map(|history| Request::History {
             from: history.map(|(cluster, fingerprint)| ferrolite_wire::changes::History {
                 cluster,
@@ -159,6 +166,7 @@ fn response() -> impl Strategy<Value = Response> {
     prop_oneof![
         (any::<bool>(), blob()).prop_map(|(more, changes)| Response::Changes { more, changes }),
         Just(Response::Empty),
+        vec(text(), 0..3).prop_map(Response::Notes),
         (any::<u64>(), text()).prop_map(|(code, message)| Response::Failure {
             code: ErrorCode(code),
             message

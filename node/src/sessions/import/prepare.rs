@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ferrolite_sql::NEWEST_SCHEMA_FORMAT;
-use ferrolite_sql::convert::{self, ConversionOptions, Target};
+use ferrolite_sql::convert::{self, Conversion, ConversionOptions, Target};
+use ferrolite_sql::import_check::Unsupported;
 use tokio::task::JoinHandle;
 
 use super::staging::{FileTraits, StagingFile, Verdict};
-use super::{Import, MAX_PARTS_IN_FLIGHT, refused};
+use super::{Import, MAX_PARTS_IN_FLIGHT, obstacles, refused};
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 
@@ -96,18 +97,25 @@ impl Import {
             schema_format: self.schema_format,
             is_foreign: self.writer.is_none(),
         };
-        if self.staging.examine(kind, conversion.clone()).await? == Verdict::Compatible {
-            self.is_ready = true;
-            return Ok(self);
-        }
+        let invalid_text = match self.staging.examine(kind, conversion.clone()).await? {
+            Verdict::Compatible => {
+                self.is_ready = true;
+                return Ok(self);
+            }
+            Verdict::NeedsConversion => None,
+            Verdict::InvalidText(message) => Some(message),
+        };
         self.abandon();
-        let new = self.convert(conversion, &progress).await?;
+        let (new, notes) = self.convert(conversion, invalid_text, &progress).await?;
+        // A name in the file may contain a NUL, which the protocol cannot transfer.
+        self.notes
+            .extend(notes.iter().map(|note| note.replace('\0', " ")));
         let kind = FileTraits {
             schema_format: NEWEST_SCHEMA_FORMAT,
             is_foreign: false,
             ..kind
         };
-        if new.examine(kind, ConversionOptions::default()).await? == Verdict::NeedsConversion {
+        if new.examine(kind, ConversionOptions::default()).await? != Verdict::Compatible {
             return Err(refused(
                 "it uses a feature that this node can neither read nor convert; rebuild the file: sqlite3 FILE .dump \
                  | sqlite3 NEWFILE",
@@ -122,8 +130,9 @@ impl Import {
     async fn convert(
         &self,
         conversion: ConversionOptions,
+        invalid_text: Option<String>,
         progress: &Arc<Progress>,
-    ) -> Result<StagingFile, Failure> {
+    ) -> Result<(StagingFile, Vec<String>), Failure> {
         let bytes = u64::from(self.pages) * self.page_size as u64 * 3;
         let store = Arc::clone(&self.handle.store);
         run_blocking(move || store.space.check(bytes)).await??;
@@ -136,18 +145,17 @@ impl Import {
             self.staging.path().to_owned(),
             StagingFile::create(&self.handle)?,
         );
-        let progress = Arc::clone(progress);
+        let (progress, may_skip) = (Arc::clone(progress), self.skips_unsupported);
         // The closure owns the new file, so that the file is deleted if the import is cancelled.
         let convert = move || {
-            let found = new.functions.provide(|| {
-                convert::convert(&old, new.path(), &target, &conversion, &progress.watch)
-            });
-            found.map(|found| (new, found))
+            let notes = new.functions.provide(|| {
+                let conversion =
+                    Conversion::new(&old, new.path(), &target, &conversion, &progress.watch);
+                run(conversion, may_skip, invalid_text)
+            })?;
+            Ok((new, notes))
         };
-        match run_blocking(convert).await?? {
-            (new, None) => Ok(new),
-            (_, Some(blocked)) => Err(refused(&blocked.to_string())),
-        }
+        run_blocking(convert).await?
     }
 
     /// Writes a database file to the log.
@@ -171,4 +179,25 @@ impl Import {
         }
         Ok(())
     }
+}
+
+/// Runs a conversion and returns its notes, or fails with a list of all obstacles.
+fn run(
+    mut conversion: Conversion<'_>,
+    may_skip: bool,
+    invalid_text: Option<String>,
+) -> Result<Vec<String>, Failure> {
+    let blocked = |obstacle: Unsupported| refused(&obstacle.to_string());
+    let unsupported = conversion.skip_unsupported()?.map_err(blocked)?;
+    let blocking = if may_skip {
+        &[]
+    } else {
+        unsupported.as_slice()
+    };
+    if let Some(message) = obstacles::refusal(blocking, invalid_text) {
+        return Err(refused(&message));
+    }
+    let mut notes = conversion.run()?.map_err(blocked)?;
+    notes.extend(unsupported.iter().map(obstacles::skipped));
+    Ok(notes)
 }

@@ -25,12 +25,14 @@ pub(super) struct StagingFile {
 }
 
 /// The result of validating a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The cluster can use the file as it is.
     Compatible,
     /// The file has to be converted, which may still fail.
     NeedsConversion,
+    /// The file must be rejected with this message, together with its unsupported objects.
+    InvalidText(String),
 }
 
 /// Information for validation that the staged file itself does not provide.
@@ -122,7 +124,7 @@ fn examine(
         )));
     }
     if !conversion.lossy && texts.count > 0 {
-        return Err(refused(&not_utf8(&texts)));
+        return Ok(Verdict::InvalidText(not_utf8(&texts)));
     }
     if kind.is_foreign || *conversion != ConversionOptions::default() || convert::is_needed(path)? {
         return Ok(Verdict::NeedsConversion);

@@ -8,6 +8,7 @@
 //! sequences cannot control it. A *file or pipe* receives every value unchanged.
 
 pub mod cell;
+pub(crate) mod formula;
 pub mod grid;
 mod plain;
 
@@ -114,6 +115,23 @@ impl Mode {
     }
 }
 
+/// The name of [`Variant::Spreadsheet`] among the shell's modes.
+pub(crate) const SPREADSHEET_MODE: &str = "spreadsheet";
+/// Excel reads a CSV file as UTF-8 only if it starts with these bytes.
+pub(crate) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// A variant of the CSV or JSON mode. [`Mode`] is exhaustive, so it cannot be extended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Variant {
+    Standard,
+    /// CSV that also quotes spaces, apostrophes, control characters and non-ASCII text, as sqlite3 does.
+    Sqlite3Csv,
+    /// CSV with CRLF, in which no text starts like a formula.
+    Spreadsheet,
+    /// JSON objects without the enclosing array.
+    JsonLines,
+}
+
 /// The settings that control how a result is rendered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Format {
@@ -159,12 +177,21 @@ impl Renderer {
 
     /// Like [`new`](Self::new), with overrides of the mode's defaults.
     pub fn with_details(format: &Format, details: &Details, columns: &[String]) -> Self {
+        Self::with_variant(format, details, Variant::Standard, columns)
+    }
+
+    pub(crate) fn with_variant(
+        format: &Format,
+        details: &Details,
+        variant: Variant,
+        columns: &[String],
+    ) -> Self {
         let layout = match format.mode.grid_style() {
             Some(style) => {
                 let grid = grid::Grid::new(style, format, &details.widths, columns);
                 Layout::Grid(Box::new(grid))
             }
-            None => Layout::Plain(plain::Plain::new(format, details, columns)),
+            None => Layout::Plain(plain::Plain::new(format, details, variant, columns)),
         };
         Self { layout }
     }

@@ -5,12 +5,13 @@ use std::io::{self, Write};
 
 use ferrolite_wire::Value;
 
-use super::{Details, Format, Mode, cell};
+use super::{Details, Format, Mode, Variant, cell, formula};
 use crate::sql::literal;
 
 /// Writes one result without looking ahead.
 pub struct Plain {
     format: Format,
+    variant: Variant,
     columns: Vec<String>,
     separator: String,
     row_end: String,
@@ -22,7 +23,7 @@ pub struct Plain {
 }
 
 impl Plain {
-    pub fn new(format: &Format, details: &Details, columns: &[String]) -> Self {
+    pub fn new(format: &Format, details: &Details, variant: Variant, columns: &[String]) -> Self {
         let separator = match format.mode {
             Mode::Csv | Mode::Quote => ",",
             Mode::Tabs => "\t",
@@ -37,11 +38,17 @@ impl Plain {
             let names = columns.iter().map(|name| literal::identifier(name));
             insert.push_str(&format!("({})", names.collect::<Vec<_>>().join(",")));
         }
+        let row_end = if variant == Variant::Spreadsheet {
+            "\r\n"
+        } else {
+            "\n"
+        };
         Self {
+            variant,
             format: format.clone(),
             columns: columns.to_vec(),
             separator: said(&details.separator, separator),
-            row_end: said(&details.row_end, "\n"),
+            row_end: said(&details.row_end, row_end),
             insert,
             name_columns: columns
                 .iter()
@@ -74,21 +81,21 @@ impl Plain {
     pub fn finish(self, out: &mut dyn Write) -> io::Result<()> {
         self.begin(out)?;
         match self.format.mode {
-            Mode::Json => out.write_all(b"]\n"),
+            Mode::Json if self.variant != Variant::JsonLines => out.write_all(b"]\n"),
             _ => Ok(()),
         }
     }
 
     /// Writes the header before the first row.
     fn begin(&self, out: &mut dyn Write) -> io::Result<()> {
-        if self.rows > 0 {
+        if self.rows > 0 || self.variant == Variant::JsonLines {
             return Ok(());
         }
         let names = self.columns.iter().map(|name| Cow::Borrowed(name.as_str()));
         match self.format.mode {
             Mode::Json => out.write_all(b"["),
             _ if !self.format.headers => Ok(()),
-            Mode::Csv => self.write_row(out, names.map(|name| self.quoted_csv(name))),
+            Mode::Csv => self.write_row(out, self.columns.iter().map(|name| self.csv_text(name))),
             Mode::Quote => self.write_row(out, names.map(|name| literal::text(&name).into())),
             Mode::Html => self.write_html(out, "TH", names),
             Mode::Line | Mode::Insert => Ok(()),
@@ -112,12 +119,28 @@ impl Plain {
     fn csv<'v>(&'v self, value: &'v Value) -> Cow<'v, str> {
         match value {
             Value::Null if self.format.null_value.is_empty() => "".into(),
+            Value::Text(text) | Value::Iso8601(text) => self.csv_text(text),
+            // `-Inf` is not a number in a spreadsheet.
+            Value::Float(f64::NEG_INFINITY) => self.csv_text("-Inf"),
             _ => self.quoted_csv(cell::text(value, &self.format.null_value)),
         }
     }
 
+    fn csv_text<'t>(&self, text: &'t str) -> Cow<'t, str> {
+        self.quoted_csv(match self.variant {
+            Variant::Spreadsheet => formula::neutralized(text),
+            _ => text.into(),
+        })
+    }
+
     fn quoted_csv<'t>(&self, text: Cow<'t, str>) -> Cow<'t, str> {
-        let is_plain = !text.is_empty()
+        let has_special = match self.variant {
+            Variant::Sqlite3Csv => text.bytes().any(|it| !it.is_ascii_graphic() || it == b'\''),
+            // A spreadsheet may split fields at any of these.
+            Variant::Spreadsheet => text.contains([',', ';', '\t']),
+            Variant::Standard | Variant::JsonLines => false,
+        };
+        let is_plain = !text.is_empty() && !has_special
             && !text.contains(['"', '\n', '\r'])
             // Many programs trim spaces around unquoted values.
             && text.trim() == text
@@ -166,7 +189,12 @@ impl Plain {
     }
 
     fn write_json(&self, out: &mut dyn Write, values: &[Value]) -> io::Result<()> {
-        out.write_all(if self.rows > 1 { b",\n{" } else { b"{" })?;
+        let in_array = self.variant != Variant::JsonLines;
+        out.write_all(if in_array && self.rows > 1 {
+            b",\n{"
+        } else {
+            b"{"
+        })?;
         let mut separator = "";
         for (name, value) in self.columns.iter().zip(values) {
             write!(out, "{separator}{}:", self.json_text(name)?)?;
@@ -191,7 +219,7 @@ impl Plain {
                 }
             }?;
         }
-        out.write_all(b"}")
+        out.write_all(if in_array { b"}" } else { b"}\n" })
     }
 
     /// Encodes a JSON string. JSON allows the control characters 0x7f to 0x9f unescaped; on a terminal they are escaped

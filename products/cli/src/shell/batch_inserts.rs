@@ -19,15 +19,15 @@ const MAX_BYTES: usize = 1 << 20;
 
 /// The statements that make a batch atomic.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct BatchTransaction {
+pub(crate) struct BatchTransaction {
     begin: &'static str,
     end: &'static str,
     /// Rolls the batch back.
-    pub(super) undo: &'static str,
+    pub(crate) undo: &'static str,
 }
 
 impl BatchTransaction {
-    pub(super) fn new(in_transaction: bool) -> Self {
+    pub(crate) fn new(in_transaction: bool) -> Self {
         match in_transaction {
             true => Self {
                 begin: "SAVEPOINT ferrolite_shell;",
@@ -43,7 +43,7 @@ impl BatchTransaction {
     }
 
     /// Merges the statements into one atomic script.
-    pub(super) fn together(self, statements: &[Statement]) -> Option<String> {
+    pub(crate) fn together(self, statements: &[Statement]) -> Option<String> {
         let head = head(&statements.first()?.text)?;
         let mut text = format!("{}\n{head}", self.begin);
         for (index, statement) in statements.iter().enumerate() {
@@ -61,14 +61,14 @@ const CONSTANT: [&str; 7] = ["NULL", "TRUE", "FALSE", "X", "replace", "char", "u
 
 /// Statements that are waiting to be sent.
 #[derive(Debug, Default)]
-pub(super) struct InsertBatch {
+pub(crate) struct InsertBatch {
     statements: Vec<Statement>,
     bytes: usize,
 }
 
 impl InsertBatch {
     /// Adds a statement if it is compatible with the batch, and otherwise returns it.
-    pub(super) fn add(&mut self, statement: Statement) -> Option<Statement> {
+    pub(crate) fn add(&mut self, statement: Statement) -> Option<Statement> {
         let Some(head) = head(&statement.text) else {
             return Some(statement);
         };
@@ -81,12 +81,12 @@ impl InsertBatch {
         None
     }
 
-    pub(super) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self) -> bool {
         self.statements.len() >= MAX_STATEMENTS || self.bytes >= MAX_BYTES
     }
 
     /// Takes all statements except the last, which starts the next batch.
-    pub(super) fn take_full(&mut self) -> Vec<Statement> {
+    pub(crate) fn take_full(&mut self) -> Vec<Statement> {
         let last = self.statements.pop();
         let all = self.take();
         self.bytes = last.as_ref().map_or(0, |last| last.text.len());
@@ -95,7 +95,7 @@ impl InsertBatch {
     }
 
     /// Takes all statements and leaves the batch empty.
-    pub(super) fn take(&mut self) -> Vec<Statement> {
+    pub(crate) fn take(&mut self) -> Vec<Statement> {
         self.bytes = 0;
         std::mem::take(&mut self.statements)
     }

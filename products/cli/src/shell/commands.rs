@@ -85,7 +85,7 @@ const ENTRIES: &[Entry] = &[
         "Set the output mode; .help mode lists the modes",
         "table, box and markdown draw tables; column aligns with spaces. If the terminal is too narrow,\nthey fall \
          back to line mode. csv, tabs, list, json and html are for other programs.\nquote writes SQL literals, and \
-         insert writes INSERT statements for TABLE.",
+         insert writes INSERT statements for TABLE.\nspreadsheet is CSV in which no text runs as a formula.",
     ),
     entry("nullvalue", "TEXT", "Show TEXT for NULL", ""),
     entry("open", "NAME", "Alias for .use", ""),

@@ -8,7 +8,7 @@ use ferrolite_client::Staleness;
 use super::commands::{lookup, usage};
 use super::import::{self, ImportOptions};
 use super::staleness;
-use crate::render::Mode;
+use crate::render::{Mode, SPREADSHEET_MODE};
 
 /// A parsed dot command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -209,6 +209,10 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
             [_, option, ..] if option.starts_with('-') => Err(format!(
                 "unknown option {option}; use .width to set column widths"
             )),
+            [name] if name.eq_ignore_ascii_case(SPREADSHEET_MODE) => Ok(DotCommand::Mode(
+                Mode::Csv,
+                Some(SPREADSHEET_MODE.to_owned()),
+            )),
             [name, table @ ..] if table.len() < 2 => match Mode::from_name(name) {
                 Some(mode) => Ok(DotCommand::Mode(mode, table.first().cloned())),
                 None => Err(format!(
@@ -290,7 +294,11 @@ fn take_options<'o>(arguments: &[String], known: &[&'o str]) -> (Vec<&'o str>, V
 
 /// Returns the names that `.mode` accepts.
 pub fn mode_names() -> Vec<&'static str> {
-    Mode::ALL.iter().map(|mode| mode.name()).collect()
+    Mode::ALL
+        .iter()
+        .map(|mode| mode.name())
+        .chain([SPREADSHEET_MODE])
+        .collect()
 }
 
 /// Resolves the escapes `\t`, `\n`, `\r` and `\\`, as sqlite3 does.

@@ -66,34 +66,34 @@ async fn dump_scope(
     let session = connection.session().await?;
     let begun = session.transaction_with(TransactionMode::Deferred).await;
     let mut transaction = begun.map_err(Error::Statement)?;
-    if scope == DumpScope::Rows {
-        let entries = read_schema(&mut transaction, table).await?;
+    let pattern = literal::text(table.unwrap_or("%"));
+    let entries = read_entries(&mut transaction, &format!("tbl_name LIKE {pattern}")).await?;
+    if let (Some(table), true) = (table, entries.is_empty()) {
+        return Err(Error::Input {
+            message: format!("no table matches {table}"),
+            advice: Some(".tables lists the tables".to_owned()),
+        });
+    }
+    let print = &mut |text: &str| output.print(text);
+    if scope == DumpScope::All {
+        write_script(&mut transaction, &entries, "", print).await?;
+    } else {
         let rowids = rowid_columns(&entries);
         for entry in entries.iter().filter(|entry| entry.is_user_table()) {
-            write_rows(
-                &mut transaction,
-                &entry.name,
-                rowids.get(&*entry.name).copied(),
-                output,
-            )
-            .await?;
+            let rowid = rowids.get(&*entry.name).copied();
+            write_rows(&mut transaction, &entry.name, rowid, print).await?;
         }
-        return transaction.rollback().await.map_err(Error::Statement);
     }
-    output.print(BEGIN)?;
-    let dumped = write_all(&mut transaction, table, output).await;
-    if dumped.is_err() {
-        output.print("ROLLBACK; -- the dump is not complete\n")?;
-        return dumped;
-    }
-    output.print(COMMIT)?;
     transaction.rollback().await.map_err(Error::Statement)
 }
 
-async fn read_schema(transaction: &mut Transaction<'_>, table: Option<&str>) -> Result<Vec<Entry>> {
-    let pattern = literal::text(table.unwrap_or("%"));
+/// Returns the rows of `sqlite_schema` that meet an SQL condition, and the shadow tables that belong to them.
+pub(crate) async fn read_entries(
+    transaction: &mut Transaction<'_>,
+    condition: &str,
+) -> Result<Vec<Entry>> {
     let sql = format!(
-        "SELECT type, name, sql, tbl_name LIKE {pattern} FROM sqlite_schema ORDER BY tbl_name='sqlite_sequence', rowid"
+        "SELECT type, name, sql, {condition} FROM sqlite_schema ORDER BY tbl_name='sqlite_sequence', rowid"
     );
     let read: Vec<(String, String, Option<String>, i64)> = transaction
         .query(&sql, ())
@@ -102,32 +102,32 @@ async fn read_schema(transaction: &mut Transaction<'_>, table: Option<&str>) -> 
     let entries = read
         .into_iter()
         .map(|(kind, name, sql, matches)| (Entry { kind, name, sql }, matches != 0));
-    let entries = select(entries.collect());
-    if let (Some(table), true) = (table, entries.is_empty()) {
-        return Err(Error::Input {
-            message: format!("no table matches {table}"),
-            advice: Some(".tables lists the tables".to_owned()),
-        });
-    }
-    Ok(entries)
+    Ok(select(entries.collect()))
 }
 
-async fn write_all(
+/// Writes a dump of these objects. `epilogue` precedes its COMMIT.
+pub(crate) async fn write_script(
     transaction: &mut Transaction<'_>,
-    table: Option<&str>,
-    output: &mut Output,
+    entries: &[Entry],
+    epilogue: &str,
+    print: &mut impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
-    let entries = read_schema(transaction, table).await?;
-    let rowids = rowid_columns(&entries);
-    for step in plan(&entries) {
-        match step {
-            Step::Sql(sql) => output.print(&sql)?,
+    print(BEGIN)?;
+    let rowids = rowid_columns(entries);
+    for step in plan(entries) {
+        let written = match step {
+            Step::Sql(sql) => print(&sql),
             Step::Rows(table) => {
-                write_rows(transaction, table, rowids.get(table).copied(), output).await?
+                write_rows(transaction, table, rowids.get(table).copied(), print).await
             }
+        };
+        if written.is_err() {
+            print("ROLLBACK; -- the dump is not complete\n")?;
+            return written;
         }
     }
-    Ok(())
+    print(epilogue)?;
+    print(COMMIT)
 }
 
 /// Writes an INSERT for every row.
@@ -135,42 +135,99 @@ async fn write_rows(
     transaction: &mut Transaction<'_>,
     table: &str,
     rowid: Option<&str>,
-    output: &mut Output,
+    print: &mut impl FnMut(&str) -> Result<()>,
 ) -> Result<()> {
     let table_name = literal::identifier(table);
     let columns = stored_columns(transaction, &table_name).await?;
     let stored = columns.names.iter().map(|name| literal::identifier(name));
     let names: Vec<String> = rowid.map(str::to_owned).into_iter().chain(stored).collect();
-    let classes: Vec<String> = names
-        .iter()
-        .map(|name| format!("substr(typeof({name}),1,1)"))
-        .collect();
-    let values: Vec<String> = names.iter().map(|name| whole_value(name)).collect();
-    let sql = format!(
-        "SELECT {}, {} FROM {table_name}",
-        concatenated(&classes),
-        values.join(", ")
-    );
     let list = (columns.some_generated || rowid.is_some()).then(|| names.join(","));
     let inserts = Inserts::new(table, list.as_deref());
 
-    let mut rows: RowStream<'_> = transaction
-        .query_stream(&sql, ())
-        .await
-        .map_err(Error::Statement)?;
+    let rows = StoredRows::open(transaction, "", &names, &table_name).await;
+    let mut rows = rows.map_err(Error::Statement)?;
     while let Some(row) = rows.next().await.map_err(Error::Statement)? {
-        let row = row.into_values();
-        let classes = match row.first() {
-            Some(Value::Text(classes)) => classes.as_str(),
-            _ => "",
-        };
-        let values = row.iter().skip(1).zip(classes.chars());
+        let values = row.values.iter().zip(row.classes.chars());
         let cells: Vec<Cell<'_>> = values.map(|(value, class)| cell(value, class)).collect();
         let mut text = String::new();
         inserts.write(&mut text, &cells);
-        output.print(&text)?;
+        print(&text)?;
     }
     Ok(())
+}
+
+/// A stream of rows with their values as they are stored; see the [module documentation](self).
+pub(crate) struct StoredRows<'t>(RowStream<'t>);
+
+pub(crate) struct StoredRow {
+    values: Vec<Value>,
+    /// The first letter of each value's storage class.
+    classes: String,
+}
+
+impl<'t> StoredRows<'t> {
+    /// Selects the columns `names` of `from`. `with` is empty or a WITH clause. All three are SQL text.
+    pub(crate) async fn open(
+        transaction: &'t mut Transaction<'_>,
+        with: &str,
+        names: &[String],
+        from: &str,
+    ) -> ferrolite_client::Result<Self> {
+        let classes: Vec<String> = names
+            .iter()
+            .map(|name| format!("substr(typeof({name}),1,1)"))
+            .collect();
+        let values: Vec<String> = names.iter().map(|name| whole_value(name)).collect();
+        let sql = format!(
+            "{with} SELECT {}, {} FROM {from}",
+            concatenated(&classes),
+            values.join(", ")
+        );
+        transaction
+            .query_stream(sql.trim_start(), ())
+            .await
+            .map(Self)
+    }
+
+    pub(crate) async fn next(&mut self) -> ferrolite_client::Result<Option<StoredRow>> {
+        Ok(self.0.next().await?.map(|row| {
+            let mut values = row.into_values().into_iter();
+            let classes = match values.next() {
+                Some(Value::Text(classes)) => classes,
+                _ => String::new(),
+            };
+            StoredRow {
+                values: values.collect(),
+                classes,
+            }
+        }))
+    }
+}
+
+impl StoredRow {
+    /// Returns the values. Text that is not valid UTF-8 remains a blob.
+    pub(crate) fn into_values(mut self) -> Vec<Value> {
+        for (value, class) in self.values.iter_mut().zip(self.classes.chars()) {
+            if let (Value::Blob(bytes), 't') = (&*value, class)
+                && let Ok(text) = std::str::from_utf8(bytes)
+            {
+                *value = Value::Text(text.to_owned());
+            }
+        }
+        self.values
+    }
+}
+
+/// Returns the column names of a quoted table name or a subquery.
+pub(crate) async fn column_names(
+    transaction: &mut Transaction<'_>,
+    from: &str,
+) -> ferrolite_client::Result<Vec<String>> {
+    let select = format!("SELECT * FROM {from} LIMIT 0");
+    let mut rows = transaction.query_stream(&select, ()).await?;
+    let names = rows.columns().to_vec();
+    rows.next().await?;
+    Ok(names)
 }
 
 /// Joins expressions with `||` as a balanced tree, because the depth of an expression is limited and tables can be wide.
@@ -208,13 +265,9 @@ async fn stored_columns(
         .map_err(Error::Statement)?;
     if stored.is_empty() {
         // The engine does not describe a table whose name is empty.
-        let select = format!("SELECT * FROM {table_name} LIMIT 0");
-        let rows = transaction.query_stream(&select, ()).await;
-        let mut rows = rows.map_err(Error::Statement)?;
-        let names = rows.columns().to_vec();
-        rows.next().await.map_err(Error::Statement)?;
+        let names = column_names(transaction, table_name).await;
         return Ok(StoredColumns {
-            names,
+            names: names.map_err(Error::Statement)?,
             some_generated: false,
         });
     }

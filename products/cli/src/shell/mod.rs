@@ -16,7 +16,7 @@
 //!
 //! Other programs can embed the shell with [`run`].
 
-mod batch_inserts;
+pub(crate) mod batch_inserts;
 mod caret;
 pub mod catalog;
 pub mod commands;
@@ -47,7 +47,7 @@ use clap::Args;
 use ferrolite_client::Staleness;
 
 use crate::error::Result;
-use crate::render::Mode;
+use crate::render::{Mode, Variant};
 use crate::servers::{Access, Servers};
 use editor::Editor;
 use lines::Lines;
@@ -200,6 +200,11 @@ impl From<ShellArgs> for ShellOptions {
 /// Fails if the cluster is unreachable, the terminal or output fails, or a statement in a script fails. With
 /// `continue_on_error`, each error is printed to standard error and the returned error gives their number.
 pub async fn run(options: ShellOptions) -> Result<()> {
+    run_with_variant(options, Variant::Standard).await
+}
+
+/// Like [`run`], with a variant of the output mode.
+pub(crate) async fn run_with_variant(options: ShellOptions, variant: Variant) -> Result<()> {
     let prompt = options.sql.is_empty()
         && match options.input {
             Input::Detect => std::io::stdin().is_terminal(),
@@ -208,6 +213,7 @@ pub async fn run(options: ShellOptions) -> Result<()> {
         };
     let editor = prompt.then(Editor::start).transpose()?;
     let mut shell = Shell::connect(&options, prompt).await?;
+    shell.settings.variant = variant;
     if let Some((editor, warning)) = editor {
         if let Some(warning) = warning {
             eprintln!("-- {warning}");

@@ -6,11 +6,13 @@ use std::path::PathBuf;
 
 use crate::error::{Error, Result};
 use crate::private;
-use crate::render::cell;
+use crate::render::{BYTE_ORDER_MARK, cell};
 
 /// The destination of results.
 pub struct Output {
     sink: Sink,
+    /// Whether nothing has been written yet.
+    is_empty: bool,
 }
 
 enum Sink {
@@ -35,6 +37,7 @@ impl Output {
     pub fn standard() -> Self {
         let is_terminal = io::stdout().is_terminal();
         Self {
+            is_empty: true,
             sink: Sink::Standard {
                 out: BufWriter::new(io::stdout()),
                 is_terminal,
@@ -55,6 +58,7 @@ impl Output {
             .open(&path);
         let file = file.map_err(Error::file("cannot create", &path))?;
         Ok(Self {
+            is_empty: true,
             sink: Sink::File {
                 out: BufWriter::new(file),
                 path,
@@ -95,6 +99,7 @@ impl Output {
 
     /// Returns the underlying writer.
     pub fn writer(&mut self) -> &mut dyn Write {
+        self.is_empty = false;
         match &mut self.sink {
             Sink::Standard { out, .. } => out,
             Sink::File { out, .. } => out,
@@ -115,12 +120,24 @@ impl Output {
         written.map_err(|source| self.error(source))
     }
 
+    /// Writes a byte order mark if this is the start of a file or pipe.
+    pub(super) fn mark_as_utf8(&mut self) -> Result<()> {
+        if !self.is_empty || self.is_terminal() {
+            return Ok(());
+        }
+        let written = self.writer().write_all(BYTE_ORDER_MARK);
+        written.map_err(|source| self.error(source))
+    }
+
     /// Flushes the output.
     ///
     /// # Errors
     /// Fails if the output cannot be written.
     pub fn flush(&mut self) -> Result<()> {
-        let flushed = self.writer().flush();
+        let flushed = match &mut self.sink {
+            Sink::Standard { out, .. } => out.flush(),
+            Sink::File { out, .. } => out.flush(),
+        };
         flushed.map_err(|source| self.error(source))
     }
 

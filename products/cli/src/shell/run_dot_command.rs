@@ -34,7 +34,7 @@ impl Shell {
                 self.show_pages(&text)?;
             }
             DotCommand::ShowMode => {
-                let mode = self.settings.mode.name();
+                let mode = self.settings.mode_name();
                 self.output.print(&format!("{mode}\n"))?;
             }
             DotCommand::Mode(mode, table) => self.settings.set_mode(mode, table),
@@ -278,7 +278,7 @@ impl Shell {
         Ok(())
     }
 
-    /// Runs `.backup`, which is equivalent to `ferrolite export`.
+    /// Runs `.backup`, which exports an SQLite file.
     async fn back_up(&mut self, file: String) -> Result<()> {
         if Path::new(&file).exists() {
             return Err(Error::Input {
@@ -287,7 +287,7 @@ impl Shell {
             });
         }
         let (addresses, access) = self.connection.servers();
-        export::run(ExportArgs {
+        export::run_as_sqlite(ExportArgs {
             database: self.connection.database().to_owned(),
             file: file.into(),
             force: false,

@@ -18,7 +18,7 @@ use super::{ShellOptions, catalog};
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
 use crate::probe;
-use crate::render::{Details, Mode};
+use crate::render::{Details, Mode, Variant};
 use crate::sql::dump::Loader;
 
 /// Whether the shell continues.
@@ -84,6 +84,7 @@ impl Shell {
         };
         let settings = Settings {
             mode: options.mode.unwrap_or(default_mode),
+            variant: Variant::Standard,
             headers: options.headers,
             null_value: options.null_value.clone(),
             details: Details::default(),

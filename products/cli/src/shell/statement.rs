@@ -11,7 +11,7 @@ use super::reconnect::{RowSink, StatementOutcome};
 use super::runner::{Shell, counted};
 use super::{caret, query_plan};
 use crate::error::{Error, Result};
-use crate::render::{Details, Format, Mode, Renderer, cell};
+use crate::render::{Details, Format, Mode, Renderer, Variant, cell, formula};
 use crate::sql::classify;
 
 /// Renders rows to the shell's output.
@@ -19,18 +19,29 @@ struct ToOutput<'s> {
     paged: Paged<'s>,
     format: Format,
     details: &'s Details,
+    variant: Variant,
     renderer: Option<Renderer>,
+    /// Whether the output is plain CSV or TSV, and no formula has been reported yet.
+    reports_formulas: bool,
 }
 
 impl RowSink for ToOutput<'_> {
     fn columns(&mut self, columns: &[String]) -> Result<()> {
         // A PRAGMA that only sets a value is run as a query but has no columns.
         self.renderer = (!columns.is_empty())
-            .then(|| Renderer::with_details(&self.format, self.details, columns));
+            .then(|| Renderer::with_variant(&self.format, self.details, self.variant, columns));
+        if self.format.headers {
+            columns.iter().for_each(|name| self.report_formula(name));
+        }
         Ok(())
     }
 
     fn row(&mut self, values: Vec<Value>) -> Result<()> {
+        for value in &values {
+            if let Value::Text(text) | Value::Iso8601(text) = value {
+                self.report_formula(text);
+            }
+        }
         let Some(renderer) = &mut self.renderer else {
             return Ok(());
         };
@@ -40,6 +51,16 @@ impl RowSink for ToOutput<'_> {
 }
 
 impl ToOutput<'_> {
+    fn report_formula(&mut self, text: &str) {
+        if self.reports_formulas && formula::is_formula(text) {
+            self.reports_formulas = false;
+            eprintln!(
+                "warning: a spreadsheet would run the text {:?} as a formula; for spreadsheets, use --mode spreadsheet",
+                cell::truncate(text.into(), 30)
+            );
+        }
+    }
+
     /// Ends the result, even after an error: buffered rows are shown and JSON is closed.
     fn finish(mut self) -> Result<()> {
         let rendered = match self.renderer.take() {
@@ -106,7 +127,15 @@ impl Shell {
             format.mode = Mode::Column;
             format.headers = true;
         }
+        let variant = self.settings.variant;
+        if variant == Variant::Spreadsheet && kind.returns_rows {
+            self.output.mark_as_utf8()?;
+        }
+        let is_plain =
+            variant == Variant::Standard && matches!(format.mode, Mode::Csv | Mode::Tabs);
         let mut sink = ToOutput {
+            variant,
+            reports_formulas: is_plain && !self.output.is_terminal(),
             format,
             paged: Paged::new(&mut self.output, pager),
             details: &self.settings.details,

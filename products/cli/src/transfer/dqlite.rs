@@ -9,7 +9,7 @@ use ferrolite_dqlite_files::{self as dqlite, Database, Directory};
 use ferrolite_pager::FileNames;
 use tempfile::TempDir;
 
-use super::import::{Options, load, refuse_existing};
+use super::import::pages::{Options, load, refuse_existing};
 use crate::cluster;
 use crate::error::{Error, Result};
 use crate::interrupt::Interrupts;
@@ -111,6 +111,7 @@ fn temporary_beside(new: &Path) -> Result<TempDir> {
 async fn send(client: &Client, databases: &[Database], args: &ImportDqliteArgs) -> Result<()> {
     let options = Options {
         replace: args.replace,
+        skip_unsupported: false,
         conversion: ConversionOptions {
             lossy: args.lossy,
             without: args.without.clone(),

@@ -96,7 +96,7 @@ pub enum HeaderError {
 }
 
 impl HeaderError {
-    fn into_error(self, path: &Path) -> Error {
+    pub(super) fn into_error(self, path: &Path) -> Error {
         let file = path.display();
         let (message, advice) = match self {
             Self::Empty => (
@@ -138,6 +138,11 @@ impl HeaderError {
 /// # Errors
 /// Fails if the file is unreadable, is not a database, or is incomplete without its `-wal` or `-journal` file.
 pub fn open(path: &Path) -> Result<(File, DatabaseHeader)> {
+    open_as(path, path)
+}
+
+/// Like [`open`], for a file that may be a temporary copy of `name`.
+pub(super) fn open_as(path: &Path, name: &Path) -> Result<(File, DatabaseHeader)> {
     let mut file = File::open(path).map_err(Error::file("cannot read", path))?;
     let metadata = file.metadata().map_err(Error::file("cannot read", path))?;
     if !metadata.is_file() {
@@ -155,7 +160,7 @@ pub fn open(path: &Path) -> Result<(File, DatabaseHeader)> {
     file.rewind().map_err(Error::file("cannot read", path))?;
     refuse_leftover(path, "-wal", "PRAGMA wal_checkpoint(TRUNCATE)")?;
     refuse_leftover(path, "-journal", "SELECT count(*) FROM sqlite_schema")?;
-    let header = read_header(&mut file, metadata.len(), path)?;
+    let header = read_header(&mut file, metadata.len(), name)?;
     Ok((file, header))
 }
 

@@ -1,45 +1,46 @@
 //! `ferrolite import`, also available as `ferrolite restore`.
 
-use std::io;
+mod command_line;
+mod dump;
+pub(super) mod pages;
+
 use std::path::{Path, PathBuf};
-use std::pin::Pin;
-use std::task::{Context, Poll, ready};
-use std::time::Instant;
 
-use anstream::{eprintln, println};
+use anstream::println;
 use clap::Args;
-use ferrolite_client::{Client, ConversionOptions, ImportOptions, ImportProgress};
-use tokio::io::{AsyncRead, AsyncSeekExt, ReadBuf};
+use ferrolite_client::ConversionOptions;
 
-use super::{header, rate};
+use super::file_type::{ExpectedType, FileType};
+use super::header;
 use crate::cluster;
 use crate::error::{Error, Result};
+use crate::input::Input;
 use crate::interrupt::Interrupts;
-use crate::progress;
-use crate::render::cell::escape_controls;
 use crate::servers::Servers;
-use crate::sql::virtual_table::CONVERSION_NOTE;
+use crate::shell::import::{TableArgs, import_table};
 
 /// The arguments of `ferrolite import`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
   ferrolite import shop.sqlite --database shop --servers db1:9001,db2:9001
-  ferrolite restore /backup/shop.sqlite --database shop --replace
+  ferrolite import /backup/shop.sql.gz shop --replace
+  ferrolite import prices.csv shop --table price
+  ferrolite import - shop --table event < events.jsonl
 
-The file must be checkpointed. If shop.sqlite-wal exists, close the programs that use the database and run:
-  sqlite3 shop.sqlite 'PRAGMA wal_checkpoint(TRUNCATE)'
+The format is detected: SQLite, SQL dump, CSV, TSV, JSON, JSON Lines or xlsx, optionally gzipped. A failed import \
+changes nothing, and every conversion is reported.
 
-The cluster converts a file that it cannot use unchanged. If the conversion fails, the error gives the reason, and \
---without or --lossy may help.")]
+An SQLite file must be checkpointed. If shop.sqlite-wal exists, close the programs that use the database and run:
+  sqlite3 shop.sqlite 'PRAGMA wal_checkpoint(TRUNCATE)'")]
 pub struct ImportArgs {
-    /// SQLite file to import
+    /// File to import, or - for standard input
     pub file: PathBuf,
     /// Database name in the cluster
     #[arg(long, short = 'd', value_name = "NAME")]
     pub database: String,
-    /// Replace an existing database of the same name
-    #[arg(long)]
+    /// Replace an existing database of the same name, or only the table for a tabular file
+    #[arg(long, short = 'f', visible_alias = "force")]
     pub replace: bool,
     /// Skip a table, index, view or trigger; may be repeated
     #[arg(long, value_name = "NAME")]
@@ -55,11 +56,10 @@ pub struct ImportArgs {
 /// Runs `ferrolite import`.
 ///
 /// # Errors
-/// Fails if the file is not a complete database or changes during the import, or if the cluster is unreachable or
+/// Fails if the file is invalid or incomplete or changes during the import, or if the cluster is unreachable or
 /// rejects it.
 pub async fn run(args: ImportArgs) -> Result<()> {
-    let done = format!("{} imported", args.file.display());
-    Interrupts::listen().or_interrupt(run_as(&done, args)).await
+    Job::new(args).run().await
 }
 
 /// Runs the import for another command, which provides the success message `done` and handles Ctrl-C.
@@ -67,212 +67,119 @@ pub async fn run(args: ImportArgs) -> Result<()> {
 /// # Errors
 /// Same as [`run`].
 pub async fn run_as(done: &str, args: ImportArgs) -> Result<()> {
-    let path = args.file.as_path();
-    // Check the file first, so that an invalid file is reported before an invalid address.
-    header::open(path)?;
-    let client = cluster::connect(&args.servers).await?;
-    let options = Options {
-        replace: args.replace,
-        conversion: ConversionOptions {
-            lossy: args.lossy,
-            without: args.without,
-        },
-    };
-    let database = args.database.as_str();
-    refuse_existing(&client, &options, [database]).await?;
-    let loaded = load(&client, path, path, database, &options).await?;
-    println!("{done} into {database}: {loaded}");
-    Ok(())
+    Box::pin(Job::new(args).import(Some(done))).await
 }
 
-/// The options that apply to every imported database.
+/// The arguments that [`ImportArgs`] cannot hold.
+#[derive(Debug, Clone, Default, Args)]
+struct FurtherArgs {
+    /// Skip and report the unsupported objects of an SQLite file or dump, and the views and triggers that use them
+    #[arg(long)]
+    skip_unsupported: bool,
+    /// Run an SQL dump in an existing database
+    #[arg(long, conflicts_with = "replace")]
+    append: bool,
+    #[command(flatten)]
+    table: TableArgs,
+}
+
+/// An import with all its options.
 #[derive(Debug, Clone)]
-pub(super) struct Options {
-    pub replace: bool,
-    pub conversion: ConversionOptions,
+pub(crate) struct Job {
+    args: ImportArgs,
+    further: FurtherArgs,
 }
 
-/// The size of an empty database. One page means no tables: the database was only opened, or an import into it was
-/// rejected.
-const EMPTY_BYTES: u64 = 4096;
-
-/// Rejects an existing database before a large upload starts. The server makes the final check.
-pub(super) async fn refuse_existing<'n>(
-    client: &Client,
-    options: &Options,
-    databases: impl IntoIterator<Item = &'n str>,
-) -> Result<()> {
-    let listed = cluster::databases(client).await?;
-    let has_tables = listed
-        .iter()
-        .filter(|database| database.size_bytes > EMPTY_BYTES);
-    let exists = |name: &&str| has_tables.clone().any(|database| database.name == *name);
-    match databases.into_iter().find(exists) {
-        Some(name) if !options.replace => Err(Error::Input {
-            message: format!("the database {name} already exists"),
-            advice: Some("choose another name, or replace it with --replace".to_owned()),
-        }),
-        _ => Ok(()),
-    }
-}
-
-/// Imports the file at `path`, which messages call `source`. Returns a summary of the size and rate.
-pub(super) async fn load(
-    client: &Client,
-    path: &Path,
-    source: &Path,
-    database: &str,
-    options: &Options,
-) -> Result<String> {
-    let (file, found) = header::open(path)?;
-    let import = ImportOptions {
-        database: database.to_owned(),
-        page_size: found.page_size.into(),
-        pages: found.pages.into(),
-        replace: options.replace,
-    };
-    let mut file = tokio::fs::File::from_std(file);
-    file.rewind()
-        .await
-        .map_err(Error::file("cannot read", path))?;
-    let pages = StableFile {
-        file,
-        path,
-        header: found,
-        left_bytes: found.total_bytes(),
-    };
-
-    let started = Instant::now();
-    let bar = progress::bytes_bar(found.total_bytes(), "importing");
-    let mut converting = None;
-    let advance = |now| match now {
-        ImportProgress::Sent(done) => {
-            bar.set_position(done.pages_done.saturating_mul(done.page_size));
-        }
-        ImportProgress::Converting { done, total } => {
-            let all = found.total_bytes();
-            let part = u128::from(all) * u128::from(done) / u128::from(total.max(1));
-            converting
-                .get_or_insert_with(|| progress::bytes_bar(all, "converting"))
-                .set_position(u64::try_from(part).unwrap_or(all));
-        }
-        _ => {}
-    };
-    let imported = client
-        .import_with(&import, &options.conversion, pages, advance)
-        .await;
-    drop((bar, converting));
-    imported.map_err(|error| match error {
-        ferrolite_client::Error::LocalIo(error) => Error::file("cannot import", path)(error),
-        other => Error::client(format!(
-            "cannot import {} into {database}",
-            source.display()
-        ))(other),
-    })?;
-    let summary = rate(found.total_bytes(), started.elapsed());
-    warn_of_converted_tables(&client.with_database(database)).await;
-    Ok(summary)
-}
-
-/// Reports the full-text tables that the import has turned into ordinary tables.
-async fn warn_of_converted_tables(client: &Client) {
-    let sql = "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND instr(sql, ?)";
-    let tables = client
-        .query::<(String, String)>(sql, (CONVERSION_NOTE,))
-        .await;
-    // The import has succeeded even if this query fails.
-    for (name, sql) in tables.unwrap_or_default() {
-        let note = sql.split_once(CONVERSION_NOTE);
-        if let Some((reason, _)) = note.and_then(|(_, rest)| rest.split_once(" */")) {
-            let warning =
-                format!("{name} is now an ordinary table without a full-text index: {reason}");
-            eprintln!("warning: {}", escape_controls(warning.into(), false));
+impl Job {
+    fn new(args: ImportArgs) -> Self {
+        Self {
+            args,
+            further: FurtherArgs::default(),
         }
     }
-}
 
-/// A reader that fails at the end if the database file was modified in the meantime, because its pages would be
-/// inconsistent.
-struct StableFile<'p> {
-    file: tokio::fs::File,
-    path: &'p Path,
-    header: header::DatabaseHeader,
-    left_bytes: u64,
-}
-
-impl AsyncRead for StableFile<'_> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.file).poll_read(context, buffer))?;
-        let read = buffer.filled().len().saturating_sub(before);
-        let was_left = self.left_bytes;
-        self.left_bytes = was_left.saturating_sub(u64::try_from(read).unwrap_or(u64::MAX));
-        if was_left > 0 && self.left_bytes == 0 {
-            let unchanged = matches!(header::open(self.path), Ok((_, now)) if now == self.header);
-            if !unchanged {
-                return Poll::Ready(Err(io::Error::other(
-                    "the file changed while it was being read; nothing was imported",
-                )));
-            }
-        }
-        Poll::Ready(Ok(()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
-    use super::*;
-    use std::io::Write;
-    use tokio::io::AsyncReadExt;
-
-    fn database(change_counter: u8) -> Vec<u8> {
-        let mut bytes = vec![0u8; 1024];
-        bytes[..16].copy_from_slice(b"SQLite format 3\0");
-        bytes[16..24].copy_from_slice(&[2, 0, 1, 1, 0, 64, 32, 32]);
-        bytes[27] = change_counter;
-        bytes[31] = 2;
-        bytes[95] = change_counter;
-        bytes
+    pub(crate) async fn run(self) -> Result<()> {
+        Interrupts::listen()
+            .or_interrupt(Box::pin(self.import(None)))
+            .await
     }
 
-    async fn read(path: &Path, write_between: Option<&[u8]>) -> io::Result<Vec<u8>> {
-        let (file, found) = header::open(path).unwrap();
-        let mut file = tokio::fs::File::from_std(file);
-        file.rewind().await.unwrap();
-        let mut source = StableFile {
+    async fn import(&self, done: Option<&str>) -> Result<()> {
+        let ImportArgs {
             file,
-            path,
-            header: found,
-            left_bytes: found.total_bytes(),
+            database,
+            replace,
+            servers,
+            ..
+        } = &self.args;
+        // Open the file first, so that an invalid file is reported before an invalid address.
+        let input = Input::open_async(file).await?;
+        self.check(&input)?;
+        let loaded = match input.file_type() {
+            FileType::Database => self.load_pages(&input).await?,
+            FileType::Dump => dump::load(&cluster::connect(servers).await?, &input, self).await?,
+            _ => {
+                return import_table(input, &self.further.table, servers, database, *replace).await;
+            }
         };
-        let mut bytes = vec![0; 1024];
-        source.read_exact(&mut bytes[..512]).await.unwrap();
-        if let Some(content) = write_between {
-            std::fs::File::create(path)
-                .unwrap()
-                .write_all(content)
-                .unwrap();
-        }
-        source.read_exact(&mut bytes[512..]).await.map(|_| bytes)
+        let done = done.map_or_else(|| format!("{} imported", input.name()), str::to_owned);
+        println!("{done} into {database}: {loaded}");
+        Ok(())
     }
 
-    /// A file that changes during the import is rejected.
-    #[tokio::test]
-    async fn a_file_that_changes_is_not_imported() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("a.db");
-        std::fs::write(&path, database(1)).unwrap();
-        assert_eq!(read(&path, None).await.unwrap(), database(1));
-        let error = read(&path, Some(&database(2))).await.unwrap_err();
-        assert!(
-            error
-                .to_string()
-                .contains("changed while it was being read")
-        );
+    /// Refuses empty or unrecognized input, and options that do not apply to its format.
+    fn check(&self, input: &Input) -> Result<()> {
+        let name = Path::new(input.name());
+        let is_for_tables = self.further.table != TableArgs::default();
+        let problem = match input.file_type() {
+            _ if input.bytes() == 0 => return Err(header::HeaderError::Empty.into_error(name)),
+            FileType::Database | FileType::Dump if is_for_tables => {
+                "holds a whole database, so --table and the other options for tabular files do not apply"
+            }
+            FileType::Database if self.further.append => {
+                "is an SQLite file, so --append does not apply"
+            }
+            FileType::Database | FileType::Dump => return Ok(()),
+            FileType::Unknown if !is_for_tables => {
+                return Err(FileType::Unknown.refuse(name, ExpectedType::Database));
+            }
+            // For example, the error message of a failed download.
+            FileType::Text | FileType::Json
+                if !is_for_tables
+                    && matches!(&*input.extension(), "db" | "db3" | "sqlite" | "sqlite3") =>
+            {
+                "is a text file, not an SQLite database; to import it as a table, add --table"
+            }
+            _ if self.args.lossy || !self.args.without.is_empty() => {
+                "is neither an SQLite file nor a dump, so --without and --lossy do not apply"
+            }
+            _ => return Ok(()),
+        };
+        Err(Error::input(format!("{} {problem}", input.name())))
+    }
+
+    async fn load_pages(&self, input: &Input) -> Result<String> {
+        let (args, name) = (&self.args, Path::new(input.name()));
+        header::open_as(input.path(), name)?;
+        let client = cluster::connect(&args.servers).await?;
+        let options = pages::Options {
+            replace: args.replace,
+            skip_unsupported: self.further.skip_unsupported,
+            conversion: ConversionOptions {
+                lossy: args.lossy,
+                without: args.without.clone(),
+            },
+        };
+        pages::refuse_existing(&client, &options, [args.database.as_str()]).await?;
+        pages::load(&client, input.path(), name, &args.database, &options).await
+    }
+}
+
+fn already_exists(database: &str, further_advice: &str) -> Error {
+    Error::Input {
+        message: format!("the database {database} already exists"),
+        advice: Some(format!(
+            "choose another name, or replace it with --replace{further_advice}"
+        )),
     }
 }

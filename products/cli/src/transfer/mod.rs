@@ -1,4 +1,4 @@
-//! `ferrolite import`, `import-dqlite` and `export`: page-level transfer of whole databases.
+//! `ferrolite import`, `import-dqlite` and `export`: transfer of databases and tables from and to files.
 //!
 //! An import becomes visible atomically once a quorum has all of it. An export is a consistent snapshot, and its file
 //! appears under its final name only when it is complete and synced.
@@ -12,6 +12,15 @@ pub mod import;
 use std::time::Duration;
 
 use crate::progress::bytes;
+use crate::render::cell::escape_controls;
+
+/// The settings that an application stores in the header of its database.
+const HEADER_PRAGMAS: [&str; 2] = ["user_version", "application_id"];
+
+/// Prints a warning, which may quote names from a database.
+fn warn(warning: &str) {
+    anstream::eprintln!("warning: {}", escape_controls(warning.into(), false));
+}
 
 /// Formats a transfer summary: `48.2 MiB in 1.2 s (40.2 MiB/s)`, or `8 KiB in 21 ms` without a rate if it took less
 /// than a second.

@@ -293,6 +293,16 @@ fn long_searches_have_the_same_results() {
     );
 }
 
+#[test]
+fn a_regexp_that_is_not_understood_is_an_error() {
+    play(
+        r"SELECT 'aa' REGEXP '(a)\1' => !invalid REGEXP pattern: backreferences are not supported
+        SELECT NULL NOT REGEXP '(' => !invalid REGEXP pattern: unclosed group
+        SELECT regexp('((a{999}){999}){999}', 'a') => !REGEXP pattern too complex
+        SELECT 'ab' REGEXP 'b$', 'ab' REGEXP '^b', 12 REGEXP 2, NULL REGEXP 'a', 'a' REGEXP NULL => 1|0|1|NULL|NULL",
+    );
+}
+
 /// Regression test: these statements aborted the node at the default limit.
 #[test]
 fn absurd_arguments_are_refused() {
