@@ -74,7 +74,7 @@ const ENTRIES: &[Entry] = &[
     entry(
         "import",
         "FILE TABLE",
-        "Load a CSV or TSV file into a table",
+        "Load a CSV, TSV, JSON or xlsx file into a table",
         super::import::options::HELP,
     ),
     entry("indexes", "[TABLE]", "List indexes", ""),

@@ -320,7 +320,7 @@ fn unescape(text: &str) -> String {
 }
 
 /// Splits at whitespace outside quotes. An empty pair of quotes is an empty word.
-fn split_words(line: &str) -> Result<Vec<String>, String> {
+pub(super) fn split_words(line: &str) -> Result<Vec<String>, String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
     let mut quote: Option<char> = None;

@@ -21,7 +21,11 @@ use crate::transfer::export::{self, ExportArgs};
 const MAX_NESTED_READS: u32 = 16;
 
 impl Shell {
-    pub(super) async fn run_dot_command(&mut self, mut command: DotCommand) -> Result<Flow> {
+    pub(super) async fn run_dot_command(
+        &mut self,
+        mut command: DotCommand,
+        line: &str,
+    ) -> Result<Flow> {
         if let Some(path) = command.path_mut() {
             *path = ferrolite_text::expand::home_in(path).map_err(Error::input)?;
         }
@@ -140,7 +144,8 @@ impl Shell {
                     let separator = import::options::separator(text).map_err(Error::input)?;
                     options.separator = Some(separator);
                 }
-                let imported = import::import(&mut self.connection, &options).await?;
+                let extra = import::options::extra_in(line).map_err(Error::input)?;
+                let imported = import::import_with(&mut self.connection, &options, &extra).await?;
                 let text = format!(
                     "{} imported into {}\n",
                     counted(imported.rows, "row"),

@@ -12,7 +12,7 @@ use ferrolite_cli::shell::import::{ImportOptions, plan};
 use ferrolite_cli::shell::reconnect::{ReconnectingSession, Target};
 use ferrolite_cli::shell::{self, Input, ShellOptions};
 use ferrolite_client::{ErrorCode, Value};
-use ferrolite_wire::Request;
+use ferrolite_wire::{Request, Response, RowsBatch};
 
 use crate::scripted::{Act, Leadership, Server, failure, not_leader};
 
@@ -39,6 +39,7 @@ fn empty_server(
         let mut open = open.lock().unwrap();
         let texts = params.iter().map(|value| match value {
             Value::Text(text) => text.clone(),
+            Value::Integer(number) => number.to_string(),
             other => format!("{other:?}"),
         });
         match sql.split(' ').next().unwrap() {
@@ -100,7 +101,7 @@ async fn a_large_import_resumes_after_failover() {
     let (shared, count) = (leadership.clone(), AtomicU64::new(0));
     let answer = empty_server(&committed);
     let _first = Server::start(&leadership, move |connection, request| {
-        // A transaction has 5000 rows, in statements of 255.
+        // Each statement of 255 rows is a transaction.
         if matches!(request, Request::Exec { .. }) && count.fetch_add(1, Ordering::SeqCst) == 25 {
             shared.set(&shared.member(1));
         }
@@ -146,4 +147,92 @@ async fn a_large_import_resumes_after_failover() {
     assert_eq!(committed[0][0], r#"CREATE TABLE "t" ("n" INTEGER)"#);
     let values: Vec<&String> = committed.iter().flatten().skip(1).collect();
     assert_eq!(values, rows.iter().collect::<Vec<_>>());
+}
+
+/// If the connection is lost during the commit, the row count decides whether the import is repeated.
+#[tokio::test]
+async fn an_unknown_commit_is_resolved() {
+    for is_applied in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("f.csv");
+        std::fs::write(&file, "a\nx\n").unwrap();
+        let committed = Committed::default();
+        let (answer, commits) = (empty_server(&committed), AtomicU64::new(0));
+        let server = Server::start(
+            &Leadership::default(),
+            move |connection, request| match request {
+                Request::ExecSql { sql, .. }
+                    if sql == "COMMIT" && commits.fetch_add(1, Ordering::SeqCst) == 0 =>
+                {
+                    if is_applied {
+                        answer(connection, request);
+                    }
+                    Some(vec![Act::Close])
+                }
+                Request::QuerySql { sql, .. } if sql.starts_with("SELECT count(*)") => {
+                    Some(vec![Act::Answer(match is_applied {
+                        true => Response::Rows(RowsBatch {
+                            columns: vec!["n".to_owned()],
+                            rows: vec![vec![Value::Integer(1)]],
+                            more: false,
+                        }),
+                        false => failure(ErrorCode::ERROR, "no such table: t"),
+                    })])
+                }
+                _ => answer(connection, request),
+            },
+        )
+        .await;
+        let options = ShellOptions {
+            sql: vec![format!(".import '{}' t", file.display())],
+            input: Input::Script,
+            ..ShellOptions::new([&server.address])
+        };
+        shell::run(options).await.unwrap();
+        assert_eq!(
+            *committed.lock().unwrap(),
+            [[r#"CREATE TABLE "t" ("a" TEXT)"#, "x"]]
+        );
+    }
+}
+
+/// Cancelling a staged import, as Ctrl-C does, drops the staging table and never publishes it.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cancelled_import_drops_its_staging_table() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("f.csv");
+    std::fs::write(&file, "a\nx\n").unwrap();
+    let (staging, mut staged) = tokio::sync::mpsc::unbounded_channel();
+    let server = Server::start(&Leadership::default(), move |_, request| {
+        let Request::ExecSql { sql, .. } = request else {
+            return None;
+        };
+        match sql.strip_prefix("INSERT INTO ")?.split(' ').next()? {
+            "\"t\"" => Some(vec![Act::Answer(failure(
+                ErrorCode::FULL,
+                "transaction too large",
+            ))]),
+            table => {
+                staging.send(table.to_owned()).unwrap();
+                Some(Vec::new())
+            }
+        }
+    })
+    .await;
+    let options = ShellOptions {
+        sql: vec![format!(".import '{}' t", file.display())],
+        input: Input::Script,
+        ..ShellOptions::new([&server.address])
+    };
+    let table = tokio::select! {
+        ran = shell::run(options) => panic!("{ran:?}"),
+        table = staged.recv() => table.unwrap(),
+    };
+    let ran = |expected: &str| {
+        server
+            .log()
+            .iter()
+            .any(|(_, request)| matches!(request, Request::ExecSql { sql, .. } if sql == expected))
+    };
+    assert!(ran(&format!("DROP TABLE IF EXISTS {table}")) && !ran("COMMIT"));
 }

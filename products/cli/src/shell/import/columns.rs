@@ -1,61 +1,44 @@
 //! Column type inference from all values of a column.
 
-use std::fmt;
-
-use super::numbers::{Kind, localized};
-use crate::render::cell;
-
-/// The width to which an example value is truncated in a message.
-const SHOWN_WIDTH: usize = 40;
-
-/// A value and its line, for a message.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Example {
-    text: String,
-    line: u64,
-}
-
-impl Example {
-    fn shown(&self) -> String {
-        format!(
-            "{:?}",
-            cell::truncate(self.text.as_str().into(), SHOWN_WIDTH)
-        )
-    }
-}
-
-impl fmt::Display for Example {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} in line {}", self.shown(), self.line)
-    }
-}
-
-/// Number statistics under one assumed decimal separator.
-#[derive(Debug, Clone, Copy, Default)]
-struct Localized {
-    numbers: u64,
-    some_have_fractions: bool,
-}
+use super::fields::FieldType;
+use super::numbers::{self, Class, EXACT_INTEGERS, Number};
+use super::tally::{Seen, Tally};
+use super::types::{self, ColumnType};
+use crate::shell::runner::counted;
+use crate::transfer::file_type::shell_word;
 
 /// Statistics of the values seen in a column.
 #[derive(Debug, Clone, Default)]
 pub struct ColumnStats {
-    integers: u64,
-    reals: u64,
-    codes: u64,
-    texts: u64,
-    /// The statistics if the decimal separator is a comma, and if it is a point.
-    with_comma: Localized,
-    with_point: Localized,
-    /// The first value that would not round-trip as a number.
-    odd: Option<Example>,
-    /// The first value that is not numeric at all.
-    text: Option<Example>,
-    /// The first value with a point that may be a thousands separator.
-    grouped: Option<Example>,
-    some_have_commas: bool,
-    /// The line of the first empty value.
+    /// The number of values that are neither empty nor missing-value markers.
+    values: u64,
+    /// The numbers as written, with a decimal comma, and with a decimal point and thousands separators.
+    plain: Tally,
+    with_comma: Tally,
+    with_point: Tally,
+    /// The values that are not numeric as written.
+    texts: Seen,
+    /// The values that do not even resemble numbers, unlike `$5` or `1,5`.
+    words: Seen,
+    /// The values with a point that may be a thousands separator.
+    grouped: Seen,
+    markers: Seen,
+    /// The first value that an existing numeric or boolean column cannot convert.
+    non_numbers: Seen,
+    non_booleans: Seen,
+    /// The number of `true` and `false` values.
+    booleans: u64,
+    blobs: u64,
+    /// The number of values that the format marks as numbers or booleans, and as strings.
+    typed: u64,
+    strings: u64,
+    /// Whether a value is an integer that a double would round.
+    has_long_integers: bool,
+    /// Whether trailing zeros are significant, as the context of the column suggests.
+    keeps_padding: bool,
+    /// The lines of the first unquoted and the first quoted empty value.
     empty: Option<u64>,
+    quoted_empty: Option<u64>,
     /// The last number and its line. `sum` is the sum of the numbers before it.
     last: (f64, u64),
     sum: f64,
@@ -67,60 +50,137 @@ impl ColumnStats {
         self.empty.get_or_insert(line);
     }
 
-    /// Records a non-empty value.
-    pub fn add(&mut self, text: &str, line: u64) {
-        let kind = Kind::of(text);
-        let example = || Example {
-            text: text.to_owned(),
-            line,
-        };
-        let count = match kind {
-            Kind::Integer => &mut self.integers,
-            Kind::Real => &mut self.reals,
-            Kind::Code => &mut self.codes,
-            Kind::Text => &mut self.texts,
-        };
-        *count = count.saturating_add(1);
-        if matches!(kind, Kind::Integer | Kind::Real)
-            && let Ok(number) = text.parse()
-        {
-            self.sum += self.last.0;
-            self.last = (number, line);
-        }
-        if kind == Kind::Integer {
-            // An integer is a number under either decimal separator.
-            for found in [&mut self.with_comma, &mut self.with_point] {
-                found.numbers = found.numbers.saturating_add(1);
+    /// Records a field that is not NULL.
+    pub(super) fn add_field(&mut self, field_type: FieldType, text: &str, line: u64) {
+        match field_type {
+            FieldType::Plain if text.is_empty() => self.add_empty(line),
+            FieldType::Quoted if text.is_empty() => {
+                self.quoted_empty = self.quoted_empty.or(Some(line))
             }
-            return;
-        }
-        // Skip ordinary text, which cannot be a localized number.
-        if kind != Kind::Text || text.starts_with(|c: char| c.is_ascii_digit() || c == '-') {
-            let assumptions = [(b',', &mut self.with_comma), (b'.', &mut self.with_point)];
-            for (decimal, found) in assumptions {
-                if let Some(number) = localized(text, decimal) {
-                    found.numbers = found.numbers.saturating_add(1);
-                    let has_fraction = number.contains('.');
-                    found.some_have_fractions |= has_fraction;
-                    self.some_have_commas |= decimal == b',' && has_fraction;
-                    if decimal == b',' && text.contains('.') {
-                        self.grouped.get_or_insert_with(example);
+            FieldType::String => {
+                self.strings += 1;
+                self.add_text(text, line);
+            }
+            FieldType::Number => {
+                self.typed += 1;
+                if let Some(mut number) = Number::parse(text) {
+                    if number.class == Class::Doubtful {
+                        number.class = Class::Real;
                     }
+                    // The value is known to be a number, so its trailing zeros do not make it a version.
+                    self.add_number(
+                        &Number {
+                            fraction: &[],
+                            ..number
+                        },
+                        text,
+                        line,
+                    );
                 }
             }
+            FieldType::Boolean => {
+                self.typed += 1;
+                self.values += 1;
+                self.booleans += 1;
+            }
+            _ => self.add(text, line),
         }
-        if kind == Kind::Text {
-            self.text.get_or_insert_with(example);
+    }
+
+    /// Records a non-empty value.
+    pub fn add(&mut self, text: &str, line: u64) {
+        match Number::parse(text) {
+            Some(number) => self.add_number(&number, text, line),
+            None if types::is_missing_marker(text) => self.markers.add(text, line),
+            None => {
+                self.booleans += u64::from(
+                    text.eq_ignore_ascii_case("true") || text.eq_ignore_ascii_case("false"),
+                );
+                self.blobs += u64::from(types::blob_digits(text).is_some());
+                self.add_text(text, line);
+            }
         }
-        if matches!(kind, Kind::Code | Kind::Text) {
-            self.odd.get_or_insert_with(example);
+    }
+
+    fn add_number(&mut self, number: &Number<'_>, text: &str, line: u64) {
+        self.values += 1;
+        self.sum += self.last.0;
+        self.last = (number.value, line);
+        self.has_long_integers |=
+            number.class != Class::Real && number.value.abs() >= EXACT_INTEGERS;
+        self.plain.add(number, text, line);
+        self.with_point.add(number, text, line);
+        if number.fraction.is_empty() && (number.class != Class::Doubtful || !text.contains('.')) {
+            self.with_comma.add(number, text, line);
+        } else if number.fraction.len() == 3
+            && number.whole.len() <= 3
+            && !number.has_exponent
+            && matches!(number.whole, [b'1'..=b'9', ..])
+        {
+            self.grouped.add(text, line);
+            self.with_comma.add(
+                &Number {
+                    class: Class::Integer,
+                    ..*number
+                },
+                text,
+                line,
+            );
         }
+    }
+
+    fn add_text(&mut self, text: &str, line: u64) {
+        self.values += 1;
+        self.texts.add(text, line);
+        if self.non_booleans.count == 0 && types::boolean(text).is_none() {
+            self.non_booleans.add(text, line);
+        }
+        if self.non_numbers.count == 0 && Number::parse(text.trim_ascii()).is_none() {
+            self.non_numbers.add(text, line);
+        }
+        let mut resembles_number = false;
+        if let Some(inner) = numbers::undecorated(text) {
+            for (decimal, tally) in [(b',', &mut self.with_comma), (b'.', &mut self.with_point)] {
+                let localized = numbers::localized(text, decimal);
+                if let Some(number) = localized.as_deref().and_then(Number::parse) {
+                    tally.add(&number, text, line);
+                    self.has_long_integers |= number.value.abs() >= EXACT_INTEGERS;
+                    resembles_number = true;
+                } else if !resembles_number && inner.len() < text.len() {
+                    resembles_number = numbers::localized(inner, decimal).is_some();
+                }
+            }
+            resembles_number |= inner.bytes().all(|byte| byte.is_ascii_digit());
+        }
+        if !resembles_number {
+            self.words.add(text, line);
+        }
+    }
+
+    /// Keeps `3.10` as text in a column of versions, and `2.000` where it may mean two thousand.
+    pub(super) fn set_context(&mut self, name: &str, file_has_commas: bool) {
+        let name = name.to_ascii_lowercase();
+        let is_version = name
+            .split(|c: char| !c.is_alphabetic())
+            .any(|word| matches!(word, "version" | "ver" | "release"));
+        let may_be_grouped =
+            self.with_comma.count == self.values && (file_has_commas || self.plain.integers > 0);
+        self.keeps_padding = is_version || may_be_grouped;
+    }
+
+    /// Forgets the unquoted empty values, because they are stored as NULL.
+    pub(super) fn ignore_empty(&mut self) {
+        self.empty = None;
+    }
+
+    /// Whether the first value is a JSON array of objects or arrays.
+    pub(super) fn has_nested_rows(&self) -> bool {
+        matches!(self.texts.text.as_bytes(), [b'[', b'{' | b'[', ..])
     }
 
     /// Whether the column is numeric except for one string in `line`, its first line.
     pub fn begin_with_name(&self, line: u64) -> bool {
-        let text = self.text.as_ref().filter(|_| self.texts == 1);
-        self.numbers() > 0 && text.is_some_and(|text| text.line == line)
+        self.plain.count > 0 && self.texts.count == 1 && self.texts.line == line
     }
 
     /// Whether the number in `line`, the last line, is the sum of those above it. Returns `None` if that line has no
@@ -133,101 +193,166 @@ impl ColumnStats {
 
     /// Whether this column indicates that the file uses decimal commas.
     pub fn have_commas(&self) -> bool {
-        self.some_have_commas && self.with_comma.numbers == self.all()
+        self.texts.count > 0 && self.with_comma.reals > 0 && self.with_comma.count == self.values
     }
 
-    fn numbers(&self) -> u64 {
-        self.integers.saturating_add(self.reals)
-    }
-
-    fn all(&self) -> u64 {
-        let others = self.codes.saturating_add(self.texts);
-        self.numbers().saturating_add(others)
-    }
-
-    fn localized(&self, decimal: u8) -> Localized {
+    fn tally(&self, decimal: Option<u8>) -> &Tally {
         match decimal {
-            b',' => self.with_comma,
-            _ => self.with_point,
+            None => &self.plain,
+            Some(b',') => &self.with_comma,
+            Some(_) => &self.with_point,
         }
+    }
+
+    /// Returns a numeric string that must stay text.
+    fn code(&self, decimal: Option<u8>) -> Option<&Seen> {
+        let padded = self
+            .plain
+            .padded
+            .any()
+            .filter(|_| self.keeps_padding && decimal.is_none());
+        self.tally(decimal).code(decimal.is_some()).or(padded)
     }
 
     /// Whether all values are numbers, either as written or with this decimal separator.
     pub fn are_numbers(&self, decimal: Option<u8>) -> bool {
-        let numbers = match decimal {
-            Some(decimal) => self.localized(decimal).numbers,
-            None => self.numbers(),
-        };
-        self.all() > 0 && numbers == self.all()
+        self.values > 0 && self.tally(decimal).count == self.values && self.code(decimal).is_none()
     }
 
     /// Returns the declared type for a column of these values.
     pub fn declared_type(&self, decimal: Option<u8>) -> &'static str {
-        if !self.are_numbers(decimal) {
-            return "TEXT";
-        }
-        match decimal {
-            // An explicit decimal separator means that the user wants a numeric column.
-            Some(decimal) if self.localized(decimal).some_have_fractions => "REAL",
-            Some(_) => "INTEGER",
-            None if self.reals == 0 => "INTEGER",
-            None if self.integers == 0 => "REAL",
-            // NUMERIC preserves both integers and reals.
-            None => "NUMERIC",
+        self.column_type(decimal).name()
+    }
+
+    pub(super) fn column_type(&self, decimal: Option<u8>) -> ColumnType {
+        match self.tally(decimal).column_type() {
+            ColumnType::Numeric
+                if decimal.is_some() && self.are_numbers(decimal) && !self.has_long_integers =>
+            {
+                ColumnType::Real
+            }
+            numeric if self.are_numbers(decimal) => numeric,
+            _ if self.values == 0 => ColumnType::Text,
+            _ if self.booleans == self.values => ColumnType::Boolean,
+            _ if self.blobs == self.values => ColumnType::Blob,
+            _ if self.typed > 0 && self.plain.imprecise.count == 0 => ColumnType::Any,
+            _ => ColumnType::Text,
         }
     }
 
     /// Returns the options under which all values would be numbers.
     fn remedies(&self) -> Option<String> {
-        let options = [
-            (self.with_comma, "--decimal ,"),
-            (self.with_point, "--decimal ."),
-        ];
+        let options = [(b',', "--decimal ,"), (b'.', "--decimal .")];
         let fitting = options
             .into_iter()
-            .filter(|(found, _)| found.numbers == self.all());
+            .filter(|(decimal, _)| self.are_numbers(Some(*decimal)));
         let fitting: Vec<&str> = fitting.map(|(_, option)| option).collect();
         (!fitting.is_empty()).then(|| fitting.join(" or "))
     }
 
-    /// Returns a note if a new column is TEXT although most of its values look like numbers.
+    /// Returns a note for a new column that is not numeric, if at least half of its values look like numbers.
     pub fn note_new(&self, name: &str) -> Option<String> {
-        let odd = self.odd.as_ref()?;
-        if let Some(remedies) = self.remedies() {
+        let option =
+            |column_type| format!("--types {}", shell_word(&format!("{name}={column_type}")));
+        if let (ColumnType::Any, Some(text)) = (self.column_type(None), self.texts.any()) {
             return Some(format!(
-                "{name} is a text column to preserve {odd}; to import numbers, use {remedies}"
+                "{name} has mixed types, such as {text}, and text sorts after all numbers; to convert the values, use {} \
+                 or {}, and --null for a missing value",
+                option("TEXT"),
+                option("NUMERIC")
             ));
         }
-        let few = self.numbers() > 1 && self.texts <= (self.numbers() / 10).max(1);
-        (few && self.codes == 0).then(|| {
-            let shown = odd.shown();
-            format!(
-                "{name} is a text column because of {odd}; if that marks a missing value, use --null {shown}"
-            )
-        })
+        if self.values == 0
+            || (self.typed > 0 && self.booleans > 0)
+            || self.words.count * 2 > self.values
+        {
+            return None;
+        }
+        if let Some(word) = self.words.any() {
+            return Some(format!(
+                "{name} is a text column because of {word}; if that marks a missing value, use --null {:?}",
+                word.text
+            ));
+        }
+        let Some(example) = self.texts.any().or(self.code(None)) else {
+            return Some(format!(
+                "{name} is a text column because its numbers have a decimal point; omit --decimal ,"
+            ));
+        };
+        let is_localized = self.texts.count > 0 || self.plain.padded.count > 0;
+        let is_numeric = self.non_numbers.count == 0;
+        let remedy = match self.remedies() {
+            Some(remedies) if is_localized && !(self.strings > 0 && is_numeric) => {
+                format!("use {remedies}")
+            }
+            _ if is_numeric => format!("use {}", option("NUMERIC")),
+            _ => "write them in one format, without symbols".to_owned(),
+        };
+        Some(format!(
+            "{name} is a text column to preserve {example}; to import numbers, {remedy}"
+        ))
+    }
+
+    /// Returns a note if a new column stores NULL for missing-value markers.
+    pub(super) fn note_markers(&self, name: &str) -> Option<String> {
+        let markers = self.markers.any()?;
+        Some(format!(
+            "{name}: NULL is stored for {}, first for {markers}",
+            counted(markers.count, "missing value")
+        ))
+    }
+
+    /// Returns a note if a numeric column loses digits.
+    pub(super) fn note_rounding(&self, name: &str, decimal: Option<u8>) -> Option<String> {
+        let imprecise = self.tally(decimal).imprecise.any()?;
+        Some(format!(
+            "{name}: {imprecise} is rounded to the nearest double; a TEXT column would keep all digits"
+        ))
     }
 
     /// Returns a note if an existing numeric column receives non-numeric values.
     pub fn note_existing(&self, name: &str) -> Option<String> {
-        let Some(text) = &self.text else {
-            return self.empty.map(|line| {
-                format!("{name} is numeric, but the missing value in line {line} is stored as an empty string; to store \
-                 NULL, use --null ''")
-            });
+        let Some(text) = self.non_numbers.any() else {
+            return self.note_missing(name, "numeric");
         };
         let remedy = match self.remedies() {
             Some(remedies) => format!("to import numbers, use {remedies}"),
-            None => format!("if that marks a missing value, use --null {}", text.shown()),
+            None => format!("if that marks a missing value, use --null {:?}", text.text),
         };
         Some(format!(
             "{name} is numeric, but {text} is stored as text; {remedy}"
         ))
     }
 
+    /// Returns a note if an existing boolean column receives text.
+    pub(super) fn note_boolean(&self, name: &str) -> Option<String> {
+        match self.non_booleans.any() {
+            Some(text) => Some(format!(
+                "{name} is boolean, but {text} is stored as text; write true or false"
+            )),
+            None => self.note_missing(name, "boolean"),
+        }
+    }
+
+    /// Returns a note if an existing column of this kind stores missing values as text.
+    pub(super) fn note_missing(&self, name: &str, kind: &str) -> Option<String> {
+        if let Some(marker) = self.markers.any() {
+            return Some(format!(
+                "{name} is {kind}, but {marker} is stored as text; if that marks a missing value, use --null {:?}",
+                marker.text
+            ));
+        }
+        let line = self.empty.or(self.quoted_empty)?;
+        Some(format!(
+            "{name} is {kind}, but the missing value in line {line} is stored as an empty string; to store NULL, use \
+             --null ''"
+        ))
+    }
+
     /// Returns a note about ambiguous points in the numbers of a file with decimal commas.
     pub fn doubt(&self, name: &str) -> Option<String> {
-        let grouped = self.grouped.as_ref()?;
-        (self.with_comma.numbers == self.all()).then(|| {
+        let grouped = self.grouped.any()?;
+        (self.with_comma.count == self.values).then(|| {
             format!("{name}: the point in {grouped} is read as a decimal separator; if it separates thousands, use \
              --decimal ,")
         })
@@ -258,9 +383,32 @@ mod tests {
             (["1", "20", "-3"].as_slice(), None, "INTEGER", None),
             (&["1.5", "2.25"], None, "REAL", None),
             (&["1", "2.25"], None, "NUMERIC", None),
-            (&["01234", "12345"], None, "TEXT", None),
-            (&["+4915", "12"], None, "TEXT", None),
-            (&["1e5", "12"], None, "TEXT", None),
+            (
+                &["3.3333333333333335", "14.285714285714286", "9.5"],
+                None,
+                "REAL",
+                None,
+            ),
+            (&["0.5", "1e-05", "2E3", "+1.5", "-inf"], None, "REAL", None),
+            (&["1234567890123456789", "7"], None, "INTEGER", None),
+            (&["4.50", "12.10", "100.25"], None, "REAL", None),
+            (&["4.5", "12.00"], None, "REAL", None),
+            (&["+5", "-3"], None, "INTEGER", None),
+            (&["NA", "NA", "5"], None, "INTEGER", None),
+            (&["NA", "DE"], None, "TEXT", None),
+            (&["TRUE", "false"], None, "BOOLEAN", None),
+            (
+                &["01234", "12345"],
+                None,
+                "TEXT",
+                Some("--types 'c=NUMERIC'"),
+            ),
+            (&["+4915", "12"], None, "TEXT", Some("+4915")),
+            (&["+491511234567"], Some(b','), "TEXT", Some("+4915")),
+            (&["12E3", "12"], None, "TEXT", Some("12E3")),
+            (&["12E3", "1.10", "+5"], Some(b'.'), "REAL", None),
+            (&["89490200001234567891"], None, "TEXT", Some("preserve")),
+            (&["$4.50", "12%"], None, "TEXT", Some("without symbols")),
             (&["Ana", "Bob"], None, "TEXT", None),
             (&["2024-01-15"], None, "TEXT", None),
             (&[], None, "TEXT", None),
@@ -283,16 +431,14 @@ mod tests {
                 Some("--decimal , or --decimal ."),
             ),
             (
-                &["1", "2", "n/a"],
+                &["1", "2", "?"],
                 None,
                 "TEXT",
-                Some(
-                    "because of \"n/a\" in line 4; if that marks a missing value, use --null \"n/a\"",
-                ),
+                Some("because of \"?\" in line 4; if that marks a missing value, use --null \"?\""),
             ),
             (&["7", "12,5"], Some(b','), "REAL", None),
             (&["1,10", "2,50"], Some(b','), "REAL", None),
-            (&["1.10", "2,50"], Some(b','), "TEXT", None),
+            (&["1.10", "2,50"], Some(b','), "TEXT", Some("one format")),
         ] {
             let values = values(texts);
             assert_eq!(values.declared_type(decimal), expected, "{texts:?}");

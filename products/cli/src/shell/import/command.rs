@@ -4,14 +4,15 @@ use anstream::println;
 use clap::Args;
 
 use super::encoding::Encoding;
-use super::options::{self, ImportOptions};
+use super::options::{self, ExtraOptions, HEADING, ImportOptions};
+use super::{Import, print_note};
+use crate::cluster;
 use crate::error::{Error, Result};
 use crate::input::Input;
+use crate::render::cell::escape_controls;
 use crate::servers::Servers;
 use crate::shell::reconnect::{ReconnectingSession, Target};
 use crate::shell::runner::counted;
-
-const HEADING: &str = "Options for CSV, JSON and xlsx";
 
 /// The options of `ferrolite import` for tabular files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
@@ -40,6 +41,8 @@ pub struct TableArgs {
     /// Treat quotes as ordinary characters
     #[arg(long, help_heading = HEADING)]
     no_quotes: bool,
+    #[command(flatten)]
+    extra: ExtraOptions,
 }
 
 /// Imports a tabular file into a table, and prints the column types and a summary. `replace` replaces the table.
@@ -60,7 +63,7 @@ pub async fn import_table(
         });
     };
     let options = ImportOptions {
-        file: input.path().display().to_string(),
+        file: input.name().to_owned(),
         table: table.to_owned(),
         skip_lines: args.skip,
         separator: args.separator,
@@ -76,11 +79,41 @@ pub async fn import_table(
         database: database.to_owned(),
         staleness: None,
     };
-    if replace {
-        return Err(Error::input("--replace is not supported for tables"));
+    let extra = ExtraOptions {
+        replace,
+        ..args.extra.clone()
+    };
+    let import = Import {
+        options: &options,
+        extra: &extra,
+        prefix: "",
+    };
+    let connect = || ReconnectingSession::connect(target.clone(), |note| print_note("", note));
+    // Opening a database creates it, so a new one is opened only after the file has been validated.
+    let listed = cluster::databases(&cluster::connect(servers).await?).await;
+    let existing =
+        match listed.is_ok_and(|listed| listed.iter().all(|other| other.name != database)) {
+            true => Vec::new(),
+            false => import.existing_columns(&mut connect().await?).await?,
+        };
+    let prepared = import.prepare(input, existing).await?;
+    import.load(&mut connect().await?, &prepared).await?;
+
+    let plan = &prepared.plan;
+    let print = |line: String| println!("{}", escape_controls(line.into(), false));
+    let verb = if plan.create.is_some() {
+        "in the new table"
+    } else {
+        "appended to the table"
+    };
+    print(format!(
+        "{} imported into {database}: {} {verb} {}",
+        options.file,
+        counted(plan.rows, "row"),
+        options.table
+    ));
+    if plan.create.is_some() {
+        print(format!("columns: {}", plan.types()));
     }
-    let mut connection = ReconnectingSession::connect(target, |_| {}).await?;
-    let imported = super::import(&mut connection, &options).await?;
-    println!("{} imported into {table}", counted(imported.rows, "row"));
     Ok(())
 }

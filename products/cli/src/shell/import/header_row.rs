@@ -1,11 +1,13 @@
 //! Header row detection: finds the column names below any title or grouping rows, and maps them to the table's columns.
 
+use super::json::Key;
 use super::numbers;
 use super::options::ImportOptions;
 use super::plan::MAX_NOTES;
-use super::records::{Record, Records};
+use super::reader::{Reader, SAMPLE_BYTES};
+use super::records::{MAX_COLUMNS, Record, Records, too_many_columns};
 use super::separator;
-use super::source::Source;
+use super::source::{Content, Source};
 use crate::error::{Error, Result};
 use crate::render::cell;
 use crate::sql::literal;
@@ -36,10 +38,12 @@ pub struct HeaderRow {
     pub notes: Vec<String>,
 }
 
-/// A record of the sample, with the number of the line after it.
+/// A record of the sample.
 pub struct SampleRecord {
     line: u64,
-    next_line: u64,
+    /// The [positions](Reader) of this record and the next.
+    position: u64,
+    next_position: u64,
     width: usize,
     fields: Vec<String>,
     /// The number and content of the first field that cannot be a name.
@@ -47,13 +51,29 @@ pub struct SampleRecord {
 }
 
 impl SampleRecord {
+    fn new(record: &Record, position: u64, next_position: u64) -> Self {
+        let mut numbered = (1usize..).zip(record.fields());
+        let odd =
+            numbered.find(|(_, field)| field.contains(&0) || std::str::from_utf8(field).is_err());
+        let text = |field: &[u8]| String::from_utf8_lossy(field).trim().to_owned();
+        Self {
+            line: record.line,
+            position,
+            next_position,
+            width: record.width(),
+            odd: odd.map(|(column, field)| (column, field.to_vec())),
+            fields: record.fields().map(text).collect(),
+        }
+    }
+
     /// Returns the fields up to the last non-empty one.
     fn used(&self) -> &[String] {
         self.fields.get(..self.width).unwrap_or_default()
     }
 
-    fn has_gaps(&self) -> bool {
-        self.used().iter().any(String::is_empty)
+    /// Returns the number of non-empty fields.
+    fn filled(&self) -> usize {
+        self.used().iter().filter(|field| !field.is_empty()).count()
     }
 
     fn has_numbers(&self) -> bool {
@@ -80,22 +100,65 @@ pub fn sample(records: &mut Records<&[u8]>, is_cut: bool) -> Result<Vec<SampleRe
         if record.is_blank() {
             continue;
         }
-        let mut numbered = (1usize..).zip(record.fields());
-        let odd =
-            numbered.find(|(_, field)| field.contains(&0) || std::str::from_utf8(field).is_err());
-        let text = |field: &[u8]| String::from_utf8_lossy(field).trim().to_owned();
-        sample.push(SampleRecord {
-            line: record.line,
-            next_line: records.line(),
-            width: record.width(),
-            odd: odd.map(|(column, field)| (column, field.to_vec())),
-            fields: record.fields().map(text).collect(),
-        });
+        sample.push(SampleRecord::new(&record, record.line, records.line()));
     }
     if is_cut && sample.len() > 1 && sample.len() < MAX_RECORDS {
         sample.pop();
     }
     Ok(sample)
+}
+
+/// Reads the first records of a sheet or of JSON. Returns `None` if the rows are objects, which need no header row.
+pub(super) fn sample_rows(mut reader: Reader<'_>) -> Result<Option<Vec<SampleRecord>>> {
+    let (mut sample, mut record, mut bytes) = (Vec::new(), Record::default(), 0);
+    while sample.len() < MAX_RECORDS
+        && bytes < SAMPLE_BYTES
+        && reader.read(&mut record)?
+        && reader.keys().is_none()
+    {
+        bytes += (record.text.len() + record.count()) as u64;
+        sample.push(SampleRecord::new(
+            &record,
+            reader.position - 1,
+            reader.position,
+        ));
+    }
+    Ok(reader.keys().is_none().then_some(sample))
+}
+
+/// Finds the header row of a table whose rows usually have `usual` values.
+fn find_header(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecord> {
+    let is_complete =
+        |record: &SampleRecord| record.width >= usual && record.filled() == record.width;
+    for (index, record) in sample.iter().enumerate().take(MAX_LINES_ABOVE) {
+        let (above, below) = (sample.get(..index)?, sample.get(index + 1..)?);
+        let is_detached = below
+            .first()
+            .is_some_and(|next| next.position > record.next_position);
+        // Programs that write a row index leave its column name empty.
+        let is_index = record.width >= usual
+            && record.filled() + 1 == record.width
+            && record.fields.first()?.is_empty();
+        // A row that groups columns is followed by a row of names, and then by numbers.
+        let is_grouping = matches!(below, [next, data @ ..]
+            if is_complete(next) && !next.has_numbers() && !data.is_empty() && data.iter().take(5).all(SampleRecord::has_numbers));
+        let is_mostly_named =
+            record.fields.len() >= usual && record.filled() > 1 && record.filled() * 2 >= usual;
+        if is_complete(record) || is_index || (is_mostly_named && !is_detached && !is_grouping) {
+            // Below a title, numbers are names only if they are years.
+            let is_year = |name: &String| {
+                name.parse()
+                    .is_ok_and(|year: u16| (1800..2200).contains(&year))
+            };
+            let is_name =
+                |name: &String| numbers::Kind::of(name) == numbers::Kind::Text || is_year(name);
+            if above.is_empty() || record.used().iter().all(is_name) {
+                return Some(record);
+            }
+            return above.last().filter(|last| last.fields.len() >= usual);
+        }
+    }
+    sample.first().filter(|first| first.fields.len() >= usual)
 }
 
 /// Finds the column names for a new table.
@@ -112,27 +175,17 @@ pub fn new_head(
     let Some(first) = sample.first() else {
         return Err(Error::input(format!("{} has no header row", source.name)));
     };
-    // Programs that write a row index leave its column name empty.
-    let is_index = |record: &SampleRecord| {
-        record.width > 1
-            && record.used().iter().position(String::is_empty) == Some(0)
-            && record.used().iter().skip(1).all(|name| !name.is_empty())
-    };
-    let fits = |record: &SampleRecord| record.width >= usual && !record.has_gaps();
     let is_explicit = options.skip_lines.is_some();
-    let mut near = sample.iter().take(MAX_LINES_ABOVE);
-    let head = match near.find(|record| fits(record)) {
-        _ if is_explicit || fits(first) || (first.width >= usual && is_index(first)) => first,
-        Some(head) if !head.has_numbers() => head,
-        _ => {
+    let head = match find_header(sample, usual) {
+        _ if is_explicit => first,
+        Some(head) => head,
+        None => {
             return Err(Error::Input {
                 message: format!(
                     "{} line {}: {} of {usual} columns have no name",
                     source.name,
                     first.line,
-                    usual.saturating_sub(
-                        first.used().iter().filter(|name| !name.is_empty()).count()
-                    ),
+                    usual.saturating_sub(first.filled()),
                 ),
                 advice: Some(format!(
                     "if the header row is further down, skip the lines above it, for example with --skip {}; to \
@@ -149,7 +202,7 @@ pub fn new_head(
         return Err(objection);
     }
     let mut notes = Vec::new();
-    if head.line > first.line {
+    if head.position > first.position {
         notes.push(format!(
             "the header row is line {}, and the lines above it are skipped; use --skip 0 to start at the first line",
             head.line
@@ -162,14 +215,25 @@ pub fn new_head(
             cell::truncate(names.into(), 60)
         ));
     }
-    let count = if is_explicit {
-        head.width.max(usual)
-    } else {
-        head.width
+    // An empty field at the end of the header row is a column if there are values below it.
+    let widest = sample
+        .iter()
+        .filter(|record| record.position >= head.position)
+        .map(|record| record.width)
+        .max();
+    let count = match source.content {
+        Content::Sheet { width, .. } => width,
+        _ => widest
+            .unwrap_or(0)
+            .min(head.fields.len())
+            .max(if is_explicit { usual } else { 1 }),
     };
+    if count > MAX_COLUMNS {
+        return Err(too_many_columns(&source.name, head.line));
+    }
     Ok(HeaderRow {
         columns: column_names(head.used(), count, &mut notes),
-        first_line: head.next_line,
+        first_line: head.next_position,
         unnamed: None,
         notes,
     })
@@ -206,9 +270,12 @@ fn column_names(given: &[String], count: usize, notes: &mut Vec<String>) -> Vec<
         names.push(name);
     }
     if !changed.is_empty() {
-        changed.truncate(MAX_NOTES);
+        if changed.len() > MAX_NOTES {
+            let more = format!("and {} more", changed.len() - MAX_NOTES);
+            changed.splice(MAX_NOTES.., [more]);
+        }
         notes.push(format!(
-            "columns without a unique name are named {}",
+            "warning: columns without a unique name are named {}",
             changed.join(", ")
         ));
     }
@@ -223,6 +290,62 @@ fn plain(name: &str) -> String {
         true => name.to_owned(),
         false => plain,
     }
+}
+
+/// Finds the column with this name, or else with a similar one.
+fn find_column<'e>(existing: &'e [ExistingColumn], name: &str) -> Option<&'e String> {
+    let mut names = existing.iter().map(|column| &column.name);
+    let exact = names
+        .clone()
+        .find(|column| column.eq_ignore_ascii_case(name));
+    exact.or_else(|| names.find(|column| plain(column) == plain(name)))
+}
+
+/// Maps the keys of JSON objects to the columns of the existing table, or to those of a new one.
+pub(super) fn key_columns(
+    keys: &[Key],
+    options: &ImportOptions,
+    source: &Source,
+    existing: &[ExistingColumn],
+    notes: &mut Vec<String>,
+) -> Result<Vec<String>> {
+    let mut columns: Vec<String> = Vec::new();
+    for Key { name, line } in keys {
+        let place = format!("{} line {line}", source.name);
+        columns.push(match find_column(existing, name) {
+            _ if name.contains('\0') => {
+                return Err(Error::input(format!(
+                    "{place}: a key contains a NUL character"
+                )));
+            }
+            _ if existing.is_empty() => name.clone(),
+            Some(column) if !columns.contains(column) => column.clone(),
+            Some(column) => {
+                return Err(Error::input(format!(
+                    "{place}: {name:?} is a second key for the column {column}"
+                )));
+            }
+            None => {
+                return Err(Error::Input {
+                    message: format!("{place}: {} has no column {name:?}", options.table),
+                    advice: Some(add_column_advice(&options.table, name)),
+                });
+            }
+        });
+    }
+    Ok(if existing.is_empty() {
+        column_names(&columns, columns.len(), notes)
+    } else {
+        columns
+    })
+}
+
+fn add_column_advice(table: &str, name: &str) -> String {
+    format!(
+        "add the column with ALTER TABLE {} ADD COLUMN {}, or remove it from the file",
+        literal::identifier(table),
+        literal::identifier(name)
+    )
 }
 
 /// Returns advice for a line that may be either a header or a data row.
@@ -244,14 +367,11 @@ pub fn existing_head(
     source: &Source,
     existing: &[ExistingColumn],
 ) -> Result<HeaderRow> {
-    let column = |name: &String| {
-        let mut names = existing.iter().map(|column| &column.name);
-        names.find(|column| plain(column) == plain(name))
-    };
+    let column = |name: &String| find_column(existing, name);
     let in_order: Vec<String> = existing.iter().map(|column| column.name.clone()).collect();
     let by_order = HeaderRow {
         columns: in_order.clone(),
-        first_line: sample.first().map_or(1, |first| first.line),
+        first_line: sample.first().map_or(1, |first| first.position),
         unnamed: sample.first().map(|first| first.line),
         notes: Vec::new(),
     };
@@ -280,7 +400,7 @@ pub fn existing_head(
             };
             return Ok(HeaderRow {
                 notes: vec![format!("line {} is a header row and {how}", record.line)],
-                first_line: record.next_line,
+                first_line: record.next_position,
                 unnamed: None,
                 columns,
             });
@@ -300,10 +420,8 @@ pub fn existing_head(
             advice: Some(match first.width <= existing.len() {
                 true => order_advice(first.line),
                 false => format!(
-                    "add the column with ALTER TABLE {} ADD COLUMN {}, or remove it from the file; if the line is \
-                     data, use --skip {}",
-                    literal::identifier(&options.table),
-                    literal::identifier(name),
+                    "{}; if the line is data, use --skip {}",
+                    add_column_advice(&options.table, name),
                     first.line.saturating_sub(1)
                 ),
             }),

@@ -1,30 +1,30 @@
 //! Loading of a planned file into its table.
 //!
-//! A thread reads ahead, and rows are sent in multi-row statements. The rows and any CREATE TABLE form one transaction.
-//! A very large file is split into several, so that other writers do not wait too long for the write lock. A
-//! transaction that fails because of a leader change is retried. If a row is rejected, the error names its line.
+//! Rows are sent in multi-row prepared statements. A transaction that fails because of a leader change is retried. If a
+//! row is rejected, the error names its line.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolite_client::{Session, Transaction};
 use ferrolite_wire::Value;
-use tokio::sync::mpsc;
 
-use super::plan::{Plan, Row};
+use super::batches::{Batch, Batches};
+use super::plan::Plan;
 use super::source::Source;
 use crate::error::{Error, Result};
 use crate::progress::Bar;
 use crate::shell::reconnect::ReconnectingSession;
 use crate::sql::literal;
 
-/// The maximum number of rows in a read-ahead batch.
-const BATCH_ROWS: usize = 5_000;
-/// A read-ahead batch ends with the row that reaches this number of value bytes.
-const BATCH_BYTES: usize = 4 << 20;
 /// The maximum number of parameters per statement that all protocol versions support.
-const STATEMENT_PARAMS: usize = 255;
+const PORTABLE_PARAMS: usize = 255;
+/// The preferred number of parameters per statement. Fewer cost round trips, and more cost the server cache misses.
+const STATEMENT_PARAMS: usize = 3_000;
+/// The smallest transaction size to try if the server rejects a transaction as too large.
+const MIN_TRANSACTION_BYTES: usize = 64 << 10;
 /// The maximum number of attempts after transient failures.
-const MAX_ATTEMPTS: u32 = 5;
+pub(super) const MAX_ATTEMPTS: u32 = 5;
 
 /// A file and its import plan.
 #[derive(Debug)]
@@ -77,14 +77,18 @@ impl From<ferrolite_client::Error> for Failure {
     }
 }
 
-/// A read-ahead batch of rows.
-#[derive(Debug, Default)]
-struct Batch {
-    rows: Vec<Row>,
-    bytes: usize,
+impl Failure {
+    /// Whether a transaction exceeded the server's `--max-transaction-mib`.
+    pub(super) fn is_too_large(&self) -> bool {
+        matches!(self, Self::Client(error) if is_too_large(error))
+    }
 }
 
-/// Loads all rows.
+fn is_too_large(error: &ferrolite_client::Error) -> bool {
+    error.to_string().contains("transaction too large")
+}
+
+/// Loads all rows in transactions of [`Prepared::transaction_bytes`]. After an error, the committed rows remain.
 ///
 /// # Errors
 /// Fails if the file has changed, the cluster is unreachable, or a row is rejected.
@@ -94,71 +98,183 @@ pub async fn load(
     table: &str,
     import_progress: &mut ImportProgress,
 ) -> Result<(), Failure> {
-    let insert = Insert::new(table, &prepared.plan.columns);
-    let mut attempt = 1;
-    loop {
-        let before = import_progress.rows;
-        let mut queue = read_ahead(Arc::clone(prepared), before).map_err(Failure::Other)?;
-        let ended = loop {
+    let job = Job {
+        table,
+        setup: Vec::from_iter(prepared.plan.create.clone()),
+        transaction_bytes: Some(prepared.transaction_bytes),
+        is_countable: false,
+        in_doubt: &AtomicBool::new(false),
+    };
+    job.run(connection, prepared, import_progress).await
+}
+
+/// A load into one table.
+pub(super) struct Job<'a> {
+    pub table: &'a str,
+    /// The statements that begin the first transaction.
+    pub setup: Vec<String>,
+    /// The size of each transaction, or `None` for a single transaction.
+    pub transaction_bytes: Option<usize>,
+    /// Whether the table holds only imported rows, so that their number reveals the outcome of a commit.
+    pub is_countable: bool,
+    /// Set while the outcome of a commit is unknown.
+    pub in_doubt: &'a AtomicBool,
+}
+
+impl Job<'_> {
+    /// Loads the rows after the first `progress.rows`, and retries transient failures.
+    pub async fn run(
+        mut self,
+        connection: &mut ReconnectingSession,
+        prepared: &Arc<Prepared>,
+        progress: &mut ImportProgress,
+    ) -> Result<(), Failure> {
+        let params = statement_params(connection, &prepared.plan).await;
+        let insert = Insert::new(self.table, &prepared.plan.columns, params);
+        let (mut attempts, mut sent) = (0, progress.rows);
+        loop {
+            let before = progress.rows;
             let session = connection.session().await.map_err(Failure::Other)?;
-            let ran = transaction(session, &mut queue, &insert, prepared, import_progress).await;
-            match ran {
-                Ok(true) => {}
-                Ok(false) => return Ok(()),
-                Err(failure) => break failure,
-            }
-        };
-        if import_progress.rows > before {
-            attempt = 1;
-        }
-        match ended {
-            Failure::Client(error) => {
-                connection.note(&error);
-                if !error.is_retryable() || attempt >= MAX_ATTEMPTS {
-                    return Err(Failure::Client(error));
+            let error = match self
+                .attempt(session, &insert, prepared, progress, &mut sent)
+                .await
+            {
+                Err(Failure::Client(error)) => error,
+                result => return result,
+            };
+            connection.note(&error);
+            attempts = if progress.rows > before {
+                1
+            } else {
+                attempts + 1
+            };
+            let is_transient = error.is_retryable() || error.is_outcome_unknown();
+            let can_resume = self.is_countable || !self.in_doubt.load(Ordering::Relaxed);
+            match &mut self.transaction_bytes {
+                Some(bytes) if is_too_large(&error) && *bytes > MIN_TRANSACTION_BYTES => {
+                    *bytes /= 4;
+                    attempts = 0;
                 }
-                attempt += 1;
+                _ if is_transient && can_resume && attempts < MAX_ATTEMPTS => {}
+                _ => return Err(Failure::Client(error)),
             }
-            other => return Err(other),
         }
+    }
+
+    /// Runs transactions on one session. `sent` counts the rows up to the end of the current transaction.
+    async fn attempt(
+        &self,
+        session: &mut Session,
+        insert: &Insert,
+        prepared: &Arc<Prepared>,
+        progress: &mut ImportProgress,
+        sent: &mut u64,
+    ) -> Result<(), Failure> {
+        if self.in_doubt.load(Ordering::Relaxed)
+            && self.was_committed(session, progress.rows, *sent).await?
+        {
+            progress.rows = *sent;
+            if *sent == prepared.plan.rows {
+                return Ok(());
+            }
+        }
+        *sent = progress.rows;
+        let batches = Batches::start(Arc::clone(prepared), *sent, insert.rows_per_statement);
+        let mut batches = batches.map_err(Failure::Other)?;
+        // Skipping the committed rows can take longer than a transaction may be idle.
+        let mut next = batches.next().await.map_err(Failure::Other)?;
+        loop {
+            let mut transaction = session.transaction().await?;
+            if progress.rows == 0 {
+                for sql in &self.setup {
+                    transaction.execute(sql, ()).await?;
+                }
+            }
+            let mut bytes = 0;
+            while let Some((values, batch)) = next.take() {
+                // The next parameters are built while the server works.
+                let inserting = insert.run(&mut transaction, values, &batch);
+                let (inserted, following) = tokio::join!(inserting, batches.next());
+                inserted?;
+                next = following.map_err(Failure::Other)?;
+                *sent += batch.lines.len() as u64;
+                progress.show(*sent, prepared);
+                bytes = batch.bytes().saturating_add(bytes);
+                if self.transaction_bytes.is_some_and(|limit| bytes >= limit) {
+                    break;
+                }
+            }
+            if next.is_none() && *sent != prepared.plan.rows {
+                return Err(Failure::Other(Error::input(
+                    "the file changed while it was being read",
+                )));
+            }
+            commit(transaction, self.in_doubt).await?;
+            progress.rows = *sent;
+            if next.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Resolves the outcome of a commit that would have raised the row count from `before` to `after`.
+    async fn was_committed(
+        &self,
+        session: &mut Session,
+        before: u64,
+        after: u64,
+    ) -> Result<bool, Failure> {
+        // The write lock is granted only after that commit has been decided.
+        let mut transaction = session.transaction().await?;
+        let sql = format!("SELECT count(*) FROM {}", literal::identifier(self.table));
+        let committed = match transaction
+            .query_one::<i64>(&sql, ())
+            .await
+            .map(i64::unsigned_abs)
+        {
+            Ok(rows) if rows == after || rows == before => rows == after,
+            Ok(_) => {
+                return Err(Failure::Other(Error::input(
+                    "the connection was lost during the commit",
+                )));
+            }
+            Err(error) if before == 0 && error.to_string().contains("no such table") => false,
+            Err(error) => return Err(error.into()),
+        };
+        self.in_doubt.store(false, Ordering::Relaxed);
+        Ok(committed)
     }
 }
 
-/// Runs one transaction. Returns whether more rows may follow.
-async fn transaction(
-    session: &mut Session,
-    queue: &mut mpsc::Receiver<Result<Batch>>,
-    insert: &Insert,
-    prepared: &Prepared,
-    import_progress: &mut ImportProgress,
-) -> Result<bool, Failure> {
-    let mut transaction = session.transaction().await?;
-    if let (Some(create), 0) = (&prepared.plan.create, import_progress.rows) {
-        transaction.execute(create, ()).await?;
+/// Commits a transaction. `in_doubt` stays set if the outcome is unknown or the future is dropped.
+pub(super) async fn commit(
+    transaction: Transaction<'_>,
+    in_doubt: &AtomicBool,
+) -> Result<(), Failure> {
+    in_doubt.store(true, Ordering::Relaxed);
+    let result = transaction.commit().await;
+    in_doubt.store(
+        result
+            .as_ref()
+            .is_err_and(|error| error.is_outcome_unknown()),
+        Ordering::Relaxed,
+    );
+    Ok(result?)
+}
+
+/// Returns the number of parameters per statement. Old dqlite servers read only the lowest byte of that number.
+async fn statement_params(connection: &mut ReconnectingSession, plan: &Plan) -> usize {
+    if plan.rows.saturating_mul(plan.columns.len() as u64) < STATEMENT_PARAMS as u64 {
+        return PORTABLE_PARAMS;
     }
-    let mut rows = import_progress.rows;
-    let mut bytes = 0usize;
-    let mut has_more = true;
-    while has_more && bytes < prepared.transaction_bytes {
-        match queue.recv().await {
-            Some(batch) => {
-                let batch = batch.map_err(Failure::Other)?;
-                insert.run(&mut transaction, &batch.rows).await?;
-                rows = rows.saturating_add(u64::try_from(batch.rows.len()).unwrap_or(u64::MAX));
-                bytes = bytes.saturating_add(batch.bytes);
-                import_progress.show(rows, prepared);
-            }
-            None => has_more = false,
-        }
+    let (probe, mut rows) = (Value::from("probe"), Vec::new());
+    let result = connection
+        .run_with("SELECT ?256", &vec![probe.clone(); 256], &mut rows)
+        .await;
+    match result.is_ok() && rows == [[probe]] {
+        true => STATEMENT_PARAMS,
+        false => PORTABLE_PARAMS,
     }
-    if !has_more && rows != prepared.plan.rows {
-        return Err(Failure::Other(Error::input(
-            "the file changed while it was being read",
-        )));
-    }
-    transaction.commit().await?;
-    import_progress.rows = rows;
-    Ok(has_more)
 }
 
 /// The INSERT statements of an import.
@@ -166,23 +282,28 @@ struct Insert {
     prefix: String,
     columns: usize,
     rows_per_statement: usize,
+    /// The statement for a full batch.
+    full: String,
 }
 
 impl Insert {
-    fn new(table: &str, columns: &[String]) -> Self {
+    fn new(table: &str, columns: &[String], params: usize) -> Self {
         let names: Vec<String> = columns
             .iter()
             .map(|name| literal::identifier(name))
             .collect();
-        Self {
+        let mut insert = Self {
             prefix: format!(
                 "INSERT INTO {} ({}) VALUES ",
                 literal::identifier(table),
                 names.join(",")
             ),
             columns: columns.len(),
-            rows_per_statement: (STATEMENT_PARAMS / columns.len().max(1)).max(1),
-        }
+            rows_per_statement: (params / columns.len().max(1)).max(1),
+            full: String::new(),
+        };
+        insert.full = insert.sql(insert.rows_per_statement);
+        insert
     }
 
     fn sql(&self, rows: usize) -> String {
@@ -190,23 +311,22 @@ impl Insert {
         format!("{}{}", self.prefix, vec![row; rows].join(","))
     }
 
-    async fn run(&self, transaction: &mut Transaction<'_>, rows: &[Row]) -> Result<(), Failure> {
-        let full = self.sql(self.rows_per_statement);
-        for chunk in rows.chunks(self.rows_per_statement) {
-            let params: Vec<Value> = chunk
-                .iter()
-                .flat_map(|row| row.values.iter().cloned())
-                .collect();
-            let ran = if chunk.len() == self.rows_per_statement {
-                transaction.execute_prepared(&full, params).await
-            } else {
-                transaction.execute(&self.sql(chunk.len()), params).await
-            };
-            if let Err(error) = ran {
-                return Err(self.blame(transaction, chunk, error).await);
+    async fn run(
+        &self,
+        transaction: &mut Transaction<'_>,
+        values: Vec<Value>,
+        batch: &Batch,
+    ) -> Result<(), Failure> {
+        let ran = match batch.lines.len() {
+            rows if rows == self.rows_per_statement => {
+                transaction.execute_prepared(&self.full, values).await
             }
+            rows => transaction.execute(&self.sql(rows), values).await,
+        };
+        match ran {
+            Ok(_) => Ok(()),
+            Err(error) => Err(self.blame(transaction, batch, error).await),
         }
-        Ok(())
     }
 
     /// Inserts the rows of a rejected statement one by one to find the failing row. The caller then rolls everything
@@ -214,65 +334,37 @@ impl Insert {
     async fn blame(
         &self,
         transaction: &mut Transaction<'_>,
-        rows: &[Row],
+        batch: &Batch,
         error: ferrolite_client::Error,
     ) -> Failure {
-        let is_about_rows = error.sqlite_code().is_some() && !error.is_retryable();
+        let is_about_rows = |error: &ferrolite_client::Error| {
+            error.sqlite_code().is_some()
+                && !error.is_retryable()
+                && !error.is_outcome_unknown()
+                && !is_too_large(error)
+        };
         // Some errors end the transaction. The savepoint then begins a new one, so that no row is committed.
-        if !is_about_rows || transaction.execute("SAVEPOINT blame", ()).await.is_err() {
+        if !is_about_rows(&error) || transaction.execute("SAVEPOINT blame", ()).await.is_err() {
             return Failure::Client(error);
         }
         let single = self.sql(1);
-        for row in rows {
-            if let Err(source) = transaction.execute_prepared(&single, &row.values).await {
-                let line = row.line;
-                return Failure::Refused { line, source };
+        for (&line, row) in batch
+            .lines
+            .iter()
+            .zip(batch.values().chunks(self.columns.max(1)))
+        {
+            match transaction.execute_prepared(&single, row).await {
+                Ok(_) => {}
+                Err(source) if is_about_rows(&source) => return Failure::Refused { line, source },
+                Err(other) => return Failure::Client(other),
             }
         }
-        Failure::Client(error)
+        let (first, last) = (
+            batch.lines.first().unwrap_or(&0),
+            batch.lines.last().unwrap_or(&0),
+        );
+        Failure::Other(Error::input(format!("lines {first} to {last}: {error}")))
     }
-}
-
-/// Reads batches of rows on a separate thread, and skips the first `without` rows.
-fn read_ahead(prepared: Arc<Prepared>, without: u64) -> Result<mpsc::Receiver<Result<Batch>>> {
-    let (sender, queue) = mpsc::channel(2);
-    let read_all = move || {
-        let read = read(&prepared, without, |batch| {
-            sender.blocking_send(Ok(batch)).is_ok()
-        });
-        if let Err(error) = read {
-            // If the receiver has been dropped, the error is not needed.
-            let _ = sender.blocking_send(Err(error));
-        }
-    };
-    super::spawn(read_all)?;
-    Ok(queue)
-}
-
-fn read(prepared: &Prepared, without: u64, mut send: impl FnMut(Batch) -> bool) -> Result<()> {
-    let mut rows = prepared.plan.rows(&prepared.source)?;
-    let mut left_out = 0;
-    let mut batch = Batch::default();
-    while let Some(row) = rows.next_row()? {
-        if left_out < without {
-            left_out += 1;
-            continue;
-        }
-        for value in &row.values {
-            if let Value::Text(text) = value {
-                batch.bytes = batch.bytes.saturating_add(text.len());
-            }
-        }
-        batch.rows.push(row);
-        let is_full = batch.rows.len() >= BATCH_ROWS || batch.bytes >= BATCH_BYTES;
-        if is_full && !send(std::mem::take(&mut batch)) {
-            return Ok(());
-        }
-    }
-    if !batch.rows.is_empty() {
-        send(batch);
-    }
-    Ok(())
 }
 
 // Former names, kept for compatibility.
@@ -286,8 +378,9 @@ mod tests {
     use crate::shell::import::ImportOptions;
 
     /// Batches are bounded and neither lose nor repeat rows, including when committed rows are skipped.
-    #[test]
-    fn batches_are_bounded() {
+    #[tokio::test]
+    async fn batches_are_bounded() {
+        const BATCH_ROWS: usize = 50;
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("f.csv");
         let lines: String = (0..BATCH_ROWS + 3).map(|n| format!("{n}\n")).collect();
@@ -299,23 +392,22 @@ mod tests {
         };
         let source = Source::open(&options).unwrap();
         let plan = super::super::plan::make(&source, &options, &[], &|| true).unwrap();
-        let prepared = Prepared {
+        let prepared = Arc::new(Prepared {
             source,
             plan,
             transaction_bytes: 0,
-        };
+        });
         for (without, sizes) in [(0, vec![BATCH_ROWS, 3]), (4, vec![BATCH_ROWS - 1])] {
             let mut values = Vec::new();
             let mut lengths = Vec::new();
-            let send = |batch: Batch| {
-                lengths.push(batch.rows.len());
-                values.extend(batch.rows.into_iter().flat_map(|row| row.values));
-                true
-            };
-            read(&prepared, without, send).unwrap();
+            let mut batches = Batches::start(Arc::clone(&prepared), without, BATCH_ROWS).unwrap();
+            while let Some((params, batch)) = batches.next().await.unwrap() {
+                lengths.push(batch.lines.len());
+                values.extend(params);
+            }
             assert_eq!(lengths, sizes);
             let all = usize::try_from(without).unwrap()..BATCH_ROWS + 3;
-            let expected: Vec<Value> = all.map(|n| n.to_string().into()).collect();
+            let expected: Vec<Value> = all.map(|n| Value::Integer(n.try_into().unwrap())).collect();
             assert_eq!(values, expected);
         }
     }
@@ -325,12 +417,12 @@ mod tests {
     fn statements_stay_within_the_protocols_parameters() {
         let columns = |n: usize| (0..n).map(|i| format!("c{i}")).collect::<Vec<_>>();
         for n in [1, 3, 255, 300] {
-            let insert = Insert::new("t", &columns(n));
+            let insert = Insert::new("t", &columns(n), PORTABLE_PARAMS);
             let params = insert.sql(insert.rows_per_statement).matches('?').count();
-            assert!(params <= STATEMENT_PARAMS.max(n), "{n} columns: {params}");
+            assert!(params <= PORTABLE_PARAMS.max(n), "{n} columns: {params}");
         }
         assert_eq!(
-            Insert::new("a\"b", &columns(2)).sql(2),
+            Insert::new("a\"b", &columns(2), PORTABLE_PARAMS).sql(2),
             "INSERT INTO \"a\"\"b\" (\"c0\",\"c1\") VALUES (?,?),(?,?)"
         );
     }

@@ -1,44 +1,59 @@
-//! `.import`: loads a CSV or TSV file into a table.
+//! Imports of CSV, TSV, JSON, JSON Lines and xlsx files, for `.import` and `ferrolite import`.
 //!
-//! The file is read twice. The first pass ([`plan`]) determines the encoding, separator, header and column types and
-//! validates every line, so that problems are reported before anything is written. The second pass ([`load`]) inserts
-//! the rows.
+//! The file is read twice, in constant memory. The first pass ([`plan`]) determines the separator, header and column
+//! types and validates every line, so that problems are reported before anything is written. The second pass ([`load`])
+//! inserts the rows: in one transaction, or through a staging table if the file is large.
 //!
-//! Values are stored as written; see [`numbers`]. Each automatic decision is reported on standard error, with the
-//! option that overrides it.
+//! Each automatic decision is reported on standard error, with the option that overrides it.
 
+mod batches;
 pub mod columns;
 mod command;
 pub mod encoding;
+mod fields;
 pub mod header_row;
+mod json;
 pub mod load;
 pub mod numbers;
 pub mod options;
 pub mod plan;
+mod reader;
 pub mod records;
+mod rows;
+mod schema;
 pub mod separator;
 pub mod source;
+mod staging;
+mod survey;
+mod tally;
+#[cfg(test)]
+mod tests;
+mod types;
+mod workbook;
 
 use std::sync::Arc;
-use std::thread;
-
-use ferrolite_wire::Value;
-use tokio::sync::oneshot;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::reconnect::ReconnectingSession;
 use super::runner::counted;
 use crate::error::{Error, Result};
+use crate::input::{self, Input};
 use crate::progress;
 use crate::render::cell;
-use crate::sql::literal;
 pub use command::{TableArgs, import_table};
-use header_row::ExistingColumn;
-use load::{Failure, ImportProgress, Prepared};
+use load::{Failure, ImportProgress, Job, Prepared};
+use options::ExtraOptions;
 pub use options::ImportOptions;
+use plan::Plan;
+use schema::{Column, EmptyTable};
 use source::Source;
+use staging::{Destination, Staging};
 
-/// The number of value bytes per transaction. Other writers wait a few seconds for each transaction.
-const TRANSACTION_BYTES: usize = 64 << 20;
+/// The size up to which a file is loaded in one transaction. That blocks other writers, but leaves nothing behind even
+/// if the client is killed.
+const SINGLE_TRANSACTION_BYTES: u64 = 128 << 20;
+/// The size of each transaction if there are several.
+const TRANSACTION_BYTES: usize = 8 << 20;
 
 /// The result of an import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,157 +67,210 @@ pub struct Imported {
 /// Imports a file.
 ///
 /// # Errors
-/// Fails if the file is unreadable or not tabular, or if a row is rejected. Part of a large file may remain in the
-/// table; the message gives the number of rows.
+/// Fails if the file is unreadable or not tabular, or if a row is rejected.
 pub async fn import(
     connection: &mut ReconnectingSession,
     options: &ImportOptions,
 ) -> Result<Imported> {
-    let existing = columns_of(connection, &options.table).await?;
-    let prepared = Arc::new(prepare(options.clone(), existing).await?);
-    let plan = &prepared.plan;
-    for note in &plan.notes {
-        eprintln!("-- {}", cell::escape_controls(note.into(), false));
-    }
-    let mut import_progress = Interruptible {
-        table: &options.table,
-        import_progress: ImportProgress {
-            bar: progress::bytes_bar(prepared.source.bytes, "importing"),
-            rows: 0,
-        },
-        is_over: false,
+    import_with(connection, options, &ExtraOptions::default()).await
+}
+
+/// Like [`import`], with all options.
+pub(super) async fn import_with(
+    connection: &mut ReconnectingSession,
+    options: &ImportOptions,
+    extra: &ExtraOptions,
+) -> Result<Imported> {
+    let input = Input::open_async(source::path(options)?).await?;
+    let import = Import {
+        options,
+        extra,
+        prefix: "-- ",
     };
-    let table = options.table.as_str();
-    let loaded = load::load(
-        connection,
-        &prepared,
-        table,
-        &mut import_progress.import_progress,
-    )
-    .await;
-    import_progress.is_over = true;
-    let rows = import_progress.import_progress.rows;
-    loaded.map_err(|failure| explain(failure, rows, options))?;
+    let existing = import.existing_columns(connection).await?;
+    let prepared = import.prepare(input, existing).await?;
+    let plan = &prepared.plan;
+    if plan.create.is_some() {
+        print_note(import.prefix, &format!("columns: {}", plan.types()));
+    }
+    import.load(connection, &prepared).await?;
     Ok(Imported {
-        rows,
+        rows: plan.rows,
         short_rows: plan.short_rows,
     })
 }
 
-/// Returns the writable columns of a table in order, or none if the table does not exist.
-async fn columns_of(
-    connection: &mut ReconnectingSession,
-    table: &str,
-) -> Result<Vec<ExistingColumn>> {
-    let table = literal::identifier(table);
-    let rows = connection
-        .fetch(&format!("PRAGMA table_info({table})"))
-        .await?;
-    let column = |row: Vec<Value>| {
-        let mut texts = row.into_iter().skip(1).map(|value| match value {
-            Value::Text(text) => Some(text),
-            _ => None,
-        });
-        let name = texts.next()??;
-        let declared = texts.next().flatten().unwrap_or_default();
-        let is_for_numbers = is_for_numbers(&declared);
-        Some(ExistingColumn {
-            name,
-            is_for_numbers,
-        })
-    };
-    Ok(rows.into_iter().filter_map(column).collect())
+fn print_note(prefix: &str, note: &str) {
+    eprintln!("{prefix}{}", cell::escape_controls(note.into(), false));
 }
 
-/// Whether a declared type is meant for numbers. Affinity does not decide this, because date columns also have numeric
-/// affinity.
-fn is_for_numbers(declared: &str) -> bool {
-    let declared = declared.to_ascii_uppercase();
-    let parts = ["INT", "REAL", "FLOA", "DOUB", "DEC", "NUM", "MONEY"];
-    parts.iter().any(|part| declared.contains(part))
+/// The steps of an import.
+struct Import<'a> {
+    options: &'a ImportOptions,
+    extra: &'a ExtraOptions,
+    /// The prefix of notes.
+    prefix: &'static str,
 }
 
-/// Scans the file on a separate thread, so that Ctrl-C stays responsive.
-async fn prepare(options: ImportOptions, existing: Vec<ExistingColumn>) -> Result<Prepared> {
-    let (answer, answered) = oneshot::channel();
-    spawn(move || {
-        let is_awaited = || !answer.is_closed();
-        let made = Source::open(&options).and_then(|source| {
-            let plan = plan::make(&source, &options, &existing, &is_awaited)?;
+impl Import<'_> {
+    /// Returns the columns that the rows must fit, or none if the import creates the table.
+    async fn existing_columns(&self, connection: &mut ReconnectingSession) -> Result<Vec<Column>> {
+        let mut columns = schema::columns(connection, &self.options.table).await?;
+        if self.extra.replace && !columns.is_empty() {
+            schema::check_replaceable(connection, &self.options.table).await?;
+            columns.clear();
+        }
+        Ok(columns)
+    }
+
+    /// Runs the first pass and prints its notes.
+    async fn prepare(&self, input: Input, existing: Vec<Column>) -> Result<Arc<Prepared>> {
+        let (options, extra) = (self.options.clone(), self.extra.clone());
+        let prepared = input::in_background(move |is_awaited| {
+            let source = Source::new(input, &options, &extra, is_awaited)?;
+            let plan = Plan::new(&source, &options, &extra, &existing, is_awaited)?;
             Ok(Prepared {
                 source,
                 plan,
                 transaction_bytes: TRANSACTION_BYTES,
             })
-        });
-        // If the receiver has been dropped, the result is not needed.
-        let _ = answer.send(made);
-    })?;
-    answered.await.map_err(|_| Error::Interrupted)?
+        })
+        .await?;
+        for note in &prepared.plan.notes {
+            print_note(self.prefix, note);
+        }
+        Ok(Arc::new(prepared))
+    }
+
+    /// Runs the second pass.
+    async fn load(
+        &self,
+        connection: &mut ReconnectingSession,
+        prepared: &Arc<Prepared>,
+    ) -> Result<()> {
+        let mut running = Running {
+            import: self,
+            progress: ImportProgress {
+                bar: progress::bytes_bar(prepared.source.bytes, "importing"),
+                rows: 0,
+            },
+            in_doubt: AtomicBool::new(false),
+            is_over: false,
+        };
+        staging::drop_leftovers(connection, &self.options.table).await;
+        let result = running.load(connection, prepared).await;
+        running.is_over = true;
+        result.map_err(|failure| explain(failure, &prepared.source.name, &running.outcome()))
+    }
 }
 
-fn spawn(work: impl FnOnce() + Send + 'static) -> Result<()> {
-    let spawned = thread::Builder::new()
-        .name("csv-reader".to_owned())
-        .spawn(work);
-    spawned.map(drop).map_err(|source| Error::Terminal {
-        doing: "cannot start a thread to read the file",
-        source,
-    })
-}
-
-/// A running import. If Ctrl-C drops it, it reports how many rows were committed.
-struct Interruptible<'o> {
-    table: &'o str,
-    import_progress: ImportProgress,
+/// A running import. If Ctrl-C drops it, it reports the state of the table.
+struct Running<'a> {
+    import: &'a Import<'a>,
+    progress: ImportProgress,
+    /// Whether the outcome of a commit to the target table is unknown.
+    in_doubt: AtomicBool,
     is_over: bool,
 }
 
-impl Drop for Interruptible<'_> {
+impl Running<'_> {
+    /// Loads the rows directly, or through a staging table if they are too many for one transaction.
+    async fn load(
+        &mut self,
+        connection: &mut ReconnectingSession,
+        prepared: &Arc<Prepared>,
+    ) -> Result<(), Failure> {
+        let table = self.import.options.table.as_str();
+        let &ExtraOptions {
+            replace, no_atomic, ..
+        } = self.import.extra;
+        let create = prepared.plan.create.as_deref();
+        let drop = replace.then(|| staging::drop_table(table));
+        let direct = || Job {
+            table,
+            setup: drop.iter().chain(&prepared.plan.create).cloned().collect(),
+            transaction_bytes: no_atomic.then_some(prepared.transaction_bytes),
+            is_countable: create.is_some() && !replace,
+            in_doubt: &self.in_doubt,
+        };
+        let mut too_large = None;
+        if no_atomic || prepared.source.bytes <= SINGLE_TRANSACTION_BYTES {
+            match direct().run(connection, prepared, &mut self.progress).await {
+                Err(failure) if failure.is_too_large() && !no_atomic => too_large = Some(failure),
+                result => return result,
+            }
+        }
+        let destination = match create {
+            Some(create) => Some(Destination::New {
+                table,
+                create,
+                replace,
+            }),
+            None => EmptyTable::find(connection, table)
+                .await
+                .map_err(Failure::Other)?
+                .map(Destination::Empty),
+        };
+        match (destination.map(Staging::new), too_large) {
+            (Some(staging), _) => {
+                staging
+                    .run(connection, prepared, &mut self.progress, &self.in_doubt)
+                    .await
+            }
+            (None, Some(failure)) => Err(failure),
+            (None, None) => direct().run(connection, prepared, &mut self.progress).await,
+        }
+    }
+
+    /// Describes what a failed import left in the table.
+    fn outcome(&self) -> String {
+        let table = &self.import.options.table;
+        match self.progress.rows {
+            _ if self.in_doubt.load(Ordering::Relaxed) => {
+                format!("the outcome of the last commit is unknown: count the rows of {table}")
+            }
+            rows @ 1.. if self.import.extra.no_atomic => {
+                format!(
+                    "{table} already contains the first {}",
+                    counted(rows, "row")
+                )
+            }
+            _ => format!("nothing was imported into {table}"),
+        }
+    }
+}
+
+impl Drop for Running<'_> {
     fn drop(&mut self) {
         if !self.is_over {
-            let partial_import_note = partial_import_note(self.import_progress.rows, self.table);
-            self.import_progress
+            self.progress
                 .bar
-                .note(&format!("-- {partial_import_note}"));
+                .note(&format!("{}{}", self.import.prefix, self.outcome()));
         }
     }
 }
 
-/// Describes what a failed import left in the table.
-fn partial_import_note(rows: u64, table: &str) -> String {
-    match rows {
-        0 => format!("nothing was imported into {table}"),
-        _ => format!(
-            "{table} already contains the {} before the error",
-            counted(rows, "row")
-        ),
-    }
-}
-
-fn explain(failure: Failure, rows: u64, options: &ImportOptions) -> Error {
-    let ImportOptions { file, table, .. } = options;
-    let partial_import_note = partial_import_note(rows, table);
+fn explain(failure: Failure, file: &str, outcome: &str) -> Error {
+    let remedy = "import into a new table, or commit in batches with --no-atomic";
+    let remedy = failure.is_too_large().then(|| remedy.to_owned());
     let (message, advice) = match failure {
         Failure::Other(Error::Interrupted) => return Error::Interrupted,
-        Failure::Other(error) => {
-            let advice = match error.advice() {
-                Some(advice) => format!("{advice}; {partial_import_note}"),
-                None => partial_import_note,
-            };
-            (format!("{file}: {error}"), advice)
+        Failure::Other(Error::Input { message, advice })
+            if message.starts_with(&format!("{file} line ")) =>
+        {
+            (message, advice)
         }
-        Failure::Refused { line, source } => {
-            (format!("{file} line {line}: {source}"), partial_import_note)
-        }
-        Failure::Client(source) if source.is_outcome_unknown() => (
-            format!("{file}: {source}"),
-            format!(
-                "{partial_import_note}; the outcome for the following rows is unknown: count the rows"
-            ),
+        Failure::Other(error) => (
+            format!("{file}: {error}"),
+            error.advice().map(|advice| advice.to_string()),
         ),
-        Failure::Client(source) => (format!("{file}: {source}"), partial_import_note),
+        Failure::Refused { line, source } => (format!("{file} line {line}: {source}"), None),
+        Failure::Client(source) => (format!("{file}: {source}"), remedy),
     };
+    let advice = advice.map_or_else(
+        || outcome.to_owned(),
+        |advice| format!("{advice}; {outcome}"),
+    );
     Error::Input {
         message,
         advice: Some(advice),
@@ -212,19 +280,3 @@ fn explain(failure: Failure, rows: u64, options: &ImportOptions) -> Error {
 // Former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::header_row as head;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Only columns with numeric types are checked for non-numeric values.
-    #[test]
-    fn columns_for_numbers_have_such_types() {
-        for declared in ["INTEGER", "double", "DECIMAL(10,2)"] {
-            assert!(is_for_numbers(declared), "{declared}");
-        }
-        for declared in ["date", "varchar(20)", "", "BOOLEAN"] {
-            assert!(!is_for_numbers(declared), "{declared}");
-        }
-    }
-}

@@ -1,12 +1,12 @@
 //! Classification of strings as numbers.
 //!
-//! A value is stored as a number only if it round-trips. `01234`, `+49`, `1.10`, `1e5` and values of more than 15
-//! digits are often codes, and remain strings.
+//! A value is a number if a 64-bit integer or a double preserves all its digits. Spellings such as `+49`, `12E3` and
+//! `1.10` can also be codes; [`columns`](super::columns) decides from the other values of the column.
 
 /// The number of decimal digits that a double always preserves.
-const MAX_DIGITS: usize = 15;
-/// The maximum number of zeros after the point before a number is printed with an exponent.
-const MAX_LEADING_ZEROS: usize = 3;
+const SAFE_DIGITS: usize = 15;
+/// A double represents every integer up to this magnitude, 2^53.
+pub(super) const EXACT_INTEGERS: f64 = 9_007_199_254_740_992.0;
 
 /// The class of a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,7 +15,7 @@ pub enum Kind {
     Integer,
     /// A number with a fraction.
     Real,
-    /// A numeric string that would not round-trip.
+    /// A numeric string that may be a code, or that would lose digits.
     Code,
     /// Anything else.
     Text,
@@ -24,38 +24,166 @@ pub enum Kind {
 impl Kind {
     /// Classifies a non-empty string.
     pub fn of(text: &str) -> Self {
-        let digits = text.strip_prefix('-').unwrap_or(text);
-        let (whole, fraction) = match digits.split_once('.') {
-            Some((whole, fraction)) => (whole, Some(fraction)),
-            None => (digits, None),
-        };
-        let all_digits = |part: &str| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit());
-        if !all_digits(whole) || !fraction.is_none_or(all_digits) {
-            return match text.parse::<f64>() {
-                // `+5`, `1e5`, `.5`, but not `nan` and `inf`.
-                Ok(_) if text.contains(|c: char| c.is_ascii_digit()) => Self::Code,
-                _ => Self::Text,
-            };
-        }
-        let fraction_digits = fraction.map_or(0, str::len);
-        let too_long = whole.len().saturating_add(fraction_digits) > MAX_DIGITS;
-        let leading_zero = whole.len() > 1 && whole.starts_with('0');
-        if too_long || leading_zero {
-            return Self::Code;
-        }
-        match fraction {
-            None if text == "-0" => Self::Code,
-            None => Self::Integer,
-            Some(fraction) => {
-                let zeros = fraction.bytes().take_while(|&byte| byte == b'0').count();
-                let tiny = whole == "0" && zeros > MAX_LEADING_ZEROS;
-                match fraction.ends_with('0') || tiny {
-                    true => Self::Code,
-                    false => Self::Real,
-                }
-            }
+        match Number::parse(text).map(|number| (number.class, number.is_padded())) {
+            None => Self::Text,
+            Some((Class::Integer, _)) => Self::Integer,
+            Some((Class::Real, false)) => Self::Real,
+            Some(_) => Self::Code,
         }
     }
+}
+
+/// The spelling of a numeric string.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Class {
+    Integer,
+    Real,
+    /// An integer with a plus sign, which may be a phone number.
+    Plus,
+    /// `12E3`, `5.` or `inf`: a number only among decimal fractions.
+    Doubtful,
+    /// A number that a double would round.
+    Imprecise,
+    /// A code with a leading zero.
+    LeadingZero,
+}
+
+/// A numeric string.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Number<'t> {
+    pub class: Class,
+    pub value: f64,
+    /// The digits before and after the point.
+    pub whole: &'t [u8],
+    pub fraction: &'t [u8],
+    pub has_exponent: bool,
+}
+
+fn split_digits(bytes: &[u8]) -> (&[u8], &[u8]) {
+    bytes.split_at(
+        bytes
+            .iter()
+            .position(|byte| !byte.is_ascii_digit())
+            .unwrap_or(bytes.len()),
+    )
+}
+
+impl<'t> Number<'t> {
+    /// Returns the nearest double.
+    pub fn value_of(text: &str) -> Option<f64> {
+        text.parse().ok().filter(|value: &f64| !value.is_nan())
+    }
+
+    pub fn parse(text: &'t str) -> Option<Self> {
+        let unsigned = match text.as_bytes() {
+            [b'+' | b'-', rest @ ..] | rest => rest,
+        };
+        let (whole, rest) = split_digits(unsigned);
+        let (fraction, exponent) = rest
+            .strip_prefix(b".")
+            .map_or((&[][..], rest), split_digits);
+        let mut number = Self {
+            class: Class::Integer,
+            value: 0.0,
+            whole,
+            fraction,
+            has_exponent: !exponent.is_empty(),
+        };
+        let integer = rest.is_empty().then(|| text.parse::<i64>().ok()).flatten();
+        number.value = match (integer, exponent.first()) {
+            (Some(integer), _) => integer as f64,
+            (_, None | Some(b'e' | b'E' | b'i' | b'I')) => Self::value_of(text)?,
+            _ => return None,
+        };
+        number.class = match unsigned {
+            [b'0', b'0'..=b'9', ..] => Class::LeadingZero,
+            _ if integer.is_some() && text.starts_with('+') => Class::Plus,
+            _ if integer.is_some() => Class::Integer,
+            // SQLite's spellings of infinity, and those of other programs.
+            b"Inf" | b"9.0e+999" => Class::Real,
+            b"9e999" | b"1e999" | [b'i' | b'I', ..] => Class::Doubtful,
+            _ if !number.round_trips() => Class::Imprecise,
+            _ if !fraction.is_empty() || matches!(exponent, [_, b'+' | b'-', ..]) => Class::Real,
+            _ => Class::Doubtful,
+        };
+        Some(number)
+    }
+
+    /// Whether the fraction ends with a zero that the number would not be printed with.
+    pub fn is_padded(&self) -> bool {
+        !self.has_exponent && matches!(self.fraction, [_, .., b'0'])
+    }
+
+    /// Whether printing the double, with as many digits or in its shortest form, reproduces all digits.
+    fn round_trips(&self) -> bool {
+        let length = self.whole.len() + self.fraction.len();
+        if length <= SAFE_DIGITS && self.value.is_normal() {
+            return true;
+        }
+        if !self.has_exponent && self.is_correctly_rounded() == Some(true) {
+            return true;
+        }
+        let digits = String::from_iter(
+            self.whole
+                .iter()
+                .chain(self.fraction)
+                .map(|digit| char::from(*digit)),
+        );
+        let digits = digits.trim_matches('0');
+        let matches = |printed: String| {
+            let mantissa = printed.bytes().take_while(|byte| *byte != b'e');
+            mantissa.filter(u8::is_ascii_digit).eq(digits.bytes())
+        };
+        // No double has more than 767 significant digits.
+        digits.is_empty()
+            || matches(format!("{:e}", self.value))
+            || matches(format!("{:.*e}", digits.len().min(767) - 1, self.value))
+    }
+
+    /// Whether the double is within half a unit of the last digit. This is much faster than printing it, but returns
+    /// `None` if 128 bits are not enough.
+    fn is_correctly_rounded(&self) -> Option<bool> {
+        let mut digits = self.whole.iter().chain(self.fraction);
+        let decimal = digits.try_fold(0u64, |sum, digit| {
+            sum.checked_mul(10)?.checked_add(u64::from(digit - b'0'))
+        })?;
+        // The double is `mantissa / unit`, and the string is `decimal / scale`.
+        let bits = self.value.abs().to_bits();
+        let mantissa = u128::from((bits & ((1 << 52) - 1)) | (1 << 52));
+        let unit = 1u128.checked_shl(1075u32.checked_sub(u32::try_from(bits >> 52).ok()?)?)?;
+        let scale = 10u128.checked_pow(u32::try_from(self.fraction.len()).ok()?)?;
+        let error = mantissa
+            .checked_mul(scale)?
+            .abs_diff(u128::from(decimal).checked_mul(unit)?);
+        Some(error < unit / 2)
+    }
+}
+
+/// Removes currency symbols, percent signs and parentheses. Returns `None` quickly if the rest cannot be a number.
+pub(super) fn undecorated(text: &str) -> Option<&str> {
+    let is_decoration = |c| {
+        matches!(
+            c,
+            ' ' | '\u{a0}'
+                | '$'
+                | '€'
+                | '£'
+                | '¥'
+                | '₹'
+                | '%'
+                | '('
+                | ')'
+                | '<'
+                | '>'
+                | '+'
+                | '-'
+                | '−'
+        )
+    };
+    let inner = text.trim_start_matches(is_decoration);
+    let (digits, rest) = split_digits(inner.as_bytes());
+    let is_date = matches!(rest, [b'-' | b'/' | b':', _, ..]);
+    (!digits.is_empty() && !is_date).then(|| inner.trim_end_matches(is_decoration))
 }
 
 /// Converts a localized number to SQL syntax: with a decimal comma, `1.234,50` becomes `1234.50`. Returns `None` if the
@@ -63,10 +191,13 @@ impl Kind {
 pub fn localized(text: &str, decimal: u8) -> Option<String> {
     let decimal = char::from(decimal);
     let other = if decimal == ',' { '.' } else { ',' };
-    let (sign, digits) = match text.strip_prefix('-') {
-        Some(digits) => ("-", digits),
-        None => ("", text),
-    };
+    if (decimal == '.' || !text.contains('.'))
+        && let Some(number) = Number::parse(text)
+    {
+        return (number.class != Class::LeadingZero).then(|| text.to_owned());
+    }
+    let (sign, digits) = text.split_at(usize::from(text.starts_with(['+', '-'])));
+    let (digits, exponent) = digits.split_at(digits.find(['e', 'E']).unwrap_or(digits.len()));
     let (whole, fraction) = match digits.split_once(decimal) {
         Some((whole, fraction)) => (whole, Some(fraction)),
         None => (digits, None),
@@ -88,28 +219,46 @@ pub fn localized(text: &str, decimal: u8) -> Option<String> {
         Some(_) => return None,
     };
     let is_code = whole.len() > 1 && whole.starts_with('0');
-    let length = whole.len().saturating_add(fraction.map_or(0, str::len));
-    if is_code || length > MAX_DIGITS || !all_digits(&whole) || !fraction.is_none_or(all_digits) {
+    if is_code || !all_digits(&whole) || !fraction.is_none_or(all_digits) {
         return None;
     }
-    Some(match fraction {
-        Some(fraction) => format!("{sign}{whole}.{fraction}"),
-        None => format!("{sign}{whole}"),
-    })
+    let point = if fraction.is_some() { "." } else { "" };
+    let number = [sign, &whole, point, fraction.unwrap_or_default(), exponent].concat();
+    (exponent.is_empty() || Number::value_of(&number).is_some()).then_some(number)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proptest::prelude::*;
 
     /// Codes that look like numbers are not classified as numbers.
     #[test]
     fn only_what_comes_back_is_a_number() {
-        for text in ["0", "-7", "42", "123456789012345"] {
+        for text in [
+            "0",
+            "-7",
+            "42",
+            "9223372036854775807",
+            "-9223372036854775808",
+        ] {
             assert_eq!(Kind::of(text), Kind::Integer, "{text}");
         }
-        for text in ["0.5", "-12.25", "0.0001", "99999.9"] {
+        for text in [
+            "0.5",
+            "-12.25",
+            "0.0001",
+            "99999.9",
+            "0.00001",
+            ".5",
+            "+1.5",
+            "1e-05",
+            "2.0",
+            "14.285714285714286",
+            "0.10000000000000001",
+            "1.000000000000000056e-01",
+            "5e-324",
+            "-Inf",
+        ] {
             assert_eq!(Kind::of(text), Kind::Real, "{text}");
         }
         for text in [
@@ -120,13 +269,13 @@ mod tests {
             "1e5",
             "12E3",
             "9e999",
-            "-0",
-            "0.00001",
-            ".5",
             "5.",
             "0306406152",
             "12345678901234567890123",
-            "1234567890123456",
+            "9223372036854775809",
+            "99999999999999.99",
+            "1.5e-400",
+            "1.5e+400",
         ] {
             assert_eq!(Kind::of(text), Kind::Code, "{text}");
         }
@@ -136,7 +285,10 @@ mod tests {
             "x",
             "0x1F",
             "nan",
-            "inf",
+            "info",
+            ".",
+            "e5",
+            "1e",
             "1,5",
             "1 2",
             "2024-01-15",
@@ -158,6 +310,9 @@ mod tests {
             ("2.000", b',', Some("2000")),
             ("2,000", b'.', Some("2000")),
             ("1'234.5", b'.', Some("1234.5")),
+            ("1,5E-05", b',', Some("1.5E-05")),
+            ("14,285714285714286", b',', Some("14.285714285714286")),
+            ("1,5e", b',', None),
             ("2.5", b',', None),
             ("12,34,5", b'.', None),
             ("1,5", b'.', None),
@@ -171,18 +326,32 @@ mod tests {
         }
     }
 
-    proptest! {
-        /// Every value that is classified as a number round-trips through SQLite's number formatting.
-        #[test]
-        fn numbers_come_back(text in "-?[0-9]{1,9}(\\.[0-9]{1,8})?") {
-            match Kind::of(&text) {
-                Kind::Integer => prop_assert_eq!(text.parse::<i64>().map(|n| n.to_string()), Ok(text)),
-                Kind::Real => {
-                    let number: f64 = text.parse().unwrap_or(f64::NAN);
-                    prop_assert_eq!(ferrolite_sql_text::literal::format_real(number), text);
+    /// Every double is a number in the usual output formats, and no accepted number loses a digit.
+    #[test]
+    fn numbers_come_back() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let is_real =
+            |text: &str| Number::parse(text).is_some_and(|number| number.class == Class::Real);
+        for _ in 0..2000 {
+            for value in [
+                f64::from_bits(random.u64(..0x7ff0 << 48)),
+                random.f64() * 1000.0,
+            ] {
+                for text in [
+                    ferrolite_sql_text::literal::format_real(value),
+                    format!("{value:.16e}"),
+                ] {
+                    assert!(is_real(&text), "{text}");
                 }
-                _ => {}
             }
+            let text = format!(
+                "{}.{:08}1",
+                random.u32(..99_999_999),
+                random.u32(..99_999_999)
+            );
+            let comes_back = Number::value_of(&text)
+                .is_some_and(|value| [format!("{value:.9}"), value.to_string()].contains(&text));
+            assert_eq!(is_real(&text), comes_back, "{text}");
         }
     }
 }

@@ -1,21 +1,32 @@
 //! The options of `.import`. Unspecified settings are detected from the file.
 
+use clap::Args;
+
 use super::encoding::Encoding;
+use super::types::TypeList;
+
+/// The heading of these options in the help of `ferrolite import`.
+pub(super) const HEADING: &str = "Options for CSV, JSON and xlsx";
 
 /// The details that `.help import` prints after its first line.
 pub const HELP: &str = "\
-If the table does not exist, it is created with the column names in the file's header row. A column
-is numeric if all its values convert without loss, otherwise TEXT. If the table exists and the file
-has a header row, values are mapped to columns by name. A file of up to 64 MiB is imported
-atomically.
+FILE is CSV, TSV, JSON, JSON Lines or xlsx, optionally gzipped. If the table does not exist, it is
+created with the file's column names and with types that fit all values. Otherwise values are mapped
+to columns by name, or by position if there is no header row. A failed import changes nothing.
 The separator, the encoding and title lines above the header row are detected. Options before FILE:
+  --types LIST     column types of a new table, such as zip=TEXT,price=REAL; * for all other columns
+  --replace        replace the table if it exists
+  --sheet NAME     sheet of a workbook, by name or number
+  --array KEY      import the array under this key of a JSON object
   --skip N         skip the first N lines and do not search for the header row
   --separator C    field separator; \\t for a tab, none for a single column
   --encoding NAME  for example utf-16le, windows-1252, iso-8859-2, cp850
   --decimal C      decimal separator: a comma or a point
-  --null TEXT      store NULL for fields equal to TEXT
+  --null TEXT      store NULL for fields equal to TEXT; by default, for unquoted empty fields
   --keep-blanks    keep spaces around unquoted values
-  --no-quotes      treat quotes as ordinary characters";
+  --no-quotes      treat quotes as ordinary characters
+  --keep-empty-rows  import CSV rows without values as rows of NULLs
+  --no-atomic      commit in batches; a failed import keeps the committed rows";
 
 const USAGE: &str = "usage: .import [OPTIONS] FILE TABLE; .help import lists the options";
 
@@ -42,11 +53,45 @@ pub struct ImportOptions {
     pub no_quotes: bool,
 }
 
-/// Parses the arguments of `.import`.
+/// The options that [`ImportOptions`] cannot hold, because programs construct it with struct literals.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
+pub(crate) struct ExtraOptions {
+    /// Column types of a new table, such as zip=TEXT,price=REAL; the column * stands for all others
+    #[arg(long, alias = "type", value_name = "COLUMN=TYPE,…", help_heading = HEADING)]
+    pub(super) types: Vec<TypeList>,
+    /// Sheet of a workbook, by name or number; by default, the first
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
+    pub(super) sheet: Option<String>,
+    /// Import the array under this key of a JSON object
+    #[arg(long, value_name = "KEY", help_heading = HEADING)]
+    pub(super) array: Option<String>,
+    /// Import CSV rows without values as rows of NULLs
+    #[arg(long, help_heading = HEADING)]
+    pub(super) keep_empty_rows: bool,
+    /// Commit in batches; a failed import keeps the committed rows
+    #[arg(long, help_heading = HEADING)]
+    pub(super) no_atomic: bool,
+    #[arg(skip)]
+    pub(super) replace: bool,
+}
+
+/// Parses the arguments of `.import`. Options that [`ImportOptions`] has no field for are only validated.
 ///
 /// # Errors
 /// Returns a message for the user if they are invalid.
 pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
+    parse_all(arguments).map(|(options, _)| options)
+}
+
+/// Returns the extra options in a line with an `.import` command.
+pub(crate) fn extra_in(line: &str) -> Result<ExtraOptions, String> {
+    let words = crate::shell::dot::split_words(line.trim().trim_start_matches('.'))?;
+    parse_all(words.get(1..).unwrap_or_default()).map(|(_, extra)| extra)
+}
+
+/// Like [`parse`], and also returns the extra options.
+pub(super) fn parse_all(arguments: &[String]) -> Result<(ImportOptions, ExtraOptions), String> {
+    let mut extra = ExtraOptions::default();
     let mut options = ImportOptions::default();
     let mut names = Vec::new();
     let mut words = arguments.iter();
@@ -59,7 +104,7 @@ pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
         // sqlite3 accepts one dash or two.
         let name = word.strip_prefix('-');
         match name.map(|name| name.strip_prefix('-').unwrap_or(name)) {
-            // Accepted for sqlite3 compatibility: CSV is the only format, and the output is always verbose.
+            // Accepted for sqlite3 compatibility: the format is detected, and the output is always verbose.
             Some("csv" | "v") => {}
             Some("schema") if value()? == "main" => {}
             Some("skip") => {
@@ -72,6 +117,12 @@ pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
             Some("encoding") => options.encoding = Some(Encoding::named(value()?)?),
             Some("decimal") => options.decimal = Some(decimal(value()?)?),
             Some("null") => options.null_text = Some(value()?.clone()),
+            Some("types" | "type") => extra.types.push(value()?.parse()?),
+            Some("sheet") => extra.sheet = Some(value()?.clone()),
+            Some("array") => extra.array = Some(value()?.clone()),
+            Some("keep-empty-rows") => extra.keep_empty_rows = true,
+            Some("no-atomic") => extra.no_atomic = true,
+            Some("replace" | "force") => extra.replace = true,
             Some("keep-blanks") => options.keep_blanks = true,
             Some("no-quotes") => options.no_quotes = true,
             Some(name) if !name.is_empty() => {
@@ -81,11 +132,14 @@ pub fn parse(arguments: &[String]) -> Result<ImportOptions, String> {
         }
     }
     match <[String; 2]>::try_from(names) {
-        Ok([file, table]) => Ok(ImportOptions {
-            file,
-            table,
-            ..options
-        }),
+        Ok([file, table]) => Ok((
+            ImportOptions {
+                file,
+                table,
+                ..options
+            },
+            extra,
+        )),
         Err(_) => Err(USAGE.to_owned()),
     }
 }
@@ -146,6 +200,8 @@ mod tests {
         for (line, complaint) in [
             ("f.csv", "usage"),
             ("--skip x f t", "not a number"),
+            ("--types a=DATE f t", "unknown type"),
+            ("--types a=TEXT,b f t", "has no type"),
             ("--skip", "requires a value"),
             ("--what f t", "unknown option --what"),
             ("--separator ab f t", "single ASCII"),

@@ -6,24 +6,24 @@
 //! Title and grouping rows are skipped if the header is clearly below them. Automatic decisions are recorded in
 //! [`Plan::notes`].
 
-use std::io::BufRead;
-
 use ferrolite_wire::Value;
 
 use super::columns::ColumnStats;
 use super::header_row::{self, ExistingColumn};
-use super::numbers::localized;
-use super::options::ImportOptions;
-use super::records::{Format, Record, Records};
+use super::options::{ExtraOptions, ImportOptions};
+use super::reader::{Reader, SAMPLE_BYTES, Syntax};
+use super::records::Records;
+pub use super::rows::Rows;
+use super::schema::Column;
 use super::separator;
 use super::source::Source;
+use super::survey::Survey;
+use super::types::{ColumnType, Conversion};
 use crate::error::{Error, Result};
-use crate::shell::runner::counted;
 use crate::sql::literal;
+use crate::transfer::file_type::shell_word;
 
-/// The size of the sample in which the separator and the header are detected.
-const SAMPLE_BYTES: u64 = 256 << 10;
-/// The maximum number of columns mentioned in notes.
+/// The maximum number of generated column names that a note lists.
 pub const MAX_NOTES: usize = 5;
 
 /// The plan for importing a file into a table.
@@ -39,22 +39,13 @@ pub struct Plan {
     pub short_rows: u64,
     /// Notes for the user.
     pub notes: Vec<String>,
-    format: Format,
-    first_line: u64,
-    null_text: Option<String>,
+    pub(super) syntax: Syntax,
+    /// The [position](Reader) of the first row.
+    first_position: u64,
+    pub(super) null_text: Option<String>,
+    pub(super) keep_empty_rows: bool,
     /// The conversion for each column.
-    treatments: Vec<Treatment>,
-}
-
-/// The conversion applied to a column's values.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Treatment {
-    /// Values are stored unchanged.
-    Keep,
-    /// A numeric column of a new table. Empty values become NULL.
-    Number,
-    /// Numbers with this decimal separator.
-    Localized(u8),
+    pub(super) conversions: Vec<Conversion>,
 }
 
 /// A row of the table.
@@ -77,603 +68,274 @@ pub fn make(
     existing: &[ExistingColumn],
     is_awaited: &dyn Fn() -> bool,
 ) -> Result<Plan> {
-    let start = source.start(SAMPLE_BYTES)?;
-    let is_cut = u64::try_from(start.len()).unwrap_or(u64::MAX) >= SAMPLE_BYTES;
-    let said = separator::said(&start);
-    let first_line = match options.skip_lines {
-        Some(lines) => lines.saturating_add(1),
-        None if said.is_some() => 2,
-        None => 1,
-    };
-    let mut notes = Vec::new();
-    let separator = match options.separator.or(said) {
-        Some(separator) => separator,
-        None => {
-            let name = source.name.to_ascii_lowercase();
-            let tabs = name.ends_with(".tsv") || name.ends_with(".tab");
-            let columns = (!existing.is_empty()).then_some(existing.len());
-            let found = separator::find(&start, is_cut, !options.no_quotes, columns, tabs);
-            separator::choose(found, &start, &source.name, tabs, &mut notes)?
-        }
-    };
-    let format = Format {
-        separator,
-        quotes: !options.no_quotes,
-        keep_blanks: options.keep_blanks,
-    };
-
-    let mut records = Records::new(start.as_slice(), format, &source.name);
-    records.skip_to(first_line)?;
-    let sample = header_row::sample(&mut records, is_cut)?;
-    let head = match existing {
-        [] => header_row::new_head(&sample, options, source)?,
-        _ => header_row::existing_head(&sample, options, source, existing)?,
-    };
-    let mut plan = Plan {
-        create: None,
-        treatments: vec![Treatment::Keep; head.columns.len()],
-        columns: head.columns,
-        rows: 0,
-        short_rows: 0,
-        notes,
-        format,
-        first_line: if sample.is_empty() {
-            first_line
-        } else {
-            head.first_line
-        },
-        null_text: options.null_text.clone(),
-    };
-    plan.notes.extend(head.notes);
-    let values = plan.survey(source, is_awaited)?;
-
-    let is_new = existing.is_empty();
-    if let Some(row) = head.unnamed.filter(|_| options.skip_lines.is_none()) {
-        let mut columns = plan.columns.iter().zip(&values);
-        let named = columns
-            .find(|(name, values)| is_for_numbers(existing, name) && values.begin_with_name(row));
-        if let Some((name, _)) = named {
-            return Err(Error::Input {
-                message: format!(
-                    "{} line {row}: this looks like a header row, but {} has different column names, and {name} is \
-                     numeric",
-                    source.name, options.table
-                ),
-                advice: Some(header_row::order_advice(row)),
-            });
-        }
-    }
-    let treatments = plan.treatments.iter_mut().zip(&plan.columns);
-    for ((treatment, name), values) in treatments.zip(&values) {
-        // Values for an existing text column are stored unchanged.
-        let may_be_numbers = is_new || is_for_numbers(existing, name);
-        *treatment = match options.decimal {
-            Some(decimal) if may_be_numbers && values.are_numbers(Some(decimal)) => {
-                Treatment::Localized(decimal)
-            }
-            _ if is_new && values.are_numbers(None) => Treatment::Number,
-            _ => Treatment::Keep,
-        };
-    }
-    if is_new {
-        plan.create = Some(create(
-            &options.table,
-            &plan.columns,
-            &values,
-            options.decimal,
-        ));
-    }
-    plan.notes
-        .extend(remarks(&plan, &values, existing, options));
-    Ok(plan)
-}
-
-fn is_for_numbers(existing: &[ExistingColumn], name: &str) -> bool {
-    let mut columns = existing.iter();
-    columns.any(|column| column.name == name && column.is_for_numbers)
-}
-
-/// Returns notes about the values of some columns.
-fn remarks(
-    plan: &Plan,
-    values: &[ColumnStats],
-    existing: &[ExistingColumn],
-    options: &ImportOptions,
-) -> Vec<String> {
-    let has_commas = plan.format.separator == b';' || values.iter().any(ColumnStats::have_commas);
-    let remark = |(name, values): (&String, &ColumnStats)| {
-        if !existing.is_empty() && !is_for_numbers(existing, name) {
-            return None;
-        }
-        if values.are_numbers(options.decimal) {
-            let in_doubt = options.decimal.is_none() && has_commas;
-            let doubt = in_doubt.then(|| values.doubt(name)).flatten();
-            // A new column stores NULL for empty values, so it needs no note.
-            return doubt.or_else(|| values.note_existing(name).filter(|_| !existing.is_empty()));
-        }
-        match existing {
-            [] => values.note_new(name),
-            _ if has_commas => values.note_existing(name).or_else(|| values.doubt(name)),
-            _ => values.note_existing(name),
-        }
-    };
-    let named = plan.columns.iter().zip(values);
-    named.filter_map(remark).take(MAX_NOTES).collect()
+    let existing: Vec<Column> = existing.iter().map(Column::from).collect();
+    Plan::new(
+        source,
+        options,
+        &ExtraOptions::default(),
+        &existing,
+        is_awaited,
+    )
 }
 
 impl Plan {
+    /// Like [`make`], with all options and the declared types of the columns.
+    pub(super) fn new(
+        source: &Source,
+        options: &ImportOptions,
+        extra: &ExtraOptions,
+        existing: &[Column],
+        is_awaited: &dyn Fn() -> bool,
+    ) -> Result<Self> {
+        if !existing.is_empty() && !extra.types.is_empty() {
+            return Err(Error::Input {
+                message: format!(
+                    "--types does not apply, because the table {} exists",
+                    options.table
+                ),
+                advice: Some(
+                    "omit --types to append to the table, or replace it with --replace".to_owned(),
+                ),
+            });
+        }
+        let names: Vec<ExistingColumn> = existing.iter().map(ExistingColumn::from).collect();
+        let (mut plan, unnamed) = Self::detect(source, options, &names)?;
+        plan.keep_empty_rows |= extra.keep_empty_rows;
+        let null_text = options.null_text.as_deref();
+        let mut survey = Survey::of(
+            plan.rows(source)?,
+            source,
+            plan.columns.len(),
+            null_text,
+            is_awaited,
+        )?;
+        (plan.rows, plan.short_rows) = (survey.rows, survey.short_rows);
+        plan.notes.append(&mut survey.notes);
+        if let Some(keys) = &survey.keys {
+            if keys.is_empty() && (existing.is_empty() || plan.rows > 0) {
+                return Err(Error::input(format!("{} has no columns", source.name)));
+            }
+            plan.columns = header_row::key_columns(keys, options, source, &names, &mut plan.notes)?;
+            let nested = keys
+                .iter()
+                .zip(&survey.columns)
+                .find(|(_, stats)| stats.has_nested_rows());
+            if let (1, Some((key, _))) = (plan.rows, nested) {
+                plan.notes.push(format!(
+                    "warning: the file is imported as a single row; to import the elements of {:?}, use --array {}",
+                    key.name,
+                    shell_word(&key.name)
+                ));
+            }
+        }
+
+        let has_commas = plan.syntax.separator() == Some(b';')
+            || survey.columns.iter().any(ColumnStats::have_commas);
+        let requested = requested_types(extra, &plan.columns, source)?;
+        for ((name, stats), requested) in
+            plan.columns.iter().zip(&mut survey.columns).zip(requested)
+        {
+            stats.set_context(name, has_commas);
+            let (conversion, mut warnings) =
+                match existing.iter().find(|column| column.name == *name) {
+                    Some(column) => existing_conversion(column, stats, options),
+                    None => new_conversion(name, requested, stats, options),
+                };
+            if conversion.column_type.is_numeric() {
+                if let Some(line) = unnamed.filter(|line| stats.begin_with_name(*line)) {
+                    return Err(Error::Input {
+                        message: format!(
+                            "{} line {line}: this looks like a header row, but {} has different column names, and \
+                             {name} is numeric",
+                            source.name, options.table
+                        ),
+                        advice: Some(header_row::order_advice(line)),
+                    });
+                }
+                let doubt = stats
+                    .doubt(name)
+                    .filter(|_| has_commas && options.decimal.is_none());
+                warnings.extend(
+                    doubt
+                        .into_iter()
+                        .chain(stats.note_rounding(name, conversion.decimal)),
+                );
+            }
+            plan.notes
+                .extend(warnings.iter().map(|text| format!("warning: {text}")));
+            plan.conversions.push(conversion);
+        }
+        if existing.is_empty() {
+            let definitions = plan.describe(|name, column_type| match column_type {
+                ColumnType::Any => literal::identifier(name),
+                _ => format!("{} {}", literal::identifier(name), column_type.name()),
+            });
+            plan.create = Some(format!(
+                "CREATE TABLE {} ({definitions})",
+                literal::identifier(&options.table)
+            ));
+        }
+        Ok(plan)
+    }
+
+    /// Detects the syntax and the header row. Also returns the first line if it is only assumed to be data.
+    fn detect(
+        source: &Source,
+        options: &ImportOptions,
+        existing: &[ExistingColumn],
+    ) -> Result<(Self, Option<u64>)> {
+        let start = source.start(SAMPLE_BYTES)?;
+        let mut notes = source.notes.clone();
+        let width = (!existing.is_empty()).then_some(existing.len());
+        let syntax = Syntax::detect(source, &start, options, width, &mut notes)?;
+        let skipped = options
+            .skip_lines
+            .unwrap_or(separator::said(&start).is_some().into());
+        let mut first_position = skipped.saturating_add(1);
+        let sample = match &syntax {
+            Syntax::Delimited(format) => {
+                let mut records = Records::new(start.as_slice(), *format, &source.name);
+                records.skip_to(first_position)?;
+                Some(header_row::sample(
+                    &mut records,
+                    start.len() as u64 >= SAMPLE_BYTES,
+                )?)
+            }
+            Syntax::Json(_) => {
+                header_row::sample_rows(Reader::new(source, &syntax, first_position)?)?
+            }
+        };
+        let (mut columns, mut unnamed) = (Vec::new(), None);
+        if let Some(sample) = sample {
+            let head = match existing {
+                [] => header_row::new_head(&sample, options, source)?,
+                _ => header_row::existing_head(&sample, options, source, existing)?,
+            };
+            first_position = first_position.max(head.first_line);
+            notes.extend(head.notes);
+            (columns, unnamed) = (
+                head.columns,
+                head.unnamed.filter(|_| options.skip_lines.is_none()),
+            );
+        }
+        let plan = Self {
+            create: None,
+            columns,
+            rows: 0,
+            short_rows: 0,
+            notes,
+            keep_empty_rows: matches!(syntax, Syntax::Json(_)),
+            syntax,
+            first_position,
+            null_text: options.null_text.clone(),
+            conversions: Vec::new(),
+        };
+        Ok((plan, unnamed))
+    }
+
+    fn describe(&self, column: impl Fn(&str, ColumnType) -> String) -> String {
+        let columns = self.columns.iter().zip(&self.conversions);
+        Vec::from_iter(columns.map(|(name, conversion)| column(name, conversion.column_type)))
+            .join(", ")
+    }
+
+    /// Lists the columns with their types.
+    pub(super) fn types(&self) -> String {
+        self.describe(|name, column_type| format!("{name} {}", column_type.name()))
+    }
+
     /// Returns a reader of the rows from the beginning.
     ///
     /// # Errors
     /// Fails if the file cannot be read.
     pub fn rows<'p>(&'p self, source: &'p Source) -> Result<Rows<'p>> {
-        let mut records = Records::new(source.text()?, self.format, &source.name);
-        records.skip_to(self.first_line)?;
-        Ok(Rows {
-            plan: self,
-            source,
-            records,
-            record: Record::default(),
-        })
-    }
-
-    /// Scans and counts all rows, and collects statistics for each column.
-    fn survey(
-        &mut self,
-        source: &Source,
-        is_awaited: &dyn Fn() -> bool,
-    ) -> Result<Vec<ColumnStats>> {
-        let mut values = vec![ColumnStats::default(); self.columns.len()];
-        let (mut count, mut short) = (0u64, 0u64);
-        let mut first_short = None;
-        let mut first_trimmed = None;
-        let (mut last_line, mut last_may_be_sums) = (0, false);
-        let mut rows = self.rows(source)?;
-        while let Some(record) = rows.next_record()? {
-            if count.is_multiple_of(1024) && !is_awaited() {
-                return Err(Error::Interrupted);
-            }
-            count = count.saturating_add(1);
-            if record.count() < self.columns.len() {
-                short = short.saturating_add(1);
-                first_short.get_or_insert((record.line, record.count()));
-            }
-            if record.trimmed {
-                first_trimmed.get_or_insert(record.line);
-            }
-            last_line = record.line;
-            // A totals row begins with a label or an empty field.
-            let is_number = |field: &[u8]| field.first().is_some_and(u8::is_ascii_digit);
-            last_may_be_sums = record.fields().any(<[u8]>::is_empty)
-                && !record.fields().next().is_some_and(is_number);
-            for (values, field) in values.iter_mut().zip(record.fields()) {
-                // `next_record` has validated the UTF-8.
-                match std::str::from_utf8(field) {
-                    Ok(text) if self.null_text.as_deref() == Some(text) => {}
-                    Ok("") => values.add_empty(record.line),
-                    Ok(text) => values.add(text, record.line),
-                    Err(_) => {}
-                }
-            }
-        }
-        if let Some((line, fields)) = first_short {
-            let fields = counted(u64::try_from(fields).unwrap_or(u64::MAX), "field");
-            let columns = self.columns.len();
-            self.notes
-                .push(format!("line {line} has {fields} for {columns} columns"));
-        }
-        if let Some(line) = first_trimmed {
-            self.notes.push(format!(
-                "spaces around values are trimmed, first in line {line}; use --keep-blanks to keep them"
-            ));
-        }
-        let sums: Vec<bool> = values
-            .iter()
-            .filter_map(|column| column.ends_with_sum(last_line))
-            .collect();
-        if count > 2 && last_may_be_sums && !sums.is_empty() && sums.iter().all(|is_sum| *is_sum) {
-            self.notes.push(format!(
-                "line {last_line}, the last row, looks like a totals row and is imported as data"
-            ));
-        }
-        (self.rows, self.short_rows) = (count, short);
-        Ok(values)
-    }
-
-    fn value(&self, column: usize, text: &str) -> Value {
-        if self.null_text.as_deref() == Some(text) {
-            return Value::Null;
-        }
-        let is_new = self.create.is_some();
-        match self.treatments.get(column) {
-            Some(Treatment::Number | Treatment::Localized(_)) if text.is_empty() && is_new => {
-                Value::Null
-            }
-            Some(Treatment::Localized(decimal)) => match localized(text, *decimal) {
-                Some(number) => number.into(),
-                None => text.into(),
-            },
-            _ => text.into(),
-        }
+        let reader = Reader::new(source, &self.syntax, self.first_position)?;
+        Ok(Rows::new(self, source, reader))
     }
 }
 
-/// A reader of a file's rows according to its plan.
-pub struct Rows<'p> {
-    plan: &'p Plan,
-    source: &'p Source,
-    records: Records<Box<dyn BufRead + Send>>,
-    record: Record,
-}
-
-impl Rows<'_> {
-    /// Returns the next row, or `None` at the end.
-    ///
-    /// # Errors
-    /// Fails if the file cannot be read or a line is invalid.
-    pub fn next_row(&mut self) -> Result<Option<Row>> {
-        let plan = self.plan;
-        let Some(record) = self.next_record()? else {
-            return Ok(None);
-        };
-        let fields = record.fields().take(plan.columns.len()).enumerate();
-        let mut values: Vec<Value> = fields
-            .map(|(column, field)| plan.value(column, &String::from_utf8_lossy(field)))
-            .collect();
-        values.resize(plan.columns.len(), Value::Null);
-        let line = record.line;
-        Ok(Some(Row { line, values }))
+/// Returns the type that `--types` requests for each column.
+fn requested_types(
+    extra: &ExtraOptions,
+    columns: &[String],
+    source: &Source,
+) -> Result<Vec<Option<ColumnType>>> {
+    let pairs = || extra.types.iter().flat_map(|list| &list.0);
+    let is_known = |name: &str| {
+        name == "*"
+            || columns
+                .iter()
+                .any(|column| column.eq_ignore_ascii_case(name))
+    };
+    if let Some((name, _)) = pairs().find(|(name, _)| !is_known(name)) {
+        return Err(Error::Input {
+            message: format!("--types: {} has no column {name:?}", source.name),
+            advice: Some(format!("its columns are {}", columns.join(", "))),
+        });
     }
-
-    /// Returns the next non-blank record, after checking its width and encoding.
-    fn next_record(&mut self) -> Result<Option<&Record>> {
-        loop {
-            if !self.records.read(&mut self.record)? {
-                return Ok(None);
-            }
-            if !self.record.is_blank() {
-                break;
-            }
-        }
-        let (record, columns) = (&self.record, &self.plan.columns);
-        if record.width() > columns.len() {
-            let number = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
-            return Err(Error::Input {
-                message: format!(
-                    "{} line {}: {} for {}",
-                    self.source.name,
-                    record.line,
-                    counted(number(record.width()), "value"),
-                    counted(number(columns.len()), "column"),
-                ),
-                advice: Some(format!(
-                    "quote values that contain the separator; if fields are not separated by {}, use --separator",
-                    separator::name(self.plan.format.separator)
-                )),
-            });
-        }
-        for (field, column) in record.fields().zip(columns) {
-            if let Some(objection) = self.source.objection(field, record.line, column) {
-                return Err(objection);
-            }
-        }
-        Ok(Some(&self.record))
-    }
-}
-
-fn create(table: &str, columns: &[String], values: &[ColumnStats], decimal: Option<u8>) -> String {
-    let definitions: Vec<String> = columns
+    let find = |column: &str| {
+        pairs()
+            .rfind(|(name, _)| name.eq_ignore_ascii_case(column))
+            .map(|pair| pair.1)
+    };
+    Ok(columns
         .iter()
-        .zip(values)
-        .map(|(name, values)| {
-            format!(
-                "{} {}",
-                literal::identifier(name),
-                values.declared_type(decimal)
-            )
-        })
-        .collect();
-    format!(
-        "CREATE TABLE {} ({})",
-        literal::identifier(table),
-        definitions.join(", ")
-    )
+        .map(|column| find(column).or(find("*")))
+        .collect())
+}
+
+/// Returns the conversion and the warnings for a new column.
+fn new_conversion(
+    name: &str,
+    requested: Option<ColumnType>,
+    stats: &ColumnStats,
+    options: &ImportOptions,
+) -> (Conversion, Vec<String>) {
+    let column_type = requested.unwrap_or(stats.column_type(options.decimal));
+    let warning = match column_type {
+        ColumnType::Text | ColumnType::Any => stats.note_new(name).filter(|_| requested.is_none()),
+        _ => stats.note_markers(name),
+    };
+    let conversion = Conversion {
+        column_type,
+        decimal: options.decimal,
+        is_new: true,
+        empty_is_null: options.null_text.is_none(),
+    };
+    (conversion, Vec::from_iter(warning))
+}
+
+/// Returns the conversion and the warnings for an existing column.
+fn existing_conversion(
+    column: &Column,
+    stats: &mut ColumnStats,
+    options: &ImportOptions,
+) -> (Conversion, Vec<String>) {
+    let Column {
+        name,
+        column_type,
+        not_null,
+    } = column;
+    let conversion = Conversion {
+        column_type: *column_type,
+        decimal: options
+            .decimal
+            .filter(|_| stats.are_numbers(options.decimal)),
+        is_new: false,
+        empty_is_null: !not_null && (options.null_text.is_none() || column_type.is_numeric()),
+    };
+    if conversion.empty_is_null {
+        stats.ignore_empty();
+    }
+    let warning = match column_type {
+        ColumnType::Boolean => stats.note_boolean(name),
+        ColumnType::Text | ColumnType::Blob | ColumnType::Any => None,
+        _ if conversion.decimal.is_some() => stats.note_missing(name, "numeric"),
+        _ => stats.note_existing(name),
+    };
+    (conversion, Vec::from_iter(warning))
 }
 
 // Former names, kept for compatibility.
 #[doc(hidden)]
 pub use self::MAX_NOTES as MOST_NOTES;
-
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
-    use super::*;
-    use proptest::prelude::*;
-
-    /// Returns the plan for a file, and its rows as strings.
-    fn planned(text: &str, options: &str, existing: &[&str]) -> Result<(Plan, Vec<String>)> {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("f.csv");
-        std::fs::write(&path, text).unwrap();
-        let words = format!("{options} {} t", path.display());
-        let words: Vec<String> = words.split_whitespace().map(str::to_owned).collect();
-        let options = super::super::options::parse(&words).unwrap();
-        let mut source = Source::open(&options)?;
-        source.name = "f.csv".to_owned();
-        let column = |&name: &&str| ExistingColumn {
-            name: name.to_owned(),
-            is_for_numbers: name == "b",
-        };
-        let existing: Vec<ExistingColumn> = existing.iter().map(column).collect();
-        let plan = make(&source, &options, &existing, &|| true)?;
-        let mut all = Vec::new();
-        let mut rows = plan.rows(&source)?;
-        while let Some(row) = rows.next_row()? {
-            let values = row.values.iter().map(|value| match value {
-                Value::Text(text) => format!("{text:?}"),
-                other => {
-                    assert_eq!(*other, Value::Null);
-                    "-".to_owned()
-                }
-            });
-            all.push(values.collect::<Vec<_>>().join(" "));
-        }
-        drop(rows);
-        assert_eq!(plan.rows, u64::try_from(all.len()).unwrap());
-        Ok((plan, all))
-    }
-
-    const ROWS: [&str; 2] = [r#""1" "Ana" "12.5""#, r#""2" "B, C" -"#];
-    const CREATE: &str = r#"CREATE TABLE "t" ("id" INTEGER, "name" TEXT, "score" REAL)"#;
-
-    /// Different spellings of the same data produce the same table, and automatic decisions are reported.
-    #[test]
-    fn one_table_has_many_forms() {
-        for (text, options, note) in [
-            ("id,name,score\n1,Ana,12.5\n2,\"B, C\",\n", "", ""),
-            (
-                "id;name;score\r\n1;Ana;12.5\r\n2;B, C;\r\n",
-                "",
-                "semicolons",
-            ),
-            ("id\tname\tscore\n1\tAna\t12.5\n2\tB, C\t\n", "", "tabs"),
-            (
-                "id;name;score\n1;Ana;12,5\n2;B, C;\n",
-                "--decimal ,",
-                "semicolons",
-            ),
-            ("sep=;\nid;name;score\n1;Ana;12.5\n2;B, C;\n", "", ""),
-            ("sep=,\nid,name,score\n1,Ana,12.5\n2,\"B, C\",\n", "", ""),
-            (
-                "id, name, score\n1, Ana, 12.5\n2, \"B, C\", \n",
-                "",
-                "spaces around values",
-            ),
-            ("id ,name ,score \n1,Ana,12.5\n2,\"B, C\",\n", "", ""),
-            ("id,name,score,\n1,Ana,12.5,\n2,\"B, C\",,\n", "", ""),
-            (
-                "id,name,score\n\n1,Ana,12.5\n  \n2,\"B, C\",\n,,\n,,\n",
-                "",
-                "",
-            ),
-            (
-                "Report 2024,,\n,,\nid,name,score\n1,Ana,12.5\n2,\"B, C\",\n",
-                "",
-                "line 3",
-            ),
-            (
-                "# Exported today\nid,name,score\n1,Ana,12.5\n2,\"B, C\",\n",
-                "",
-                "line 2",
-            ),
-            (
-                "Person,,Values\nid,name,score\n1,Ana,12.5\n2,\"B, C\",\n",
-                "",
-                "line 2",
-            ),
-            (
-                "old,names,here\nid,name,score\n1,Ana,12.5\n2,\"B, C\",\n",
-                "--skip 1",
-                "",
-            ),
-            (
-                "id,name,score\n1,Ana,12.5\n2,\"B, C\",NA\n",
-                "--null NA",
-                "",
-            ),
-            (
-                "id,name,score\n1,Ana,12.5\n2,\"B, C\"\n",
-                "",
-                "line 3 has 2 fields for 3 columns",
-            ),
-        ] {
-            let (plan, rows) = planned(text, options, &[]).unwrap();
-            assert_eq!(rows, ROWS, "{text}");
-            assert_eq!(plan.create.as_deref(), Some(CREATE), "{text}");
-            let notes = plan.notes.join("\n");
-            assert!(
-                notes.contains(note) && notes.is_empty() == note.is_empty(),
-                "{text}: {notes}"
-            );
-        }
-    }
-
-    /// Missing and duplicate names are replaced, and files with one column or one line are accepted.
-    #[test]
-    fn columns_get_names() {
-        for (text, options, expected) in [
-            (",name\n0,Ana\n", "", r#""column1" INTEGER, "name" TEXT"#),
-            (
-                "a,A,a_2\n1,2,3\n",
-                "",
-                r#""a" INTEGER, "A_3" INTEGER, "a_2" INTEGER"#,
-            ),
-            (
-                "a,,\n1,2,3\n",
-                "--skip 0",
-                r#""a" INTEGER, "column2" INTEGER, "column3" INTEGER"#,
-            ),
-            ("word\n\"\"\nx y\n", "", r#""word" TEXT"#),
-            ("a,b\n", "", r#""a" TEXT, "b" TEXT"#),
-            ("name\nAna\nBob\nMuster, Erika\n", "", r#""name" TEXT"#),
-            (
-                "land,2023,2024\nFR,1,2\n",
-                "",
-                r#""land" TEXT, "2023" INTEGER, "2024" INTEGER"#,
-            ),
-        ] {
-            let create = planned(text, options, &[]).unwrap().0.create.unwrap();
-            assert_eq!(create, format!("CREATE TABLE \"t\" ({expected})"), "{text}");
-        }
-    }
-
-    /// A header maps values to columns and is not imported as a row. Without a header, values are assigned in order.
-    #[test]
-    fn a_header_finds_its_table() {
-        for (text, options, columns, rows) in [
-            ("a,b\n1,2\n", "", "a b", [r#""1" "2""#].as_slice()),
-            ("B,A\n1,2\n", "", "b a", &[r#""1" "2""#]),
-            ("b\n1\n", "", "b", &[r#""1""#]),
-            ("Report,\na,b\n1,2\n", "", "a b", &[r#""1" "2""#]),
-            (
-                "01,2\n,\n1.10,\n",
-                "",
-                "a b",
-                &[r#""01" "2""#, r#""1.10" """#],
-            ),
-            ("x\n1,2\n", "", "a b", &[r#""x" -"#, r#""1" "2""#]),
-            ("1,5;2,5\n", "--decimal ,", "a b", &[r#""1,5" "2.5""#]),
-            ("x,y\n1,2\n", "--skip 1", "a b", &[r#""1" "2""#]),
-        ] {
-            let (plan, all) = planned(text, options, &["a", "b"]).unwrap();
-            assert_eq!(
-                (plan.columns.join(" ").as_str(), all.as_slice()),
-                (
-                    columns,
-                    &rows.iter().map(|&row| row.to_owned()).collect::<Vec<_>>()[..]
-                ),
-                "{text}"
-            );
-            assert_eq!(plan.create, None);
-        }
-    }
-
-    /// A totals row gets a note, and data is not mistaken for totals.
-    #[test]
-    fn totals_are_noticed() {
-        for (text, expected) in [
-            ("a,b,c\nx,1,2.5\ny,2,3.25\nTotal,,5.75\n", true),
-            ("a,b,c\nx,1,2.5\ny,2,3.25\nz,,5.5\n", false),
-            ("a\n1\n2\n3\n", false),
-            ("a,b\n1,\n2,x\n3,\n", false),
-            ("a,b\nx,1\ny,\nz,\n", false),
-        ] {
-            let notes = planned(text, "", &[]).unwrap().0.notes.join("\n");
-            assert_eq!(notes.contains("totals row"), expected, "{text}: {notes}");
-        }
-    }
-
-    /// An invalid file is rejected with its line number and a remedy.
-    #[test]
-    fn what_does_not_fit_is_explained() {
-        let existing = ["a", "b", "c"];
-        for (text, options, existing, message, advice) in [
-            (
-                "a,b\n1,2\n1,2,3\n",
-                "",
-                [].as_slice(),
-                "f.csv line 3: 3 values for 2 columns",
-                "commas",
-            ),
-            (
-                "a,b\n1,\"2\n",
-                "",
-                &[],
-                "f.csv line 2: field 2 has an unterminated quote",
-                "--no-quotes",
-            ),
-            (
-                "a,b\n1,2\0\n",
-                "",
-                &[],
-                "f.csv line 2, column b: the value contains a NUL",
-                "tr -d",
-            ),
-            (
-                "a,b;c,d\ne,f;g,h\n",
-                "",
-                &[],
-                "commas or semicolons",
-                "--separator ';'",
-            ),
-            (
-                "a,,\n1,2,3\n4,5,6\n",
-                "",
-                &[],
-                "f.csv line 1: 2 of 3 columns have no name",
-                "--skip 0",
-            ),
-            (
-                "x,name\n5,1\n6,2\n",
-                "",
-                &["a", "b"],
-                "line 1: this looks like a header row",
-                "--skip 1",
-            ),
-            (
-                "a,name\n5,1\n",
-                "",
-                &["a", "b"],
-                "t has no column \"name\"",
-                "by position with --skip 1",
-            ),
-            ("\n\n", "", &[], "no header row", ""),
-            (
-                "a,b,c,d\n1,2,3,4\n",
-                "",
-                &existing,
-                "f.csv line 1: t has no column \"d\"",
-                "ADD COLUMN \"d\"",
-            ),
-        ] {
-            let error = planned(text, options, existing).unwrap_err();
-            assert!(error.to_string().contains(message), "{text}: {error}");
-            assert!(
-                error.advice().unwrap_or_default().contains(advice),
-                "{text}: {error:?}"
-            );
-        }
-    }
-
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(100))]
-        /// No file causes a panic, and the rows that are read match the plan.
-        #[test]
-        fn any_file_is_judged(pieces in proptest::collection::vec(prop_oneof![
-            proptest::sample::select(vec![",", ";", "\t", "|", "\n", "\r\n", "\n", "\"", " ", "a", "b", "1", "0.5", "1,5", "sep=", "\0", "é"])
-                .prop_map(|piece| piece.as_bytes().to_vec()),
-            any::<u8>().prop_map(|byte| vec![byte]),
-        ], 0..40), exists in any::<bool>()) {
-            let mut file = tempfile::NamedTempFile::new().unwrap();
-            std::io::Write::write_all(&mut file, &pieces.concat()).unwrap();
-            let options = ImportOptions {
-                file: file.path().display().to_string(),
-                ..ImportOptions::default()
-            };
-            let column = |name: &str| ExistingColumn { name: name.to_owned(), is_for_numbers: name == "b" };
-            let existing = if exists { vec![column("a"), column("b")] } else { Vec::new() };
-            let planned = Source::open(&options)
-                .and_then(|source| Ok((make(&source, &options, &existing, &|| true)?, source)));
-            if let Ok((plan, source)) = planned {
-                let mut rows = plan.rows(&source).unwrap();
-                let mut count = 0;
-                while let Some(row) = rows.next_row().unwrap() {
-                    prop_assert_eq!(row.values.len(), plan.columns.len());
-                    count += 1;
-                }
-                prop_assert_eq!(count, plan.rows);
-                prop_assert_eq!(plan.create.is_none(), exists);
-            }
-        }
-    }
-}

@@ -6,10 +6,16 @@
 
 use std::io::BufRead;
 
+pub use super::fields::Record;
+use super::fields::{Field, FieldType};
 use crate::error::{Error, Result};
 
 /// The maximum size of a record. A longer one indicates an unclosed quote or missing line ends.
-const MAX_RECORD_BYTES: usize = 256 << 20;
+pub(super) const MAX_RECORD_BYTES: usize = 256 << 20;
+/// The maximum number of columns of a table.
+pub(super) const MAX_COLUMNS: usize = 2_000;
+/// The maximum number of fields in a record. Spreadsheets pad rows with up to 16,384 empty fields.
+const MAX_FIELDS: usize = 100_000;
 
 /// A CSV dialect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,65 +26,6 @@ pub struct Format {
     pub quotes: bool,
     /// Whether whitespace around a field is kept.
     pub keep_blanks: bool,
-}
-
-/// One record of the file.
-#[derive(Debug, Clone, Default)]
-pub struct Record {
-    /// The one-based line on which the record begins.
-    pub line: u64,
-    /// Whether whitespace was trimmed.
-    pub trimmed: bool,
-    text: Vec<u8>,
-    fields: Vec<Field>,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Field {
-    start: usize,
-    end: usize,
-    quoted: bool,
-}
-
-impl Record {
-    /// Returns the number of fields.
-    pub fn count(&self) -> usize {
-        self.fields.len()
-    }
-
-    /// Returns the fields, which need not be valid UTF-8.
-    pub fn fields(&self) -> impl Iterator<Item = &[u8]> {
-        let text = |field: &Field| self.text.get(field.start..field.end);
-        self.fields
-            .iter()
-            .map(move |field| text(field).unwrap_or_default())
-    }
-
-    /// Returns the number of fields up to the last non-empty one.
-    pub fn width(&self) -> usize {
-        let last = self
-            .fields
-            .iter()
-            .rposition(|field| field.end > field.start);
-        last.map_or(0, |last| last.saturating_add(1))
-    }
-
-    /// Whether an unquoted field contains a quote, which suggests a wrong separator.
-    pub fn has_stray_quotes(&self) -> bool {
-        let has_quote = |field: &Field| {
-            let text = self.text.get(field.start..field.end).unwrap_or_default();
-            text.contains(&b'"')
-        };
-        self.fields
-            .iter()
-            .any(|field| !field.quoted && has_quote(field))
-    }
-
-    /// Whether all fields are empty. A quoted empty string counts as a value.
-    pub fn is_blank(&self) -> bool {
-        let mut fields = self.fields.iter();
-        fields.all(|field| field.end == field.start && !field.quoted)
-    }
 }
 
 /// The parser's state within a field.
@@ -149,17 +96,18 @@ impl<R: BufRead> Records<R> {
     /// # Errors
     /// Fails if the file cannot be read or its quotes are unbalanced.
     pub fn read(&mut self, record: &mut Record) -> Result<bool> {
-        record.text.clear();
-        record.fields.clear();
-        record.trimmed = false;
-        record.line = self.line;
+        record.clear(self.line);
+        if self.read_simple(record).is_some() {
+            return Ok(true);
+        }
+        record.clear(self.line);
         let mut state = State::Start;
         let mut start = 0usize;
         let mut opened = self.line;
         let mut began = false;
         loop {
             let buffer = self.source.fill_buf();
-            let buffer = buffer.map_err(Error::file("cannot read", &self.file))?;
+            let buffer = buffer.map_err(|error| Error::file("cannot read", &self.file)(error))?;
             if buffer.is_empty() {
                 break;
             }
@@ -184,6 +132,8 @@ impl<R: BufRead> Records<R> {
                 let ends_record = matches!(byte, b'\r' | b'\n');
                 if ends_record || byte == self.format.separator {
                     end_field(record, self.format, start, state);
+                    // Keep the fields apart, so that two halves of a character do not pass as valid UTF-8.
+                    record.text.push(b',');
                     start = record.text.len();
                     state = State::Start;
                     if ends_record {
@@ -226,6 +176,9 @@ impl<R: BufRead> Records<R> {
             if ended {
                 return Ok(true);
             }
+            if record.fields.len() > MAX_FIELDS {
+                return Err(too_many_columns(&self.file, record.line));
+            }
             if record.text.len() > MAX_RECORD_BYTES {
                 let field = record.fields.len().saturating_add(1);
                 return Err(self.quote_error(opened, field, "is longer than 256 MiB"));
@@ -241,6 +194,55 @@ impl<R: BufRead> Records<R> {
         Ok(began)
     }
 
+    /// The fast path for a record that is completely buffered and has no quote or line break inside a quoted field.
+    /// Returns `None` without consuming input for any other record.
+    fn read_simple(&mut self, record: &mut Record) -> Option<()> {
+        let Format {
+            separator, quotes, ..
+        } = self.format;
+        let buffer = self.source.fill_buf().ok()?;
+        let mut start = usize::from(self.after_return && buffer.first() == Some(&b'\n'));
+        loop {
+            let is_quoted = quotes && *buffer.get(start)? == b'"';
+            let stop = if is_quoted { b'"' } else { separator };
+            start += usize::from(is_quoted);
+            let rest = buffer.get(start..)?;
+            let mut end = start
+                + rest
+                    .iter()
+                    .position(|&byte| byte == stop || byte == b'\n' || byte == b'\r')?;
+            let text = buffer.get(start..end)?;
+            if is_quoted {
+                buffer.get(end).filter(|byte| **byte == b'"')?;
+                record.fields.push(Field {
+                    start,
+                    end,
+                    field_type: FieldType::Quoted,
+                });
+                end += 1;
+            } else if text.trim_ascii().len() == text.len() {
+                record.fields.push(Field {
+                    start,
+                    end,
+                    field_type: FieldType::Plain,
+                });
+            } else {
+                return None;
+            }
+            start = end + 1;
+            match *buffer.get(end)? {
+                byte @ (b'\r' | b'\n') => {
+                    record.text.extend_from_slice(buffer.get(..end)?);
+                    self.source.consume(start);
+                    (self.line, self.after_return) = (self.line + 1, byte == b'\r');
+                    return Some(());
+                }
+                byte if byte == separator && (1..128).contains(&byte) => {}
+                _ => return None,
+            }
+        }
+    }
+
     fn quote_error(&self, line: u64, field: usize, what: &str) -> Error {
         Error::Input {
             message: format!("{} line {line}: field {field} {what}", self.file),
@@ -250,6 +252,12 @@ impl<R: BufRead> Records<R> {
             ),
         }
     }
+}
+
+pub(super) fn too_many_columns(file: &str, line: u64) -> Error {
+    Error::input(format!(
+        "{file} line {line}: more than {MAX_COLUMNS} columns"
+    ))
 }
 
 /// Counts line ends. `\r\n` counts as one.
@@ -263,7 +271,16 @@ fn count(byte: u8, line: &mut u64, after_return: &mut bool) {
 fn end_field(record: &mut Record, format: Format, start: usize, state: State) {
     let quoted = matches!(state, State::Closed | State::AfterQuoted);
     let end = record.text.len();
-    let mut field = Field { start, end, quoted };
+    let field_type = if quoted {
+        FieldType::Quoted
+    } else {
+        FieldType::Plain
+    };
+    let mut field = Field {
+        start,
+        end,
+        field_type,
+    };
     if !quoted && !format.keep_blanks {
         let text = record.text.get(start..end).unwrap_or_default();
         let kept = text.trim_ascii();
@@ -288,8 +305,39 @@ mod tests {
     };
 
     fn read(text: &[u8], format: Format) -> Result<Vec<(u64, Vec<String>)>> {
-        // A one-byte buffer exercises a buffer boundary in every state.
-        let source = std::io::BufReader::with_capacity(1, text);
+        // A one-byte buffer exercises a buffer boundary in every state, and a large one the fast path.
+        let (slow, fast) = (
+            read_buffered(text, format, 1),
+            read_buffered(text, format, 4096),
+        );
+        assert_eq!(format!("{slow:?}"), format!("{fast:?}"));
+        slow
+    }
+
+    #[test]
+    fn the_fast_path_agrees_with_the_state_machine() {
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..3000 {
+            let text: Vec<u8> = (0..12)
+                .map(|_| *random.choice(b"aa,,\"\" \r\n\n").unwrap())
+                .collect();
+            let _ = read(
+                &text,
+                Format {
+                    quotes: random.bool(),
+                    keep_blanks: random.bool(),
+                    ..COMMAS
+                },
+            );
+        }
+    }
+
+    fn read_buffered(
+        text: &[u8],
+        format: Format,
+        capacity: usize,
+    ) -> Result<Vec<(u64, Vec<String>)>> {
+        let source = std::io::BufReader::with_capacity(capacity, text);
         let mut records = Records::new(source, format, "f.csv");
         let (mut record, mut all) = (Record::default(), Vec::new());
         while records.read(&mut record)? {

@@ -1,113 +1,157 @@
 //! The input of an import, readable repeatedly as UTF-8.
 
-use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom};
-use std::path::{Path, PathBuf};
+use std::io::{BufRead, Read};
+use std::path::Path;
 
-use tempfile::NamedTempFile;
-
-use super::encoding::{Decoder, Encoding};
-use super::options::ImportOptions;
+use super::encoding::Encoding;
+use super::options::{ExtraOptions, ImportOptions};
+use super::workbook;
 use crate::error::{Error, Result};
-use crate::transfer::file_type::{self, ExpectedType, FileType};
+use crate::input::{self, Contents, Input};
+use crate::transfer::file_type::{ExpectedType, FileType};
 
-/// The size of the read buffer.
-const BUFFER_BYTES: usize = 64 << 10;
-
-/// A file with a known encoding.
+/// A file with a known format and encoding.
 #[derive(Debug)]
 pub struct Source {
     /// The name that the user gave.
     pub name: String,
     /// The character encoding.
     pub encoding: Encoding,
-    /// The file's length.
+    /// The decompressed length.
     pub bytes: u64,
-    path: PathBuf,
-    mark_bytes: u64,
-    /// A copy of a pipe's content, because a pipe can be read only once.
-    _copy: Option<NamedTempFile>,
+    pub(super) content: Content,
+    /// Notes for the user.
+    pub(super) notes: Vec<String>,
+    contents: Contents,
+    mark_bytes: usize,
+}
+
+/// The format of a source.
+#[derive(Debug)]
+pub(super) enum Content {
+    /// CSV or the like. `tabs` is set if the file name suggests TSV.
+    Delimited { tabs: bool },
+    /// JSON or JSON Lines, with the value of `--array`.
+    Json { array: Option<String> },
+    /// A [sheet](workbook::Sheet).
+    Sheet { margin: usize, width: usize },
+}
+
+/// Returns the path of the file to import, and rejects sqlite3's syntax for running a command.
+pub(super) fn path(options: &ImportOptions) -> Result<&Path> {
+    let path = Path::new(&options.file);
+    if options.file.starts_with('|') && !path.exists() {
+        return Err(Error::Input {
+            message: format!("{}: running commands is not supported", options.file),
+            advice: Some(
+                "use a pipe: COMMAND | ferrolite import - --database NAME --table TABLE".to_owned(),
+            ),
+        });
+    }
+    Ok(path)
 }
 
 impl Source {
     /// Opens the file and detects its type and encoding.
     ///
     /// # Errors
-    /// Fails if the file is unreadable, empty or not text.
+    /// Fails if the file is unreadable, empty or not tabular.
     pub fn open(options: &ImportOptions) -> Result<Self> {
-        let given = Path::new(&options.file);
-        let unable = || Error::file("cannot read", given);
-        let mut file = match File::open(given) {
-            Err(_) if options.file.starts_with('|') => return Err(Error::Input {
-                message: format!("{}: running commands is not supported", options.file),
-                advice: Some("pipe the command's output into the shell: COMMAND | ferrolite shell NAME '.import /dev/stdin \
-                 TABLE'".to_owned()),
-            }),
-            opened => opened.map_err(unable())?,
-        };
-        let metadata = file.metadata().map_err(unable())?;
-        if metadata.is_dir() {
-            return Err(Error::input(format!("{} is a directory", options.file)));
-        }
-        let (path, copy) = match metadata.is_file() {
-            true => (given.to_owned(), None),
-            false => {
-                let copied = NamedTempFile::new().and_then(|mut copy| {
-                    io::copy(&mut file, &mut copy)?;
-                    Ok(copy)
-                });
-                let copy = copied.map_err(Error::file("cannot buffer the contents of", given))?;
-                (copy.path().to_owned(), Some(copy))
-            }
-        };
-        let mut file = File::open(&path).map_err(unable())?;
-        let bytes = file.metadata().map_err(unable())?.len();
-        let start = file_type::start(&mut file).map_err(unable())?;
-        if start.is_empty() {
-            return Err(Error::input(format!("{} is empty", options.file)));
+        Self::new(
+            Input::open(path(options)?)?,
+            options,
+            &ExtraOptions::default(),
+            &|| true,
+        )
+    }
+
+    /// Consumes the input, which unlinks any temporary file: not even a killed import leaves it behind.
+    pub(super) fn new(
+        input: Input,
+        options: &ImportOptions,
+        extra: &ExtraOptions,
+        is_awaited: &dyn Fn() -> bool,
+    ) -> Result<Self> {
+        let name = input.name().to_owned();
+        if input.start().is_empty() {
+            return Err(Error::input(format!("{name} is empty")));
         }
         let is_explicit = options.encoding.is_some() || options.separator.is_some();
-        match FileType::of(&start) {
-            FileType::Text => {}
+        let delimited = Content::Delimited {
+            tabs: matches!(input.extension().as_str(), "tsv" | "tab"),
+        };
+        // `None` stands for a workbook.
+        let content = match input.file_type() {
+            FileType::Workbook("Excel") if input.start().starts_with(input::ZIP_MAGIC) => None,
+            FileType::Json if options.separator.is_none() => Some(Content::Json {
+                array: extra.array.clone(),
+            }),
+            FileType::Text => Some(delimited),
             // A table can begin like these types, so explicit options override the detection.
             FileType::Dump | FileType::ForeignDump(_) | FileType::Json | FileType::Markup
-                if is_explicit => {}
-            FileType::Unknown if options.encoding.is_some() => {}
-            other => return Err(other.refuse(given, ExpectedType::Table)),
-        }
-        let (detected, mark) = Encoding::detect(&start);
-        let encoding = match options.encoding {
-            Some(asked) if mark == 0 => asked,
-            // A byte order mark takes precedence over the option.
-            _ => detected,
+                if is_explicit =>
+            {
+                Some(delimited)
+            }
+            FileType::Unknown if options.encoding.is_some() => Some(delimited),
+            other => return Err(other.refuse(Path::new(&name), ExpectedType::Table)),
         };
+        if extra.sheet.is_some() && content.is_some() {
+            return Err(Error::input(format!(
+                "--sheet does not apply, because {name} is not a workbook"
+            )));
+        }
+        if extra.array.is_some() && !matches!(content, Some(Content::Json { .. })) {
+            return Err(Error::input(format!(
+                "--array does not apply, because {name} is not JSON"
+            )));
+        }
+        let (detected, mark_bytes) = Encoding::detect(input.start());
+        let (contents, bytes) = (input.contents(), input.bytes());
+        drop(input);
+        if let Some(content) = content {
+            // A byte order mark takes precedence over the option.
+            let encoding = options
+                .encoding
+                .filter(|_| mark_bytes == 0)
+                .unwrap_or(detected);
+            return Ok(Self {
+                name,
+                encoding,
+                bytes,
+                content,
+                notes: Vec::new(),
+                contents,
+                mark_bytes,
+            });
+        }
+        let sheet = workbook::extract(contents, bytes, &name, extra.sheet.as_deref(), is_awaited)?;
         Ok(Self {
-            name: options.file.clone(),
-            encoding,
-            bytes,
-            path,
-            mark_bytes: u64::try_from(mark).unwrap_or(0),
-            _copy: copy,
+            name,
+            encoding: Encoding::Utf8,
+            bytes: sheet.bytes,
+            content: Content::Sheet {
+                margin: sheet.margin,
+                width: sheet.width,
+            },
+            notes: sheet.notes,
+            contents: sheet.rows,
+            mark_bytes: 0,
         })
     }
 
     /// Returns a reader of the text from the beginning.
     ///
     /// # Errors
-    /// Fails if the file cannot be reopened.
+    /// Fails if the file cannot be read.
     pub fn text(&self) -> Result<Box<dyn BufRead + Send>> {
-        let opened = File::open(&self.path).and_then(|mut file| {
-            file.seek(SeekFrom::Start(self.mark_bytes))?;
-            Ok(file)
-        });
-        let file = opened.map_err(Error::file("cannot read", &self.name))?;
-        Ok(match self.encoding {
-            Encoding::Utf8 => Box::new(BufReader::with_capacity(BUFFER_BYTES, file)),
-            other => Box::new(BufReader::with_capacity(
-                BUFFER_BYTES,
-                Decoder::new(file, other),
-            )),
-        })
+        input::decode(self.contents.clone(), self.encoding, self.mark_bytes)
+            .map_err(Error::file("cannot read", &self.name))
+    }
+
+    /// Returns the number of bytes that the latest reader has consumed.
+    pub(super) fn position(&self) -> u64 {
+        self.contents.latest_position()
     }
 
     /// Returns the first bytes of the text.
@@ -131,7 +175,13 @@ impl Source {
         let (message, advice) = match (text, Encoding::guess(field)) {
             (Ok(_), _) => (
                 format!("{place}: the value contains a NUL character"),
-                "remove NUL characters with: tr -d '\\000' < FILE > NEWFILE".to_owned(),
+                match self.content {
+                    Content::Delimited { .. } => {
+                        "remove NUL characters with: tr -d '\\000' < FILE > NEWFILE"
+                    }
+                    _ => "remove it; the client protocol cannot transmit it in text",
+                }
+                .to_owned(),
             ),
             (Err(_), Some((guess, text))) if self.encoding == Encoding::Utf8 => (
                 format!("{place}: the value is not UTF-8"),

@@ -1,0 +1,146 @@
+//! The fields of one record, in any format. They share a buffer that is reused for the next record.
+
+/// One record of the file.
+#[derive(Debug, Clone, Default)]
+pub struct Record {
+    /// The one-based line on which the record begins.
+    pub line: u64,
+    /// Whether whitespace was trimmed.
+    pub trimmed: bool,
+    pub(super) text: Vec<u8>,
+    pub(super) fields: Vec<Field>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Field {
+    pub start: usize,
+    pub end: usize,
+    pub field_type: FieldType,
+}
+
+const NULL: Field = Field {
+    start: 0,
+    end: 0,
+    field_type: FieldType::Null,
+};
+
+/// What the file's syntax reveals about a value.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FieldType {
+    /// An unquoted field, whose type must be inferred.
+    Plain,
+    /// A quoted field. Its type must be inferred too, because many programs quote every field.
+    Quoted,
+    String,
+    Number,
+    Boolean,
+    Null,
+}
+
+impl Record {
+    pub(super) fn clear(&mut self, line: u64) {
+        self.text.clear();
+        self.fields.clear();
+        self.trimmed = false;
+        self.line = line;
+    }
+
+    /// Sets a field. Missing fields before it become NULL.
+    pub(super) fn set(&mut self, index: usize, field_type: FieldType, text: &str) {
+        let start = self.text.len();
+        self.text.extend_from_slice(text.as_bytes());
+        let field = Field {
+            start,
+            end: self.text.len(),
+            field_type,
+        };
+        match self.fields.get_mut(index) {
+            Some(slot) => *slot = field,
+            None => {
+                self.fields.resize(index, NULL);
+                self.fields.push(field);
+            }
+        }
+    }
+
+    pub(super) fn has_value(&self, index: usize) -> bool {
+        self.fields
+            .get(index)
+            .is_some_and(|field| field.field_type != FieldType::Null)
+    }
+
+    /// Keeps exactly `width` fields after the first `margin`.
+    pub(super) fn crop(&mut self, margin: usize, width: usize) {
+        self.fields.resize(margin + width, NULL);
+        self.fields.drain(..margin);
+    }
+
+    pub(super) fn retype_strings(&mut self, type_of: fn(&str) -> FieldType) {
+        for field in &mut self.fields {
+            let text = self.text.get(field.start..field.end).unwrap_or_default();
+            if let (FieldType::String, Ok(text)) = (field.field_type, std::str::from_utf8(text)) {
+                field.field_type = type_of(text);
+            }
+        }
+    }
+
+    /// Returns the text for [`typed`](Self::typed), or `None` if a field has invalid UTF-8 or a NUL character.
+    pub(super) fn validate(&self) -> Option<&str> {
+        std::str::from_utf8(&self.text)
+            .ok()
+            .filter(|_| !self.text.contains(&0))
+    }
+
+    /// Returns the fields with their types.
+    pub(super) fn typed<'t>(&self, text: &'t str) -> impl Iterator<Item = (FieldType, &'t str)> {
+        let fields = self.fields.iter();
+        fields.map(move |field| {
+            (
+                field.field_type,
+                text.get(field.start..field.end).unwrap_or_default(),
+            )
+        })
+    }
+
+    /// Returns the number of fields.
+    pub fn count(&self) -> usize {
+        self.fields.len()
+    }
+
+    /// Returns the fields, which need not be valid UTF-8.
+    pub fn fields(&self) -> impl Iterator<Item = &[u8]> {
+        let text = |field: &Field| self.text.get(field.start..field.end);
+        self.fields
+            .iter()
+            .map(move |field| text(field).unwrap_or_default())
+    }
+
+    /// Returns the number of fields up to the last non-empty one.
+    pub fn width(&self) -> usize {
+        let last = self
+            .fields
+            .iter()
+            .rposition(|field| field.end > field.start);
+        last.map_or(0, |last| last.saturating_add(1))
+    }
+
+    /// Whether an unquoted field contains a quote, which suggests a wrong separator.
+    pub fn has_stray_quotes(&self) -> bool {
+        let has_quote = |field: &Field| {
+            let text = self.text.get(field.start..field.end).unwrap_or_default();
+            text.contains(&b'"')
+        };
+        self.fields
+            .iter()
+            .any(|field| field.field_type == FieldType::Plain && has_quote(field))
+    }
+
+    /// Whether all fields are empty. A quoted empty string counts as a value.
+    pub fn is_blank(&self) -> bool {
+        let mut fields = self.fields.iter();
+        fields.all(|field| {
+            field.end == field.start
+                && matches!(field.field_type, FieldType::Plain | FieldType::Null)
+        })
+    }
+}

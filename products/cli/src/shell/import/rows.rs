@@ -1,0 +1,129 @@
+//! Validation and conversion of a file's rows.
+
+use super::fields::{FieldType, Record};
+use super::json::Key;
+use super::plan::{Plan, Row};
+use super::reader::Reader;
+use super::separator;
+use super::source::Source;
+use super::types::Cell;
+use crate::error::{Error, Result};
+use crate::render::cell;
+use crate::shell::runner::counted;
+
+/// A reader of a file's rows according to its plan.
+pub struct Rows<'p> {
+    plan: &'p Plan,
+    source: &'p Source,
+    reader: Reader<'p>,
+    record: Record,
+    /// The first skipped line that may be a row of NULLs.
+    pub(super) first_empty_row: Option<u64>,
+}
+
+impl<'p> Rows<'p> {
+    pub(super) fn new(plan: &'p Plan, source: &'p Source, reader: Reader<'p>) -> Self {
+        Self {
+            plan,
+            source,
+            reader,
+            record: Record::default(),
+            first_empty_row: None,
+        }
+    }
+
+    /// Returns the next row, or `None` at the end.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read or a line is invalid.
+    pub fn next_row(&mut self) -> Result<Option<Row>> {
+        let mut values = Vec::new();
+        let line = self.next_cells(|cell| values.push(cell.into()))?;
+        Ok(line.map(|line| Row { line, values }))
+    }
+
+    /// Passes each value of the next row to `consume`, and returns the row's line.
+    pub(super) fn next_cells(
+        &mut self,
+        mut consume: impl FnMut(Cell<&str>),
+    ) -> Result<Option<u64>> {
+        let (plan, source) = (self.plan, self.source);
+        let Some((record, text)) = self.next_record()? else {
+            return Ok(None);
+        };
+        let mut fields = record.typed(text);
+        for (conversion, name) in plan.conversions.iter().zip(&plan.columns) {
+            let field = fields
+                .next()
+                .filter(|(_, text)| plan.null_text.as_deref() != Some(text));
+            let (field_type, text) = field.unwrap_or((FieldType::Null, ""));
+            consume(
+                conversion
+                    .apply(field_type, text)
+                    .ok_or_else(|| Error::Input {
+                        message: format!(
+                            "{} line {}, column {name}: {:?} is not a valid {}",
+                            source.name,
+                            record.line,
+                            cell::truncate(text.into(), 40),
+                            conversion.column_type.name()
+                        ),
+                        advice: Some("choose another type, or use --null or --decimal".to_owned()),
+                    })?,
+            );
+        }
+        Ok(Some(record.line))
+    }
+
+    pub(super) fn keys(&self) -> Option<&[Key]> {
+        self.reader.keys()
+    }
+
+    /// Returns the next record and its text, after checking its width and encoding.
+    pub(super) fn next_record(&mut self) -> Result<Option<(&Record, &str)>> {
+        let columns = &self.plan.columns;
+        loop {
+            if !self.reader.read(&mut self.record)? {
+                return Ok(None);
+            }
+            if !self.record.is_blank() || self.keys().is_some() {
+                break;
+            }
+            if self.record.count() >= columns.len() {
+                if self.plan.keep_empty_rows {
+                    break;
+                }
+                self.first_empty_row.get_or_insert(self.record.line);
+            }
+        }
+        let record = &self.record;
+        // The keys of JSON objects are unknown until the first pass ends.
+        if record.width() > columns.len() && !columns.is_empty() {
+            return Err(Error::Input {
+                message: format!(
+                    "{} line {}: {} for {}",
+                    self.source.name,
+                    record.line,
+                    counted(record.width() as u64, "value"),
+                    counted(columns.len() as u64, "column"),
+                ),
+                advice: self.plan.syntax.separator().map(separator::name).map(|name| format!(
+                    "quote values that contain the separator; if fields are not separated by {name}, use --separator"
+                )),
+            });
+        }
+        let objection = || {
+            let keys = self.keys().unwrap_or_default().iter().map(|key| &key.name);
+            let mut fields = record.fields().zip(columns.iter().chain(keys));
+            let found = fields
+                .find_map(|(field, column)| self.source.objection(field, record.line, column));
+            found.unwrap_or_else(|| {
+                Error::input(format!(
+                    "{} line {}: invalid text",
+                    self.source.name, record.line
+                ))
+            })
+        };
+        Ok(Some((record, record.validate().ok_or_else(objection)?)))
+    }
+}

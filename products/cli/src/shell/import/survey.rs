@@ -1,0 +1,109 @@
+//! The first pass over a file, which validates and counts the rows and collects column statistics.
+
+use super::columns::ColumnStats;
+use super::fields::FieldType;
+use super::json::Key;
+use super::plan::Rows;
+use super::source::Source;
+use crate::error::{Error, Result};
+use crate::progress;
+use crate::shell::runner::counted;
+
+/// The findings of the first pass.
+#[derive(Default)]
+pub(super) struct Survey {
+    pub columns: Vec<ColumnStats>,
+    /// The keys, if the rows are JSON objects.
+    pub keys: Option<Vec<Key>>,
+    pub rows: u64,
+    pub short_rows: u64,
+    pub notes: Vec<String>,
+}
+
+impl Survey {
+    /// Reads all rows. `width` is the number of columns, or 0 if the rows are JSON objects.
+    pub fn of(
+        mut rows: Rows<'_>,
+        source: &Source,
+        width: usize,
+        null_text: Option<&str>,
+        is_awaited: &dyn Fn() -> bool,
+    ) -> Result<Self> {
+        let mut survey = Self {
+            columns: vec![ColumnStats::default(); width],
+            ..Self::default()
+        };
+        let bar = progress::bytes_bar(source.bytes, "checking");
+        let (mut first_short, mut first_trimmed) = (None, None);
+        let (mut last_line, mut last_may_be_sums) = (0, false);
+        while let Some((record, text)) = rows.next_record()? {
+            if survey.rows.is_multiple_of(1024) {
+                if !is_awaited() {
+                    return Err(Error::Interrupted);
+                }
+                bar.set_position(source.position());
+            }
+            survey.rows += 1;
+            if width == 0 && record.count() > survey.columns.len() {
+                survey
+                    .columns
+                    .resize_with(record.count(), ColumnStats::default);
+            }
+            if record.count() < width {
+                survey.short_rows += 1;
+                first_short.get_or_insert((record.line, record.count()));
+            }
+            if record.trimmed {
+                first_trimmed.get_or_insert(record.line);
+            }
+            let mut has_gaps = false;
+            for (stats, (field_type, text)) in survey.columns.iter_mut().zip(record.typed(text)) {
+                has_gaps |= text.is_empty();
+                if field_type != FieldType::Null && null_text != Some(text) {
+                    stats.add_field(field_type, text, record.line);
+                }
+            }
+            // A totals row begins with a label or an empty field.
+            let label = record.fields().next().unwrap_or_default();
+            last_may_be_sums = label.eq_ignore_ascii_case(b"total")
+                || (has_gaps && !label.first().is_some_and(u8::is_ascii_digit));
+            last_line = record.line;
+        }
+        survey.keys = rows.keys().map(<[Key]>::to_vec);
+        if let Some(keys) = &survey.keys {
+            survey.columns.resize_with(keys.len(), ColumnStats::default);
+        }
+
+        let notes = &mut survey.notes;
+        if let Some((line, fields)) = first_short {
+            notes.push(format!(
+                "line {line} has {} for {width} columns",
+                counted(fields as u64, "field")
+            ));
+        }
+        if let Some(line) = first_trimmed {
+            notes.push(format!(
+                "spaces around values are trimmed, first in line {line}; use --keep-blanks to keep them"
+            ));
+        }
+        if let Some(line) = rows.first_empty_row {
+            notes.push(format!(
+                "rows without values are skipped, first in line {line}; use --keep-empty-rows to keep them"
+            ));
+        }
+        let sums = survey
+            .columns
+            .iter()
+            .filter_map(|column| column.ends_with_sum(last_line));
+        if width > 0
+            && survey.rows > 2
+            && last_may_be_sums
+            && sums.reduce(|a, b| a && b) == Some(true)
+        {
+            notes.push(format!(
+                "line {last_line}, the last row, looks like a totals row and is imported as data"
+            ));
+        }
+        Ok(survey)
+    }
+}

@@ -1,0 +1,89 @@
+//! JSON and JSON Lines.
+
+use super::{check, check_error, read};
+
+#[test]
+fn every_layout_gives_the_same_table() {
+    for (text, options) in [
+        ("{\"a\":1}\r\n\r\n{\"b\":\"x\",\"a\":2}", ""),
+        (
+            "[\n {\n  \"a\": 1,\n  \"b\": null\n },\n {\"\\u0061\": 2, \"b\": \"\\u0078\"}\n]\n",
+            "",
+        ),
+        (r#"[{"a":1}][][{"a":2,"b":"x"}]"#, ""),
+        (r#"[["a","b"],[1,null],[2,"x"]]"#, ""),
+        ("[\"a\",\"b\"]\n[1,null]\n[2,\"x\"]\n", ""),
+        (
+            r#"{"n":{"data":"]\\"},"data":[{"a":1},{"a":2,"b":"x"}],"next":null}"#,
+            "--array data",
+        ),
+    ] {
+        check(
+            read("f.json", text.as_bytes(), options, &[]),
+            "a INTEGER, b TEXT | 1 NULL | 2 'x'",
+            "",
+        );
+    }
+}
+
+#[test]
+fn values_keep_their_types() {
+    for (text, expected, note) in [
+        ("[1.9, 1.10, 12E3]", "value REAL | 1.9 | 1.1 | 12000.0", ""),
+        (
+            r#"["12", "NA"]"#,
+            "value TEXT | '12' | 'NA'",
+            "value is a text column",
+        ),
+        (r#"[1, "x"]"#, "value ANY | 1 | 'x'", "mixed types"),
+        (
+            "[18446744073709551615]",
+            "value TEXT | '18446744073709551615'",
+            "preserve",
+        ),
+        (
+            r#"{"a": true, "A": {"x y": [1.10, "\" "]}} {}"#,
+            r#"a BOOLEAN, A_2 TEXT | 1 '{"x y":[1.10,"\" "]}' | NULL NULL"#,
+            "A_2",
+        ),
+        (r#"{"data": [{}]}"#, "data TEXT | '[{}]'", "--array data"),
+    ] {
+        check(read("f.json", text.as_bytes(), "", &[]), expected, note);
+    }
+}
+
+#[test]
+fn errors_name_the_line() {
+    let deep = format!("{{}}\n{{\"a\":{}", "[".repeat(2000));
+    let wide: String = (0..2001).map(|n| format!("{{\"k{n}\":1}}\n")).collect();
+    for (text, message) in [
+        ("{\"a\":1}\n{\"a\":2\n{\"a\":3}\n", "line 2: invalid JSON"),
+        (
+            "[{\"a\":1},\n{\"a\":2}",
+            "line 2: invalid JSON: unexpected end",
+        ),
+        ("[{\"a\":1},\n]", "line 2: invalid JSON"),
+        ("[{\"a\":1}]\nx", "line 2: invalid JSON"),
+        ("{\"a\":1}\n5", "line 2: expected an object"),
+        ("{\"a\":1,\"a\":2}", "line 1: the key \"a\" occurs twice"),
+        (
+            "{\"a\":\"\\u0000\"}",
+            "line 1, column a: the value contains a NUL",
+        ),
+        ("{\"a\":1}\n{\"b\":1}", "line 2: t has no column \"b\""),
+        (&deep, "line 2: the JSON is nested deeper"),
+        (&wide, "line 2001: more than 2000 columns"),
+    ] {
+        check_error(read("f.json", text.as_bytes(), "", &["a"]), message);
+    }
+}
+
+/// The early syntax check of a long row accepts a valid row wherever the buffer ends.
+#[test]
+fn long_rows_are_accepted() {
+    let element = r#"-1.5e+3,"\u00e4ä",true,"#;
+    for shift in 0..element.len() {
+        let text = format!("{{\"a\":[{}{}0]}}", " ".repeat(shift), element.repeat(6000));
+        assert_eq!(read("f.json", text.as_bytes(), "", &[]).unwrap().0.rows, 1);
+    }
+}
