@@ -9,4 +9,5 @@ mod file_names;
 mod imports;
 mod permissions;
 mod restore;
+mod table_imports;
 mod tenants;

@@ -72,12 +72,13 @@ impl<'a> Staging<'a> {
     ) -> Result<(), Failure> {
         let ((servers, access), database) =
             (connection.servers(), connection.database().to_owned());
-        self.cleanup = Some(Target {
+        let target = Target {
             servers,
             access,
             database,
             staleness: None,
-        });
+        };
+        self.cleanup = Some(target.clone());
         let (setup, swap) = self.statements();
         let job = Job {
             table: &self.name,
@@ -88,7 +89,7 @@ impl<'a> Staging<'a> {
         };
         let mut result = job.run(connection, prepared, progress).await;
         if result.is_ok() {
-            result = self.publish(connection, &swap, in_doubt).await;
+            result = self.publish(target, &swap, in_doubt).await;
         }
         if let Err(failure) = &mut result {
             if let Failure::Refused {
@@ -138,12 +139,15 @@ impl<'a> Staging<'a> {
         (setup, swap)
     }
 
+    /// Runs the last transaction on its own connection, so that its PRAGMA does not affect the shell.
     async fn publish(
         &self,
-        connection: &mut ReconnectingSession,
+        target: Target,
         swap: &[String],
         in_doubt: &AtomicBool,
     ) -> Result<(), Failure> {
+        let connection = ReconnectingSession::connect(target, |_| {}).await;
+        let mut connection = connection.map_err(Failure::Other)?;
         let mut attempt = 1;
         loop {
             let session = connection.session().await.map_err(Failure::Other)?;
@@ -166,6 +170,10 @@ impl<'a> Staging<'a> {
         swap: &[String],
         in_doubt: &AtomicBool,
     ) -> Result<(), Failure> {
+        // Otherwise the rename fails if a trigger mentions the table that has just been dropped.
+        session
+            .execute("PRAGMA legacy_alter_table = ON", ())
+            .await?;
         let mut transaction = session.transaction().await?;
         if in_doubt.load(Ordering::Relaxed) {
             let exists = "SELECT 1 FROM sqlite_master WHERE name = ?";

@@ -1,0 +1,56 @@
+//! Imports of tables that exceed the transaction limit, and therefore use a staging table.
+
+use crate::harness::{Cluster, finished, program, text};
+
+#[tokio::test]
+async fn a_table_above_the_transaction_limit_is_imported_atomically() {
+    let cluster = Cluster::with_options(1, &["--max-transaction-mib", "1"]).await;
+    let servers = cluster.addresses().join(",");
+    let rows: String = (0..400).map(|n| format!("{n},v{n:03000}\n")).collect();
+    std::fs::write(cluster.root().join("t.csv"), format!("id,v\n{rows}")).unwrap();
+    std::fs::write(cluster.root().join("bad.csv"), format!("id,v\n{rows}7,x\n")).unwrap();
+    let run = async |arguments: &[&str]| {
+        let mut command = program();
+        command
+            .current_dir(cluster.root())
+            .args(arguments)
+            .args(["--servers", &servers]);
+        let output = finished(&mut command).await;
+        match output.status.success() {
+            true => Ok(text(&output.stdout)),
+            false => Err(text(&output.stderr)),
+        }
+    };
+    let shell =
+        async |sql: &str| run(&["shell", "--mode", "list", "--no-headers", "app", sql]).await;
+    let state = "SELECT name FROM sqlite_schema ORDER BY name; SELECT count(*) FROM t";
+    for sql in [
+        "CREATE TABLE t(id INTEGER, v TEXT); CREATE UNIQUE INDEX i ON t(id)",
+        "CREATE TABLE u(a); CREATE TRIGGER v AFTER INSERT ON u BEGIN DELETE FROM t; END",
+        // A killed import has left this table.
+        "CREATE TABLE ferrolite_staging_1_1_t(a)",
+    ] {
+        shell(sql).await.unwrap();
+    }
+
+    let error = shell(".import bad.csv t").await.unwrap_err();
+    assert!(
+        error.contains("line 402: UNIQUE constraint failed: t.id"),
+        "{error}"
+    );
+    assert_eq!(shell(state).await.unwrap(), "i\nt\nu\nv\n0\n");
+
+    shell(".import t.csv t").await.unwrap();
+    assert_eq!(shell(state).await.unwrap(), "i\nt\nu\nv\n400\n");
+
+    let output = run(&["import", "bad.csv", "-d", "app", "-t", "t", "--replace"])
+        .await
+        .unwrap();
+    assert!(output.contains("columns: id INTEGER, v TEXT"), "{output}");
+    let error = shell(".import t.csv t").await.unwrap_err();
+    assert!(error.contains("--no-atomic"), "{error}");
+    assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n401\n");
+
+    shell(".import --no-atomic t.csv t").await.unwrap();
+    assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n801\n");
+}
