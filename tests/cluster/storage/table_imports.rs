@@ -2,7 +2,7 @@
 
 use crate::harness::{Cluster, finished, program, text};
 
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_table_above_the_transaction_limit_is_imported_atomically() {
     let cluster = Cluster::with_options(1, &["--max-transaction-mib", "1"]).await;
     let servers = cluster.addresses().join(",");
