@@ -130,8 +130,12 @@ impl Input {
         }
         match (detected, self.extension().as_str()) {
             (FileType::Text, "sql") => FileType::Dump,
-            (FileType::Text, "json" | "jsonl" | "ndjson") => FileType::Json,
-            (FileType::Dump, "csv" | "tsv") => FileType::Text,
+            (FileType::Text | FileType::ForeignDump(_), "json" | "jsonl" | "ndjson") => {
+                FileType::Json
+            }
+            (FileType::Dump | FileType::ForeignDump(_) | FileType::Unknown, "csv" | "tsv") => {
+                FileType::Text
+            }
             (FileType::Compressed(_), "xlsx") if self.start.starts_with(ZIP_MAGIC) => {
                 FileType::Workbook("Excel")
             }

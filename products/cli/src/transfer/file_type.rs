@@ -1,7 +1,6 @@
 //! File type detection for imports, with advice for files of the wrong type.
 //!
-//! `ferrolite import` accepts databases, and the shell's `.import` accepts tables. Users confuse the two, and also pass
-//! dumps, compressed files and spreadsheets. The error then explains how to import the file.
+//! If a command cannot read a file, the error explains how to import or convert it.
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -138,56 +137,44 @@ impl FileType {
     pub fn refuse(self, path: &Path, wanted: ExpectedType) -> Error {
         let file = path.display();
         let quoted = shell_word(&file.to_string());
-        let into_shell = match wanted {
-            ExpectedType::Database => "load that with .import in ferrolite shell",
-            ExpectedType::Table => "import that",
-        };
+        let import = format!("ferrolite import {quoted} --database NAME");
         let (what, advice) = match self {
             Self::Database => (
                 "is an SQLite database",
-                format!("ferrolite import {quoted} --database NAME"),
+import,
             ),
             Self::Text => (
                 "is a text file, not an SQLite database",
-                format!("if it is a CSV or TSV file, run .import {quoted} TABLE in ferrolite shell NAME"),
+                format!("if it is a CSV or TSV file, run {import}"),
             ),
             Self::Dump => (
                 "is SQL",
                 match wanted {
-                    ExpectedType::Database => format!("run it: ferrolite shell NAME < {quoted}"),
+                    ExpectedType::Database => import,
                     ExpectedType::Table => format!("run it: .read {quoted}"),
                 },
             ),
             Self::ForeignDump(product) => {
                 return Error::Input {
                     message: format!("{file} is a dump of {product}, whose SQL dialect is not supported"),
-                    advice: Some(format!("write each table as a CSV file, and {into_shell}")),
+                    advice: Some("write each table as a CSV file, and import that".to_owned()),
                 };
             }
             Self::Json => (
                 "is JSON",
-                format!("convert it to CSV, for example with jq's @csv, and {into_shell}"),
+                import,
             ),
             Self::Markup => (
                 "is HTML or XML",
-                format!("open it in a spreadsheet program, save it as CSV UTF-8, and {into_shell}"),
+                "save it as xlsx or CSV UTF-8 in a spreadsheet program, and import that".to_owned(),
             ),
             Self::Workbook(program) => {
                 return Error::Input {
                     message: format!("{file} is a workbook of {program}"),
-                    advice: Some(format!("save the sheet as CSV UTF-8, and {into_shell}")),
+                    advice: Some("save it as xlsx without a password or as CSV UTF-8, and import that".to_owned()),
                 };
             }
-            Self::Compressed(command) => {
-                let again = match wanted {
-                    ExpectedType::Database => "ferrolite import",
-                    ExpectedType::Table => ".import",
-                };
-                (
-                    "is compressed",
-                    format!("{command} {quoted}, then {again} with the decompressed file"),
-                )
-            }
+Self::Compressed(command) => ("is compressed", format!("{command} {quoted}, then import the decompressed file")),
             Self::Other(kind) => {
                 let way = match kind {
                     PARQUET => Some(format!(
@@ -200,7 +187,7 @@ impl FileType {
                 };
                 return Error::Input {
                     message: format!("{file} is {kind}, which cannot be imported"),
-                    advice: way.map(|way| format!("{way}, and {into_shell}")),
+                    advice: way.map(|way| format!("{way}, and import that")),
                 };
             }
             Self::Unknown => (
@@ -279,7 +266,9 @@ fn text(text: &str) -> FileType {
     }
     let mut after_bracket = text.chars().filter(|c| !c.is_whitespace());
     match (after_bracket.next(), after_bracket.next()) {
-        (Some('{'), Some('"' | '}')) | (Some('['), Some('{' | '[' | ']')) => return FileType::Json,
+        (Some('{'), Some('"' | '}')) | (Some('['), Some('{' | '[' | ']' | '"')) => {
+            return FileType::Json;
+        }
         _ => {}
     }
     let mut tokens =
@@ -327,13 +316,13 @@ mod tests {
             (
                 b"-- made today\nPRAGMA foreign_keys=OFF;\nBEGIN TRANSACTION;",
                 FileType::Dump,
-                "shell NAME <",
+                "ferrolite import",
                 ".read",
             ),
             (
                 b"create table t(a);",
                 FileType::Dump,
-                "shell NAME <",
+                "ferrolite import",
                 ".read",
             ),
             (
@@ -342,18 +331,33 @@ mod tests {
                 "CSV",
                 "CSV",
             ),
-            (b"Create,Insert\n1,2\n", FileType::Text, ".import", ""),
-            (b"begin date;end date\n1;2\n", FileType::Text, ".import", ""),
-            (b"\xff\xfea\0,\0", FileType::Text, ".import", ""),
-            (&utf16, FileType::Text, ".import", ""),
-            (b"M\xfcller;1\n", FileType::Text, ".import", ""),
-            (b" [\n {\"a\": 1}]", FileType::Json, "jq", "jq"),
+            (
+                b"Create,Insert\n1,2\n",
+                FileType::Text,
+                "ferrolite import",
+                "",
+            ),
+            (
+                b"begin date;end date\n1;2\n",
+                FileType::Text,
+                "ferrolite import",
+                "",
+            ),
+            (b"\xff\xfea\0,\0", FileType::Text, "ferrolite import", ""),
+            (&utf16, FileType::Text, "ferrolite import", ""),
+            (b"M\xfcller;1\n", FileType::Text, "ferrolite import", ""),
+            (
+                b" [\n {\"a\": 1}]",
+                FileType::Json,
+                "ferrolite import",
+                "ferrolite import",
+            ),
             (b"<html><table>", FileType::Markup, "CSV UTF-8", "CSV UTF-8"),
             (
                 b"\x1f\x8b\x08\0",
                 FileType::Compressed("gunzip --keep"),
                 "gunzip",
-                ".import",
+                "gunzip",
             ),
             (
                 b"PK\x03\x04\x14\0a.csv",
@@ -394,7 +398,7 @@ mod tests {
             (
                 b"\0\x01\0\0Standard ACE DB\0",
                 FileType::Other(ACCESS),
-                ".import in",
+                "Access",
                 "import that",
             ),
             (

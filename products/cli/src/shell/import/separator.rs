@@ -159,6 +159,16 @@ pub fn find(
             .find(|byte| names.is_some_and(|names| names.contains(byte)));
         return names.map_or(Detection::None, |byte| Detection::Certain(*byte));
     };
+    // A single name above lines that split unevenly heads a column of lists, such as `a|b`.
+    let mut first_line = start
+        .iter()
+        .take_while(|byte| !matches!(byte, b'\r' | b'\n'));
+    let is_name = first_line.all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
+    let is_uneven = best.fitting * 4 <= (best.records - best.first) * 3
+        && matches!(best.separator, b';' | b'|');
+    if best.first > 0 && (columns == Some(1) || (is_name && is_uneven)) {
+        return Detection::None;
+    }
     if best.is_like_prose {
         return Detection::Either(vec![best.separator]);
     }
@@ -296,6 +306,8 @@ mod tests {
             assert_eq!(found(text, None), Detection::Certain(expected), "{text}");
         }
         assert_eq!(found("word\none\ntwo words\n", None), Detection::None);
+        assert_eq!(found("tags\na|b\nc\nd|e\nf|g\n", None), Detection::None);
+        assert_eq!(found("tags\na|b\nd|e\n", Some(1)), Detection::None);
         assert_eq!(found("", None), Detection::None);
     }
 

@@ -3,6 +3,7 @@
 
 mod delimited;
 mod json;
+mod round_trip;
 mod types;
 mod workbook;
 

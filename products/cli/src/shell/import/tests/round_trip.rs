@@ -1,0 +1,138 @@
+//! Export followed by import gives the same values, for seeded random tables.
+
+use fastrand::Rng;
+use ferrolite_wire::Value;
+
+use super::read;
+use crate::transfer::export::writer::{TableFormat, TableWriter};
+
+const TYPES: [&str; 5] = ["INTEGER", "REAL", "NUMERIC", "TEXT", "BLOB"];
+const PIECES: [&str; 24] = [
+    "", " ", ",", ";", "\t", "|", "\"", "'", "\n", "\r\n", "\\", "ä", "😀", "=1+1", "007", "1.10",
+    "12E3", "5", "NA", "true", "<&>", "_x0041_", "X'00'", "\u{1}",
+];
+
+fn value(random: &mut Rng, column_type: &str) -> Value {
+    match (column_type, random.u8(..4)) {
+        ("INTEGER", 0) => Value::Integer(random.choice([i64::MIN, i64::MAX, 0]).unwrap()),
+        ("INTEGER", _) | ("NUMERIC", 0) => Value::Integer(random.i64(..) >> random.u8(..64)),
+        ("TEXT", pieces) => Value::Text(
+            (0..pieces)
+                .map(|_| random.choice(PIECES).unwrap())
+                .collect(),
+        ),
+        ("BLOB", bytes) => Value::Blob((0..bytes).map(|_| random.u8(..)).collect()),
+        (_, 0) => Value::Float(
+            random
+                .choice([
+                    1.0,
+                    1e15,
+                    5e-324,
+                    f64::MAX,
+                    f64::INFINITY,
+                    f64::NEG_INFINITY,
+                ])
+                .unwrap(),
+        ),
+        (_, 1) => Value::Float(f64::from_bits(random.u64(..0x7ff0 << 48))),
+        (_, 2) => Value::Float(f64::from(random.i16(..)) / 1000.0),
+        _ => Value::Float(random.f64() * 100.0),
+    }
+}
+
+/// Whether an imported value equals the exported one. xlsx has one type of number, and no empty string.
+fn is_same(format: TableFormat, exported: &Value, imported: &Value) -> bool {
+    match (format, exported, imported) {
+        (TableFormat::Xlsx, Value::Float(real), Value::Integer(integer)) => {
+            *real == *integer as f64
+        }
+        (TableFormat::Xlsx, Value::Text(text), Value::Null) => text.is_empty(),
+        _ => exported == imported,
+    }
+}
+
+fn round_trip(format: TableFormat, file: &str, seed: u64) {
+    let random = &mut Rng::with_seed(seed);
+    let is_json = file.contains("json");
+    let is_inferred = random.bool();
+    // In JSON a blob is an ordinary string.
+    let choices = if is_inferred && is_json {
+        &TYPES[..4]
+    } else {
+        &TYPES[..]
+    };
+    let types: Vec<&str> = (0..random.usize(1..6))
+        .map(|_| *random.choice(choices).unwrap())
+        .collect();
+    let names: Vec<String> = (0..types.len()).map(|n| format!("c{n}")).collect();
+    let mut rows: Vec<Vec<Value>> = Vec::new();
+    for number in 0..random.usize(1..12) {
+        let row = types.iter().map(|&column_type| match random.u8(..5) {
+            // Only JSON can show that a column of numeric strings is text.
+            _ if number == 0 && column_type == "TEXT" && !is_json => "word".into(),
+            0 if number > 0 => Value::Null,
+            _ => value(random, column_type),
+        });
+        rows.push(row.collect());
+    }
+    if matches!(format, TableFormat::Xlsx) {
+        rows.retain(|row| {
+            row.iter()
+                .any(|value| !is_same(format, value, &Value::Null))
+        });
+    }
+
+    let mut bytes = Vec::new();
+    let mut writer = TableWriter::new(format, &mut bytes);
+    writer.begin("t", &names).unwrap();
+    for row in &rows {
+        writer.row(row).unwrap();
+    }
+    writer.finish().unwrap();
+
+    let definitions: Vec<String> = names
+        .iter()
+        .zip(&types)
+        .map(|(name, declared)| format!("{name} {declared}"))
+        .collect();
+    let existing: Vec<&str> = definitions
+        .iter()
+        .map(String::as_str)
+        .filter(|_| !is_inferred)
+        .collect();
+    let context = format!("{file}, seed {seed}: {rows:?}");
+    // A single column of values such as `a;b` looks like two columns below a title.
+    let options = match types == ["TEXT"] && is_inferred && !is_json {
+        true => "--keep-empty-rows --separator none",
+        false => "--keep-empty-rows",
+    };
+    let (plan, imported) = read(file, &bytes, options, &existing).expect(&context);
+    assert_eq!(
+        (&plan.columns, imported.len()),
+        (&names, rows.len()),
+        "{context}"
+    );
+    for (exported, imported) in rows.iter().flatten().zip(imported.iter().flatten()) {
+        assert!(
+            is_same(format, exported, imported),
+            "{exported:?} became {imported:?}; {context}"
+        );
+    }
+}
+
+#[test]
+fn text_formats_round_trip() {
+    for seed in 0..200 {
+        round_trip(TableFormat::Csv, "t.csv", seed);
+        round_trip(TableFormat::Tsv, "t.tsv", seed);
+        round_trip(TableFormat::Json, "t.json", seed);
+        round_trip(TableFormat::JsonLines, "t.jsonl", seed);
+    }
+}
+
+#[test]
+fn xlsx_round_trips() {
+    for seed in 0..40 {
+        round_trip(TableFormat::Xlsx, "t.xlsx", seed);
+    }
+}
