@@ -91,6 +91,7 @@ async fn misspelled_names_are_errors() {
             "gone",
         ),
         ("restore ~/copy.db shop --force", 0, ""),
+        ("restore . --list", 2, "no backup in ."),
         ("restore nowhere --list", 2, "no backup in nowhere"),
         ("certificate nowhere --renew --node a", 1, "does not exist"),
     ] {

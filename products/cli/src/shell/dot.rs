@@ -156,6 +156,9 @@ pub fn parse(line: &str) -> Result<DotCommand, String> {
         [b'|', ..] => Err(format!(
             "{name}: running commands is not supported; use ferrolite shell NAME 'SELECT …' in a pipeline instead"
         )),
+        _ if name.starts_with(['“', '„', '‘']) => {
+            Err(format!("{name}: use straight quotes (\" or ')"))
+        }
         _ => Ok(name),
     };
     let name = || required().and_then(named);
@@ -442,6 +445,7 @@ mod tests {
         assert!(parse(".width wide").unwrap_err().contains("usage"));
         // These must not be treated as file or table names.
         for (line, complaint) in [
+            (".once “a.csv”", "straight quotes"),
             (".once -x", "unknown option -x"),
             (".output |less", "running commands is not supported"),
             (".read '|cat x'", "running commands is not supported"),

@@ -1,4 +1,4 @@
-//! A line reader for scripts from standard input or a file.
+//! A line reader for scripts from standard input or a file, which may be UTF-16 or gzipped.
 //!
 //! Reading blocks, so a thread reads a bounded number of blocks ahead, each with the lines that are available. The
 //! thread is not joined, because a shell that stops at an error must not wait for its standard input to be closed.
@@ -11,6 +11,7 @@ use std::thread;
 use tokio::sync::mpsc;
 
 use crate::error::{Error, Result};
+use crate::sql::lexer::tokens;
 
 /// The maximum number of blocks read ahead.
 const READ_AHEAD_BLOCKS: usize = 4;
@@ -57,8 +58,11 @@ impl Lines {
 
     fn read_ahead(name: String, reader: impl io::Read + Send + 'static) -> Result<Self> {
         let (sender, queue) = mpsc::channel(READ_AHEAD_BLOCKS);
-        let mut reader = BufReader::with_capacity(BLOCK_BYTES, reader);
         let read_all = move || {
+            let mut reader = match crate::input::text(reader) {
+                Ok(text) => BufReader::with_capacity(BLOCK_BYTES, text),
+                Err(error) => return drop(sender.blocking_send(Err(error))),
+            };
             loop {
                 let (block, read) = read_block(&mut reader);
                 let last = !matches!(read, Ok(true));
@@ -106,14 +110,11 @@ impl Lines {
             let Some(block) = self.queue.recv().await else {
                 return Ok(None);
             };
-            let block = block.map_err(|source| Error::Terminal {
-                doing: "cannot read the script",
-                source,
-            })?;
+            let block = block.map_err(Error::file("cannot read", &self.name))?;
             self.block = block.into_iter();
         };
         self.number = self.number.saturating_add(1);
-        let mut text = String::from_utf8(bytes).map_err(|error| {
+        let text = String::from_utf8(bytes).map_err(|error| {
             let column = error.utf8_error().valid_up_to().saturating_add(1);
             Error::Input {
                 message: format!(
@@ -123,12 +124,28 @@ impl Lines {
                 advice: Some("convert the file, for example with iconv -t UTF-8".to_owned()),
             }
         })?;
-        if self.number == 1 && text.starts_with('\u{feff}') {
-            // Strip the byte order mark.
-            text.remove(0);
+        if self.number == 1 && comment_hides_lines(&text) {
+            return Err(Error::Input {
+                message: format!(
+                    "{} line 1: lines end with CR, which does not end a comment",
+                    self.name
+                ),
+                advice: Some("save the file with LF or CRLF line endings".to_owned()),
+            });
         }
         Ok(Some((self.number, text)))
     }
+}
+
+/// Whether a comment extends past a CR to the end of the text. Only LF ends a comment, so a script with CR line endings
+/// would silently stop there.
+fn comment_hides_lines(text: &str) -> bool {
+    if text.ends_with('\n') || !text.contains('\r') {
+        return false;
+    }
+    let last = tokens(text).last().filter(|_| !text.starts_with('#'));
+    let tail = text.get(last.map_or(0, |token| token.range.end)..);
+    tail.is_some_and(|tail| tail.trim().contains('\r'))
 }
 
 /// Reads one line and all further complete lines in the buffer. Also returns whether more may follow.
@@ -152,6 +169,20 @@ fn read_block(reader: &mut BufReader<impl io::Read>) -> (Block, io::Result<bool>
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[tokio::test]
+    async fn scripts_from_other_systems() {
+        let utf16: Vec<u8> = "\u{feff}é\r\n"
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes)
+            .collect();
+        let mut lines = Lines::read_ahead("x".to_owned(), io::Cursor::new(utf16)).unwrap();
+        assert_eq!(lines.next().await.unwrap(), Some((1, "é\r\n".to_owned())));
+        for (text, is_accepted) in [("a; -- b\rc;\r", false), ("'--\r'; -- b\r", true)] {
+            let mut lines = Lines::of_text("x", text.to_owned()).unwrap();
+            assert_eq!(lines.next().await.is_ok(), is_accepted, "{text:?}");
+        }
+    }
 
     /// Lines are numbered, a final newline is optional, and invalid UTF-8 is an error.
     #[tokio::test]

@@ -194,18 +194,15 @@ impl Shell {
     /// Runs `.status`, which is equivalent to `ferrolite status`.
     pub(super) async fn show_status(&mut self) -> Result<()> {
         let (mut addresses, access) = self.connection.servers();
-        // The node that the shell was started with may have failed since.
-        let server = self.connection.server().to_owned();
-        let mut status = Status::probe(&Servers {
-            addresses: addresses.clone(),
-            access: access.clone(),
-        })
-        .await?;
-        if status.check().is_err() && !addresses.contains(&server) {
-            addresses.push(server);
-            status = Status::probe(&Servers { addresses, access }).await?;
+        // The nodes that the shell was started with may have failed since.
+        match self.connection.known_client() {
+            Some(client) => addresses = client.servers(),
+            None if addresses.iter().any(|it| it == self.connection.server()) => {}
+            None => addresses.push(self.connection.server().to_owned()),
         }
+        let status = Status::probe(&Servers { addresses, access }).await?;
         self.print_report(&status.table())?;
+        self.output.flush()?;
         for line in status.summary().await {
             match self.output.is_terminal() {
                 true => self.output.print(&format!("{line}\n"))?,

@@ -277,11 +277,9 @@ fn to_json(found: &Inspection) -> Json {
 pub(super) const EXIT_UNREADABLE: u8 = 2;
 
 pub(crate) async fn verify(args: &VerifyArgs) -> ExitCode {
-    if let Some(place) = args
-        .directory
-        .to_str()
-        .filter(|place| backup::is_backup(place))
-    {
+    if let Some(place) = args.directory.to_str().filter(|place| {
+        backup::is_backup(place) || (place.ends_with(".json") && !args.directory.is_dir())
+    }) {
         return backup::verify::verify(place, &args.selector, args.format).await;
     }
     verify_directory(args)

@@ -172,6 +172,11 @@ async fn list(args: &RestoreArgs) -> Result<()> {
         return Ok(());
     }
     if archives.is_empty() {
+        // An empty directory awaits its first backup. Any other location is probably misspelled.
+        let entries = Path::new(&args.source).read_dir();
+        if !entries.is_ok_and(|mut entries| entries.next().is_none()) {
+            return Err(failed(format!("there is no backup in {}", args.source)));
+        }
         println!("there is no backup");
     }
     for archive in archives {
