@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use ferrolite_pager::validate::{self, SchemaEntry};
 use limbo_core::NamespaceId;
-use limbo_core::schema::Schema;
+use limbo_core::schema::{BTreeTable, Schema};
 
-use super::{Stop, layout, vector_indexes};
+use super::{Stop, vector_indexes};
 use crate::import_check::is_safe_to_parse;
 use crate::parser::{bracket_identifiers, definition};
 use crate::schema::create_table_text;
@@ -76,24 +76,20 @@ impl Definitions {
         self.corrects_rowids = self.edit(
             "the type of its primary key has an equivalent spelling",
             |table, sql| {
-                let edited = create_table_text::with_rowid_type(sql)
-                    .filter(|it| it != sql && is_safe_to_parse(it))?;
+                let edited = create_table_text::with_rowid_type(sql).filter(|it| it != sql)?;
                 // Earlier releases stored such a table as the engine reads it. The number of its indexes reveals that.
                 let stored = indexed
                     .iter()
                     .filter(|it| it.eq_ignore_ascii_case(&table.name));
-                (layout::indexes(&edited).ok()?.len() == stored.count()).then_some(edited)
+                (describe(&edited, table.root)?.unique_sets.len() == stored.count())
+                    .then_some(edited)
             },
         );
     }
 
     /// Returns a schema with the ordinary tables, for resolving column names.
     fn tables(&self) -> Schema {
-        let describe = |entry: &SchemaEntry| {
-            let sql = entry.sql.as_deref().filter(|sql| is_safe_to_parse(sql))?;
-            let stmt = definition(&dialect::kept_table(sql, None).ok()?)?;
-            dialect::rewritten_table(stmt, entry.root).ok()
-        };
+        let describe = |entry: &SchemaEntry| describe(entry.sql.as_deref()?, entry.root);
         let mut schema = Schema::new();
         for table in self
             .entries
@@ -106,6 +102,12 @@ impl Definitions {
         }
         schema
     }
+}
+
+/// Returns the engine's description of a table.
+fn describe(sql: &str, root: i64) -> Option<BTreeTable> {
+    let kept = is_safe_to_parse(sql).then(|| dialect::kept_table(sql, None))?;
+    dialect::rewritten_table(definition(&kept.ok()?)?, root).ok()
 }
 
 /// Returns a definition with its double-quoted strings in single quotes, or `None` if it has none.

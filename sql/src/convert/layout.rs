@@ -169,7 +169,7 @@ fn key(
 }
 
 /// Returns the names that the engine gives to the indexes of a table's constraints, in order.
-pub(super) fn indexes(sql: &str) -> Result<Vec<String>, LimboError> {
+fn indexes(sql: &str) -> Result<Vec<String>, LimboError> {
     let scratch = open_engine(Arc::new(MemoryIO::new()), ":memory:")?;
     let connection = connect(&scratch)?;
     connection.execute(

@@ -88,6 +88,8 @@ pub(super) struct Plan {
     users: Vec<SchemaEntry>,
     /// The changes to report to the user.
     pub(super) notes: Vec<String>,
+    /// The shadow tables, whose changes do not concern the user.
+    shadows: HashSet<String>,
 }
 
 impl Plan {
@@ -111,6 +113,10 @@ impl Plan {
             orders: HashMap::new(),
             users: Vec::new(),
             notes: Vec::new(),
+            shadows: entries
+                .iter()
+                .flat_map(virtual_tables::shadow_tables)
+                .collect(),
         };
         for (entry, change) in definitions
             .changes
@@ -171,8 +177,10 @@ impl Plan {
     }
 
     fn note(&mut self, entry: &SchemaEntry, change: &str) {
-        self.notes
-            .push(format!("converted {}: {change}", label(entry)));
+        if !self.shadows.contains(&entry.name) {
+            self.notes
+                .push(format!("converted {}: {change}", label(entry)));
+        }
     }
 
     fn add(&mut self, entry: &SchemaEntry, rows: Rows) {

@@ -251,6 +251,23 @@ fn half_characters_are_found_in_tables_and_indexes() {
     }
 }
 
+/// The engine takes `INTEGER(11)` for the rowid and `"INTEGER"` for an ordinary column. SQLite does the opposite.
+#[test]
+fn primary_keys_keep_their_values() {
+    let mut database = converted(include_bytes!("../../fixtures/spellings.sqlite"), 4);
+    database.is_sound();
+    assert_eq!(
+        database.rows("SELECT t.rowid, t.id, q.rowid, q.id FROM t, q"),
+        ["1|7|7|7"]
+    );
+    database.rows("INSERT INTO t VALUES (8, 'eight')");
+    assert_eq!(
+        database.rows("SELECT b FROM q JOIN w ON w.a = id ORDER BY id"),
+        ["7x", "8x"]
+    );
+    database.is_sound();
+}
+
 /// A cancelled conversion stops.
 #[test]
 fn a_conversion_can_be_cancelled() {

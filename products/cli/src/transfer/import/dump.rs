@@ -187,6 +187,11 @@ impl Run<'_, '_> {
             // Without the savepoint the transaction has ended, and further statements would commit.
             if self.transaction.execute(savepoint.undo, ()).await.is_err() {
                 let place = format!("{} line {} to {}", self.name, first.line, last.line);
+                // The client takes the batch's RELEASE for a possible commit.
+                if error.is_outcome_unknown() {
+                    let lost = std::io::Error::other("the connection to the leader was lost");
+                    return Err(Error::file("cannot import", place)(lost));
+                }
                 return Err(Error::client(place)(error));
             }
         }
