@@ -167,7 +167,9 @@ def check(program, servers, path):
 
     def run(*arguments, **options):
         done = subprocess.run([program, *arguments, "--servers", servers], text=True, capture_output=True, timeout=120, **options)
-        if done.returncode or done.stderr:
+        # An import reports its lossless conversions. Any other message is a failure.
+        expected = ("warning: converted ", "warning: removed the ", "warning: disabled auto_vacuum")
+        if done.returncode or not all(line.startswith(expected) for line in done.stderr.splitlines()):
             raise RuntimeError(f"{arguments[0]}: {done.stderr}")
         return done.stdout
 
