@@ -110,6 +110,10 @@ pub struct Options {
     /// Host names under which browsers may reach this node, in addition to IP addresses, `localhost` and the names of
     /// the cluster's members. Clients that are not browsers may use any name. Default: none.
     pub allowed_hosts: Vec<String>,
+    /// HTTP and WebSocket requests to the host `NAME.DOMAIN` use the database `NAME`. Default: none.
+    pub tenant_domain: Option<String>,
+    /// Requests to rqlite's API start with foreign keys off, as in rqlite. Default: false.
+    pub rqlite_foreign_keys_off: bool,
     /// Accepted values of a JSON Web Token's `aud` claim. Default: none, so a token that names an audience is rejected.
     pub jwt_audiences: Vec<String>,
     /// Certificate names that identify nodes. If the list is empty, which is the default, every trusted server certificate whose
@@ -161,6 +165,8 @@ impl Default for Options {
             network_threads: std::thread::available_parallelism().map_or(2, usize::from),
             allowed_origins: Vec::new(),
             allowed_hosts: Vec::new(),
+            tenant_domain: None,
+            rqlite_foreign_keys_off: false,
             jwt_audiences: Vec::new(),
             node_names: Vec::new(),
             revoked_certificates: None,

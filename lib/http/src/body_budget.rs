@@ -16,7 +16,7 @@ const UNIT: usize = 1 << 10;
 pub(crate) struct BodyBudget {
     semaphore: Arc<Semaphore>,
     /// Maximum size of one body.
-    max_body_bytes: usize,
+    pub(crate) max_body_bytes: usize,
 }
 
 /// One body's share of the budget, released on drop.
@@ -32,6 +32,16 @@ impl BodyBudget {
             semaphore: Arc::new(Semaphore::new(limits.all_bodies_bytes / UNIT)),
             max_body_bytes: limits.body_bytes,
         }
+    }
+
+    /// The separate budget for WebSocket responses, which are buffered because all streams share one connection. Results
+    /// are often larger than requests.
+    pub(crate) fn for_responses(limits: &Limits) -> Self {
+        Self::new(&Limits {
+            body_bytes: limits.body_bytes.saturating_mul(4),
+            all_bodies_bytes: limits.all_bodies_bytes.saturating_mul(4),
+            ..limits.clone()
+        })
     }
 
     fn take(&self, bytes: usize) -> Result<OwnedSemaphorePermit, Refusal> {

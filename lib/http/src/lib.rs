@@ -8,12 +8,13 @@
 //! A [`Server`] accepts established connections of any transport and serves each in the calling task. [`Limits`] bound
 //! the size, transfer rate and total memory of bodies. Responses are streamed (`body`). If a client disconnects, its
 //! response is dropped together with the session that produces it. Requests that need the leader are forwarded
-//! (`forward`).
+//! (`forward`). A connection can be upgraded to a WebSocket (`hrana::socket`).
 
 mod access;
 mod body;
 mod body_budget;
 mod changes;
+mod compatibility;
 mod connection;
 mod cross_origin;
 mod deprecated;
@@ -40,6 +41,7 @@ mod status_page;
 mod upload;
 
 pub use self::access::{AccessLevel, Credentials, Forwarded, Rights};
+pub use self::compatibility::Compatibility;
 pub use self::cross_origin::Browsers;
 #[doc(hidden)]
 pub use self::deprecated::*;

@@ -5,7 +5,7 @@ use std::time::Duration;
 /// Limits for connections and bodies.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Maximum size of a buffered request body, in bytes. Database uploads are streamed and exempt.
+    /// Maximum size of a buffered request body or a WebSocket message, in bytes. Database uploads are streamed and exempt.
     pub body_bytes: usize,
     /// Maximum total size of all buffered bodies, in bytes.
     pub all_bodies_bytes: usize,
@@ -15,7 +15,7 @@ pub struct Limits {
     pub patience: Duration,
     /// Idle timeout of a Hrana stream between two requests.
     pub stream: Duration,
-    /// Maximum number of open Hrana streams.
+    /// Maximum number of open Hrana streams on the leader, and on each WebSocket.
     pub streams: usize,
 }
 

@@ -3,11 +3,22 @@
 use std::borrow::Cow;
 
 use hyper::HeaderMap;
+use hyper::header::HeaderName;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use crate::query_string::decode;
 
 /// The database for requests that name none.
-const DEFAULT: &str = "default";
+pub(crate) const DEFAULT: &str = "default";
+
+/// The header that names the database.
+pub(crate) const NAMESPACE: HeaderName = HeaderName::from_static("x-namespace");
+
+/// The route of WebSocket handshakes, whose path only names the database.
+pub(crate) const WEBSOCKET: &str = "websocket";
+
+/// Database routes that have only one segment.
+const DATABASE_PATHS: [&str; 2] = ["/boot", "/dump"];
 
 /// The first segments of database routes.
 const APIS: [&str; 4] = ["db", "v1", "v2", "v3"];
@@ -38,8 +49,9 @@ const PREFIXES: [&str; 15] = [
     "/nodes",
     "/readyz",
 ];
-const EXACT: [&str; 18] = [
+const EXACT: [&str; 19] = [
     "/",
+    "/dump",
     "/ui",
     "/console",
     "/console/",
@@ -63,6 +75,8 @@ const EXACT: [&str; 18] = [
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Target<'p> {
     pub(crate) database: Cow<'p, str>,
+    /// Whether the request names the database.
+    pub(crate) is_named: bool,
     /// The matched route, without the database name. `None` if the path is unknown.
     pub(crate) route: Option<&'static str>,
 }
@@ -80,28 +94,45 @@ impl<'p> Target<'p> {
         let known = exact.or_else(|| PREFIXES.iter().find(|known| path.starts_with(**known)));
         Self {
             database,
+            is_named: named.is_some(),
             route: known.copied(),
+        }
+    }
+
+    /// Parses the path of a WebSocket URL: `/`, `/NAME` or `/dev/NAME`, with or without a trailing slash.
+    pub(crate) fn of_websocket(path: &'p str) -> Self {
+        let name = path.strip_suffix('/').unwrap_or(path);
+        let name = name.strip_prefix("/dev/").or(name.strip_prefix('/'));
+        let is_known = name.is_none_or(|name| !name.is_empty() && !name.contains('/'));
+        Self {
+            database: name.map_or(Cow::Borrowed(DEFAULT), |name| decode(name).into()),
+            is_named: name.is_some(),
+            route: is_known.then_some(WEBSOCKET),
+        }
+    }
+
+    /// Takes the database from `x-namespace` if the path names none. Some clients can only use that header.
+    pub(crate) fn or_namespace(&mut self, headers: &HeaderMap) {
+        let named = headers.get(NAMESPACE).and_then(|name| name.to_str().ok());
+        if let Some(name) = named.filter(|_| self.database == DEFAULT) {
+            self.database = Cow::Owned(name.to_owned());
+            self.is_named = true;
         }
     }
 }
 
-impl Target<'_> {
-    /// Takes the database from `x-namespace` if the path names none. Some clients can only use that header.
-    pub(crate) fn or_namespace(&mut self, headers: &HeaderMap) {
-        let named = headers
-            .get("x-namespace")
-            .and_then(|name| name.to_str().ok());
-        if let Some(name) = named.filter(|_| self.database == DEFAULT) {
-            self.database = Cow::Owned(name.to_owned());
-        }
-    }
+/// The path of a database's route.
+pub(crate) fn path(database: &str, route: &str) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    format!("/{}{route}", utf8_percent_encode(database, ESCAPED))
 }
 
 /// Splits `NAME/db/…`.
 fn split(path: &str) -> Option<(&str, &str)> {
     let (name, rest) = path.split_at(path.find('/')?);
     let api = rest.split('/').nth(1)?;
-    let is_known = APIS.contains(&api) || CLUSTER_PATHS.contains(&rest);
+    let is_known =
+        APIS.contains(&api) || DATABASE_PATHS.contains(&rest) || CLUSTER_PATHS.contains(&rest);
     (!name.is_empty() && is_known).then_some((name, rest))
 }
 

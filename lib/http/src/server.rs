@@ -5,18 +5,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use futures_util::TryFutureExt;
 use hyper::http::HeaderValue;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 
+use crate::compatibility::Compatibility;
 use crate::connection::Connection;
 use crate::cross_origin::Browsers;
 use crate::heartbeat;
+use crate::hrana::socket::Upgrade;
 use crate::limits::Limits;
 use crate::node::Node;
+use crate::rqlite::foreign_keys::ConnectionSettings;
 use crate::service::Service;
 
 /// Maximum size of a request head, in bytes.
@@ -52,8 +57,18 @@ impl<N: Node> Server<N> {
 
     /// Creates a server for `node` that allows additional browser origins and host names.
     pub fn with_browsers(node: Arc<N>, options: Options, browsers: Browsers) -> Self {
+        Self::with_compatibility(node, options, browsers, Compatibility::default())
+    }
+
+    /// Like [`Server::with_browsers`], with opt-in behavior of other servers.
+    pub fn with_compatibility(
+        node: Arc<N>,
+        options: Options,
+        browsers: Browsers,
+        compatibility: Compatibility,
+    ) -> Self {
         Self {
-            service: Arc::new(Service::new(node, options, browsers)),
+            service: Arc::new(Service::new(node, options, browsers, compatibility)),
             is_ending: watch::Sender::new(false),
         }
     }
@@ -73,12 +88,20 @@ impl<N: Node> Server<N> {
             Arc::clone(&has_heartbeats),
             self.is_ending.subscribe(),
         ));
-        let foreign_keys = Arc::default();
+        let foreign_keys = Arc::new(ConnectionSettings::new(
+            self.service.compatibility.rqlite_foreign_keys_off,
+        ));
+        let upgrade = Mutex::new(None::<Upgrade>);
         let service = service_fn(|request| {
             if heartbeat::is_requested(&request) {
                 has_heartbeats.store(true, Ordering::Relaxed);
             }
-            Arc::clone(&self.service).answer(request, caller.clone(), Arc::clone(&foreign_keys))
+            Arc::clone(&self.service)
+                .answer(request, caller.clone(), Arc::clone(&foreign_keys))
+                .map_ok(|mut response| {
+                    *upgrade.lock() = response.extensions_mut().remove();
+                    response
+                })
         });
         let mut connection = pin!(
             http1::Builder::new()
@@ -86,6 +109,7 @@ impl<N: Node> Server<N> {
                 .header_read_timeout(limits.head)
                 .max_buf_size(HEAD_BYTES)
                 .serve_connection(stream, service)
+                .with_upgrades()
         );
         let mut is_ending = self.is_ending.subscribe();
         let end = async { is_ending.wait_for(|is_ending| *is_ending).await.is_ok() };
@@ -97,7 +121,17 @@ impl<N: Node> Server<N> {
             }
         };
         match ended {
-            Ok(Ok(())) => {}
+            Ok(Ok(())) => {
+                let upgrade = upgrade.lock().take();
+                if let Some(upgrade) = upgrade {
+                    Box::pin(upgrade.serve(
+                        Arc::clone(&self.service),
+                        caller.clone(),
+                        is_ending.clone(),
+                    ))
+                    .await;
+                }
+            }
             Ok(Err(error)) => log::debug!(error:%; "HTTP connection failed"),
             Err(_) => log::debug!("HTTP connection aborted: the node is shutting down"),
         }

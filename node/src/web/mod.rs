@@ -30,7 +30,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ferrolite_http::{Browsers, Options, Server};
+use ferrolite_http::{Browsers, Compatibility, Options, Server};
 use ferrolite_socket::Socket;
 use tokio::time::timeout;
 
@@ -49,7 +49,7 @@ pub(crate) const DISABLED: &str =
     "HTTP is disabled on this node; use a dqlite client, or start the node without --no-http";
 
 /// The validated settings of the HTTP server.
-pub(crate) struct Settings(Browsers);
+pub(crate) struct Settings(Browsers, Compatibility);
 
 impl Settings {
     /// Returns `None` if the node serves no HTTP.
@@ -58,7 +58,15 @@ impl Settings {
         is_enabled: bool,
     ) -> Result<Option<Self>, Error> {
         let browsers = Browsers::new(&options.allowed_origins, &options.allowed_hosts);
-        Ok(is_enabled.then_some(Self(browsers.map_err(Error::Options)?)))
+        let browsers = browsers.map_err(Error::Options)?;
+        let mut compatibility =
+            Compatibility::default().with_rqlite_foreign_keys_off(options.rqlite_foreign_keys_off);
+        if let Some(domain) = &options.tenant_domain {
+            compatibility = compatibility
+                .with_tenant_domain(domain)
+                .map_err(Error::Options)?;
+        }
+        Ok(is_enabled.then_some(Self(browsers, compatibility)))
     }
 }
 
@@ -89,7 +97,7 @@ impl fmt::Debug for Web {
 }
 
 impl Web {
-    pub(crate) fn new(parts: Parts, Settings(browsers): Settings) -> Self {
+    pub(crate) fn new(parts: Parts, Settings(browsers, compatibility): Settings) -> Self {
         let users = Arc::clone(&parts.context.users);
         let (handle, history) = (parts.context.handle.clone(), Arc::new(History::new()));
         let mut options = Options::default();
@@ -100,7 +108,7 @@ impl Web {
         }
         let view = NodeAdapter::new(parts, Arc::clone(&history));
         Self {
-            server: Server::with_browsers(Arc::new(view), options, browsers),
+            server: Server::with_compatibility(Arc::new(view), options, browsers, compatibility),
             handle,
             users,
             history,

@@ -92,7 +92,7 @@ fn split_port(authority: &str) -> (&str, Option<&str>) {
 }
 
 /// Parses `HOST` or `HOST:PORT`.
-fn authority(text: &str) -> Option<(String, Option<u16>)> {
+pub(crate) fn authority(text: &str) -> Option<(String, Option<u16>)> {
     let (host, port) = split_port(text);
     let port = port.map(str::parse).transpose().ok()?;
     if let Some(ip) = ipv6(host) {

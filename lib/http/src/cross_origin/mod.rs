@@ -20,7 +20,8 @@ use hyper::http::HeaderValue;
 use hyper::{HeaderMap, Method, StatusCode};
 
 pub use self::config::Browsers;
-use self::config::{authority_of, host_name, is_address, is_loopback};
+pub(crate) use self::config::{authority, host_name, is_address};
+use self::config::{authority_of, is_loopback};
 use crate::node::Node;
 use crate::refusal::Refusal;
 

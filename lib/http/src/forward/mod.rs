@@ -8,8 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::header::{
-    AUTHORIZATION, CONNECTION, EXPECT, HOST, HeaderName, LOCATION, TE, TRAILER, TRANSFER_ENCODING,
-    UPGRADE,
+    CONNECTION, EXPECT, HOST, HeaderName, LOCATION, TE, TRAILER, TRANSFER_ENCODING, UPGRADE,
 };
 use hyper::http::{HeaderValue, request, uri};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
@@ -17,12 +16,13 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
 use self::pool::{ConnectionPool, PooledConnection};
 use crate::access::Rights;
 use crate::body::Body;
+use crate::compatibility::Tenant;
 use crate::cross_origin::BROWSER_HEADERS;
 use crate::heartbeat::SILENCE_TIMEOUT;
 use crate::node::{Leader, Node};
 use crate::query_string::QueryString;
 use crate::refusal::{self, Refusal};
-use crate::{changes, hrana, members, rqlite};
+use crate::{changes, hrana, members, route, rqlite};
 
 /// Marks a request as forwarded, so that it is not forwarded again. The value lists the sender's rights.
 pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-ferrolite-forwarded");
@@ -189,7 +189,7 @@ impl Forwarder {
         node: &N,
         leader: u64,
         path: &str,
-        authorization: Option<&HeaderValue>,
+        headers: HeaderMap,
         user: Option<Arc<str>>,
         body: Bytes,
     ) -> Result<Bytes, Refusal> {
@@ -199,10 +199,7 @@ impl Forwarder {
         let mut request = Request::new(Body::Whole(body));
         *request.method_mut() = Method::POST;
         *request.uri_mut() = uri;
-        if let Some(authorization) = authorization {
-            let headers = request.headers_mut();
-            headers.insert(AUTHORIZATION, authorization.clone());
-        }
+        *request.headers_mut() = headers;
         let rights = Rights {
             write: true,
             ..Rights::default()
@@ -256,7 +253,12 @@ pub(crate) async fn redirect<N: Node>(
     };
     let url = members.into_iter().next().map(|leader| leader.url);
     let url = url.filter(|url| !url.is_empty());
-    let location = url.map(|url| format!("{url}{}", path_of(&head.uri)));
+    let tenant = head
+        .extensions
+        .get()
+        .map(|Tenant(name)| route::path(name, ""));
+    let tenant = tenant.unwrap_or_default();
+    let location = url.map(|url| format!("{url}{tenant}{}", path_of(&head.uri)));
     let location = location.and_then(|url| HeaderValue::try_from(url).ok());
     let mut response = Response::new(Body::Whole(Bytes::new()));
     *response.status_mut() = StatusCode::MOVED_PERMANENTLY;

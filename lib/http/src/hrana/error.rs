@@ -1,7 +1,10 @@
 //! Errors in the format that libSQL clients expect.
 
+use std::borrow::Cow;
+
 use ferrolite_wire::ErrorCode;
 use hyper::{Response, StatusCode};
+use serde::Deserialize;
 
 use crate::body::Body;
 use crate::execution::named_parameters::Mismatch;
@@ -14,10 +17,11 @@ use crate::reply::reply;
 pub(super) const JSON: &str = "application/json";
 
 /// The error result of one request in a stream. The stream remains usable.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(super) struct StreamError {
     pub(super) message: String,
-    pub(super) code: &'static str,
+    #[serde(default)]
+    pub(super) code: Cow<'static, str>,
 }
 
 /// The ways in which a request in a stream can fail.
@@ -33,7 +37,7 @@ impl StreamError {
     pub(super) fn new(code: &'static str, message: impl Into<String>) -> Self {
         Self {
             message: message.into(),
-            code,
+            code: code.into(),
         }
     }
 
@@ -41,7 +45,7 @@ impl StreamError {
         out.push_str(r#"{"message":"#);
         json::text(out, &self.message);
         out.push_str(r#","code":"#);
-        json::text(out, self.code);
+        json::text(out, &self.code);
         out.push('}');
     }
 }
@@ -57,6 +61,20 @@ impl From<Failure> for StreamError {
             primary => primary.name(),
         };
         Self::new(code, format!("SQLite error: {}", failure.message))
+    }
+}
+
+/// A WebSocket has no HTTP status, so every error needs a code.
+impl From<Refusal> for StreamError {
+    fn from(refusal: Refusal) -> Self {
+        let code = match refusal.status {
+            _ if !refusal.code.is_empty() => refusal.code,
+            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => "SQLITE_AUTH",
+            StatusCode::SERVICE_UNAVAILABLE => "BLOCKED",
+            status if status.is_client_error() => "REQUEST_INVALID",
+            _ => "INTERNAL_ERROR",
+        };
+        Self::new(code, refusal.message)
     }
 }
 
@@ -90,14 +108,19 @@ impl From<RequestError> for Refusal {
         match request_error {
             RequestError::Fatal(refusal) => refusal,
             RequestError::Statement(error) => {
-                let status = match error.code {
+                // Only errors that were received from the leader own their code, and those never become an HTTP response.
+                let code = match error.code {
+                    Cow::Borrowed(code) => code,
+                    Cow::Owned(_) => "",
+                };
+                let status = match code {
                     "SQLITE_BUSY" | "SQLITE_INTERRUPT" | "LEADER_CHANGED" => {
                         StatusCode::SERVICE_UNAVAILABLE
                     }
                     code if code.starts_with("SQLITE_") => StatusCode::INTERNAL_SERVER_ERROR,
                     _ => StatusCode::BAD_REQUEST,
                 };
-                Self::new(status, error.message).with_code(error.code)
+                Self::new(status, error.message).with_code(code)
             }
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! [`model`] defines the request types. A [`stream`] is a session that can span several requests. Between requests it
 //! is kept in the [`stream_table`] under a [`baton`]. Responses are streamed. The baton for the next request comes
-//! last, after the stream has been stored.
+//! last, after the stream has been stored. [`socket`] adds the WebSocket variant.
 
 mod batch;
 mod baton;
@@ -10,6 +10,7 @@ mod error;
 mod model;
 mod result;
 mod retry;
+pub(crate) mod socket;
 mod stream;
 mod stream_table;
 

@@ -42,13 +42,14 @@ fn value(out: &mut String, value: &Value) {
     }
 }
 
-/// Writes a row.
-fn row(out: &mut String, values: &[Value]) -> Result<(), Failure> {
+/// Writes a row after `prefix`. Nothing is written if the row cannot be encoded.
+fn row(out: &mut String, prefix: &str, values: &[Value]) -> Result<(), Failure> {
     let is_infinite = |value: &Value| matches!(value, Value::Float(float) if float.is_infinite());
     if values.iter().any(is_infinite) {
         let message = "cannot encode an infinite number as JSON; cast it to TEXT";
         return Err(Failure::new(ErrorCode::MISMATCH, message));
     }
+    out.push_str(prefix);
     out.push('[');
     json::list(out, values, value);
     out.push(']');
@@ -129,8 +130,7 @@ impl<'o> ResultWriter<'o> {
             Layout::Whole => (",", ""),
             Layout::Lines { .. } => (r#"{"type":"row","row":"#, "}\n"),
         };
-        self.out.push(before);
-        row(self.out.text(), values)?;
+        row(self.out.text(), before, values)?;
         self.out.push(after);
         Ok(())
     }

@@ -3,13 +3,13 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use ferrolite_sql_text::Parameters;
+use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::ErrorCode;
 
 use super::batch;
 use super::baton::{self, Loss};
 use super::error::{RequestError, StreamError};
-use super::model::{Batch, Request, Stmt, Text};
+use super::model::{Batch, Request, Stmt, Text, resolve_sql};
 use super::result::{self, Layout, ResultWriter};
 use crate::access::AccessLevel;
 use crate::body::Output;
@@ -82,18 +82,7 @@ impl<S: Session> Stream<S> {
     }
 
     fn sql(&self, sql: Option<&str>, id: Option<i64>) -> Result<Arc<str>, Refusal> {
-        match (sql, id) {
-            (Some(sql), None) => Ok(Arc::from(sql)),
-            (None, Some(id)) => {
-                let stored = self.stored.get(&id).cloned();
-                stored.ok_or_else(|| {
-                    Refusal::bad_request(format!("no SQL is stored with sql_id {id}"))
-                })
-            }
-            _ => Err(Refusal::bad_request(
-                "exactly one of sql and sql_id is required",
-            )),
-        }
+        resolve_sql(sql.map(Arc::from), id, |id| self.stored.get(&id).cloned())
     }
 
     /// Runs a single statement. SQL with a second statement is rejected.
@@ -191,6 +180,9 @@ impl<S: Session> Stream<S> {
     /// Runs all statements of a script, stopping at the first failure.
     async fn sequence(&mut self, text: &Text) -> Result<(), RequestError> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
+        if statements(&sql).next().is_none() {
+            return Ok(());
+        }
         let arguments = Arguments::default();
         let mut cursor = StatementCursor::new(sql, &arguments, self.extent);
         loop {

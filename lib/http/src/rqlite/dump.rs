@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use ferrolite_sql_text::dump::{self, Cell, Entry, Inserts, Step};
 use ferrolite_sql_text::literal;
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::Value;
 
 use crate::access::AccessLevel;
 use crate::body::Output;
 use crate::execution::control;
 use crate::node::{Failure, ResultHeader, Rows, Session, Statement};
 
-/// Dumps the whole database, or only `tables` and the objects that belong to them.
+/// Dumps the whole database, or only `tables` and the objects that belong to them. Returns whether the schema has any entries.
 pub(super) async fn write(
     session: &mut impl Session,
     tables: Option<&[String]>,
     out: &mut Output,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     control(session, "BEGIN").await?;
     out.push(dump::BEGIN);
     let schema = "SELECT type, name, tbl_name, sql FROM sqlite_schema ORDER BY tbl_name='sqlite_sequence', rowid";
@@ -34,7 +34,8 @@ pub(super) async fn write(
         }
     }
     out.push(dump::COMMIT);
-    control(session, "ROLLBACK").await
+    control(session, "ROLLBACK").await?;
+    Ok(!schema_rows.values.is_empty())
 }
 
 /// Writes an INSERT for every row.
@@ -153,9 +154,4 @@ fn cell(value: &Value) -> Cell<'_> {
         Value::Text(text) | Value::Iso8601(text) => Cell::Text(text.as_bytes()),
         Value::Blob(bytes) => Cell::Blob(bytes),
     }
-}
-
-/// The error for an unsupported backup format.
-pub(super) fn invalid_format() -> Failure {
-    Failure::new(ErrorCode::ERROR, "invalid backup format")
 }

@@ -1,25 +1,29 @@
-//! Backup and restore: `/db/backup`, `/db/load` and `/boot`.
+//! Backup and restore: `/db/backup`, `/dump`, `/db/load` and `/boot`.
 
 use std::io::Write;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
+use ferrolite_wire::ErrorCode;
 use ferrolite_wire::changes::FullPosition;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::header::{HeaderName, HeaderValue};
-use hyper::{Response, StatusCode};
+use hyper::{Request, Response, StatusCode};
 
 use super::dump;
+use super::foreign_keys::ForeignKeys;
 use super::result::ResultWriter;
 use super::run::RequestOptions;
 use super::script::Script;
 use crate::access;
 use crate::body::{self, Body, Output};
 use crate::node::{Chunks, Failure, Node, ReadConsistency};
+use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
+use crate::route::{self, Target};
 use crate::service::{Call, Service};
 
 /// The magic string at the start of every SQLite file.
@@ -50,7 +54,7 @@ impl BackupWriter {
 }
 
 fn broken(error: &std::io::Error) -> Failure {
-    Failure::new(ferrolite_wire::ErrorCode::IOERR, error.to_string())
+    Failure::new(ErrorCode::IOERR, error.to_string())
 }
 
 impl Chunks for BackupWriter {
@@ -78,6 +82,36 @@ impl Chunks for BackupWriter {
     }
 }
 
+struct DiscardChunks;
+
+impl Chunks for DiscardChunks {
+    async fn take(&mut self, _: Bytes) -> Result<(), Failure> {
+        Ok(())
+    }
+}
+
+/// Rewrites libSQL's `/dump` to `/db/backup?fmt=sql`, which the leaders of older releases also serve.
+pub(crate) fn rewrite_dump<B>(
+    target: &mut Target<'_>,
+    request: &mut Request<B>,
+) -> Result<(), Refusal> {
+    if target.route != Some("/dump") {
+        return Ok(());
+    }
+    let uri = request.uri();
+    if QueryString::new(uri.query()).get("preserve_row_ids") == Some("true") {
+        let message =
+            "preserve_row_ids is not supported: download the file from /db/backup instead";
+        return Err(Refusal::bad_request(message));
+    }
+    let prefix = uri.path().strip_suffix("/dump").unwrap_or_default();
+    let query = uri.query().unwrap_or_default();
+    let uri = format!("{prefix}/db/backup?fmt=sql&must_exist&{query}").parse();
+    *request.uri_mut() = uri.map_err(|_| Refusal::bad_request("the URL is too long"))?;
+    target.route = Some("/db/backup");
+    Ok(())
+}
+
 pub(super) async fn backup<N: Node>(
     service: &Service<N>,
     call: Call,
@@ -94,15 +128,20 @@ pub(super) async fn backup<N: Node>(
     let is_sql = format == "sql";
     if !matches!(&*format, "" | "binary" | "delete" | "sql") || (is_sql && parameters.has("vacuum"))
     {
-        return Err(dump::invalid_format().into());
+        return Err(Refusal::bad_request("invalid backup format"));
     }
     if is_sql {
         let tables = parameters.get("tables").filter(|tables| !tables.is_empty());
         let tables: Option<Vec<String>> =
             tables.map(|tables| tables.split(',').map(str::to_owned).collect());
+        let must_exist = parameters.has("must_exist") && database != route::DEFAULT;
         let mut session = node.open_for(&call.permit, &database, reads).await?;
         let body = body::produce(move |mut out| async move {
-            dump::write(&mut session, tables.as_deref(), &mut out).await?;
+            let has_schema = dump::write(&mut session, tables.as_deref(), &mut out).await?;
+            if must_exist && !has_schema {
+                // A session treats a missing database as empty, but an export reports it.
+                node.export(&database, reads, &mut DiscardChunks).await?;
+            }
             Ok(out)
         });
         return Ok(reply(StatusCode::OK, "application/sql", body.await?));
@@ -150,9 +189,13 @@ pub(super) async fn load<N: Node>(
         .node
         .open_for(&call.permit, &call.database, ReadConsistency::Newest)
         .await?;
-    let ran = Script::new(session, call.rights.access_level())
-        .run(&mut call.upload, held)
-        .await?;
+    let ran = Script::new(
+        session,
+        call.rights.access_level(),
+        ForeignKeys::of(&call.headers),
+    )
+    .run(&mut call.upload, held)
+    .await?;
     let took = call.parameters.has("timings").then(|| begun.elapsed());
     let body = body::produce(async move |mut out| {
         out.push(r#"{"results":["#);

@@ -18,16 +18,58 @@ use crate::forward::FORWARDED;
 use crate::route::Target;
 
 const HEADER: HeaderName = HeaderName::from_static("x-ferrolite-foreign-keys");
+/// Present if the node that received the request has foreign keys off by default.
+const DEFAULT_OFF: HeaderName = HeaderName::from_static("x-ferrolite-foreign-keys-default-off");
 const NAME: &[u8] = b"foreign_keys";
 
 /// A database and credentials.
 type Scope = (String, Option<HeaderValue>);
 
-/// The scopes in which a connection has left foreign keys off.
-#[derive(Debug, Default)]
-pub(crate) struct ConnectionSettings(Mutex<Vec<Scope>>);
+/// The setting with which a request starts.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct ForeignKeys {
+    pub(super) are_off: bool,
+    /// A new connection has them off.
+    pub(super) are_off_by_default: bool,
+}
+
+impl ForeignKeys {
+    pub(super) const ON: Self = Self {
+        are_off: false,
+        are_off_by_default: false,
+    };
+
+    pub(super) fn of(request: &HeaderMap) -> Self {
+        Self {
+            are_off: request.get(HEADER).is_some_and(|setting| setting == "off"),
+            are_off_by_default: request.contains_key(DEFAULT_OFF),
+        }
+    }
+
+    pub(super) fn add_to(self, request: &mut HeaderMap) {
+        report(self.are_off.then_some(true), request);
+        if self.are_off_by_default {
+            request.insert(DEFAULT_OFF, HeaderValue::from_static("1"));
+        }
+    }
+}
+
+/// The settings of a connection.
+#[derive(Debug)]
+pub(crate) struct ConnectionSettings {
+    are_off_by_default: bool,
+    /// The scopes whose setting differs from the default.
+    changed: Mutex<Vec<Scope>>,
+}
 
 impl ConnectionSettings {
+    pub(crate) fn new(are_off_by_default: bool) -> Self {
+        Self {
+            are_off_by_default,
+            changed: Mutex::default(),
+        }
+    }
+
     /// Adds the setting to a request. Returns its scope, unless the request comes from a node that remembers the
     /// setting itself.
     pub(crate) fn apply<B>(&self, target: &Target<'_>, request: &mut Request<B>) -> Option<Scope> {
@@ -39,9 +81,11 @@ impl ConnectionSettings {
             target.database.to_string(),
             headers.get(AUTHORIZATION).cloned(),
         );
-        if self.0.lock().contains(&scope) {
-            report(Some(true), headers);
-        }
+        let setting = ForeignKeys {
+            are_off: self.changed.lock().contains(&scope) != self.are_off_by_default,
+            are_off_by_default: self.are_off_by_default,
+        };
+        setting.add_to(headers);
         Some(scope)
     }
 
@@ -50,33 +94,32 @@ impl ConnectionSettings {
         let Some(setting) = response.remove(HEADER) else {
             return;
         };
-        let mut scopes = self.0.lock();
+        let mut scopes = self.changed.lock();
         scopes.retain(|other| *other != scope);
-        if setting == "off" {
+        if (setting == "off") != self.are_off_by_default {
             scopes.push(scope);
         }
     }
 }
 
-/// Whether a request starts with foreign keys off.
-pub(super) fn are_off(request: &HeaderMap) -> bool {
-    request.get(HEADER).is_some_and(|setting| setting == "off")
+/// Whether any of these statements may read or change the setting.
+pub(super) fn are_named(request: &[SqlRequest]) -> bool {
+    request.iter().any(|sql_request| {
+        let mut words = sql_request.sql.as_bytes().windows(NAME.len());
+        words.any(|word| word.eq_ignore_ascii_case(NAME))
+    })
 }
 
 /// Whether foreign keys are off after these statements. `None` if they cannot change the setting.
 pub(super) fn are_left_off(
     request: &[SqlRequest],
     wrapping: Wrapping,
-    were_off: bool,
+    before: ForeignKeys,
 ) -> Option<bool> {
-    let is_named = |sql_request: &SqlRequest| {
-        let mut words = sql_request.sql.as_bytes().windows(NAME.len());
-        words.any(|word| word.eq_ignore_ascii_case(NAME))
-    };
-    if !request.iter().any(is_named) {
+    if !are_named(request) {
         return None;
     }
-    let state = State::after(were_off, request, wrapping).ok()?;
+    let state = State::after(before, request, wrapping).ok()?;
     Some(state.leaves_foreign_keys_off())
 }
 

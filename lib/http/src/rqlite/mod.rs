@@ -4,7 +4,9 @@
 //! queued writes. [`state`] rejects session state that would be lost with its request. [`cluster`] serves membership
 //! and status, and [`files`] backup and restore.
 
+mod change_count;
 mod cluster;
+mod decoder;
 mod dump;
 mod files;
 pub(crate) mod foreign_keys;
@@ -24,8 +26,13 @@ use std::time::Duration;
 use hyper::header::{CONTENT_TYPE, HeaderName};
 use hyper::{Method, Response, StatusCode};
 
+pub(crate) use self::change_count::ChangeCounts;
+pub(crate) use self::files::rewrite_dump;
 pub(crate) use self::queue::Queue;
+pub(crate) use self::sql::{is_begin, pragma};
 
+use self::change_count::ChangeCount;
+use self::foreign_keys::ForeignKeys;
 use self::request::SqlRequest;
 use self::result::{Form, Kind};
 use self::run::RequestOptions;
@@ -155,7 +162,7 @@ impl RequestOptions {
             transaction: parameters.has("transaction"),
             is_queued: false,
             is_follower_read: false,
-            foreign_keys_off: false,
+            foreign_keys: ForeignKeys::ON,
             timings: parameters.has("timings"),
             statement_timeout: parameters
                 .duration("db_timeout")?
@@ -202,7 +209,7 @@ async fn run_statements<N: Node>(
     mut options: RequestOptions,
 ) -> Result<Response<Body>, Refusal> {
     options.is_queued = queue::is_forwarded_batch(&call);
-    options.foreign_keys_off = foreign_keys::are_off(&call.headers);
+    options.foreign_keys = ForeignKeys::of(&call.headers);
     let reads = if options.form.kind == Kind::Query {
         reads(&call.parameters, options.is_follower_read)?
     } else {
@@ -220,10 +227,19 @@ async fn run_statements<N: Node>(
     let left_off = foreign_keys::are_left_off(
         &sql_request.statements,
         options.wrapping(),
-        options.foreign_keys_off,
+        options.foreign_keys,
     );
+    let counts = Arc::clone(&service.change_counts);
     let body = body::produce(move |mut out| async move {
-        run::answer(&mut session, &sql_request.statements, &options, &mut out).await?;
+        let before = match options.form.kind {
+            Kind::Query => ChangeCount::default(),
+            Kind::Execute | Kind::Request => counts.get(&database, &permit),
+        };
+        let (statements, mut count) = (&sql_request.statements, before);
+        run::answer(&mut session, statements, &options, &mut count, &mut out).await?;
+        if count != before {
+            counts.set(database, permit, count);
+        }
         if let Some(node) = node {
             json::field(out.text(), "raft_index");
             json::number(out.text(), node.status().applied);

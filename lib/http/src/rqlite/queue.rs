@@ -8,27 +8,27 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use ferrolite_sql_text::statements;
 use http_body_util::BodyExt;
 use hyper::header::{AUTHORIZATION, HeaderValue};
-use hyper::{Response, StatusCode};
+use hyper::{HeaderMap, Response, StatusCode};
 use parking_lot::Mutex;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::sync::{mpsc, watch};
 
-use super::foreign_keys;
+use super::change_count::ChangeCount;
+use super::foreign_keys::{self, ForeignKeys};
 use super::request::{self, SqlRequest};
 use super::run::{self, RequestOptions};
-use super::state::{State, Wrapping};
+use super::state::State;
 use super::{DEFAULT_TIMEOUT, Submission, read_statements, sql};
 use crate::access::Rights;
 use crate::body::{self, Body};
-use crate::execution::named_parameters::Arguments;
 use crate::forward::{FORWARDED, Forwarder};
 use crate::node::{Leader, Node, ReadConsistency};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
-use crate::reply;
 use crate::service::{Call, Service};
+use crate::{reply, route};
 
 /// A batch is closed once it has this many statements.
 const BATCH_STATEMENTS: usize = 128;
@@ -47,13 +47,26 @@ struct Item {
     is_stateful: bool,
 }
 
-/// The database and sender, which all requests in a batch must share.
+/// The database, sender and options, which all requests in a batch must share.
 #[derive(PartialEq, Eq)]
 struct Origin {
     database: String,
     /// Sent to the leader if the batch is forwarded.
     authorization: Option<HeaderValue>,
     permit: Permit,
+    foreign_keys: ForeignKeys,
+    /// The batch is a single request that runs in one transaction.
+    transaction: bool,
+}
+
+impl Origin {
+    fn options(&self) -> RequestOptions {
+        RequestOptions {
+            transaction: self.transaction,
+            foreign_keys: self.foreign_keys,
+            ..RequestOptions::QUEUED
+        }
+    }
 }
 
 /// See the [module](self).
@@ -155,14 +168,15 @@ pub(super) async fn enqueue<N: Node>(
         let known = tokio::time::timeout(timeout, known).await;
         known.map_err(|_| Refusal::no_leader())?;
     }
-    let origin = Origin {
+    let mut origin = Origin {
         database: call.database.clone(),
         authorization: call.headers.get(AUTHORIZATION).cloned(),
         permit: call.permit.clone(),
+        foreign_keys: ForeignKeys::of(&call.headers),
+        transaction: call.parameters.has("transaction"),
     };
     let permit = call.permit.clone();
-    let were_off = foreign_keys::are_off(&call.headers);
-    let mut sql_request = match read_statements(service, call).await {
+    let sql_request = match read_statements(service, call).await {
         // An empty request with `wait` waits for the earlier requests.
         Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Submission::default(),
         sql_request => sql_request?,
@@ -174,22 +188,21 @@ pub(super) async fn enqueue<N: Node>(
     {
         return Err(Refusal::bad_request(sql::DISALLOWED_PRAGMA));
     }
+    origin.transaction &= needs_transaction(&sql_request.statements);
     // Errors can only be reported before the request is acknowledged.
-    let state = State::after(were_off, &sql_request.statements, Wrapping::None)?;
+    let state = State::after(
+        origin.foreign_keys,
+        &sql_request.statements,
+        origin.options().wrapping(),
+    )?;
     for SqlRequest { sql, arguments } in &sql_request.statements {
         let checked = arguments.check(sql);
         checked.map_err(|mismatch| Refusal::bad_request(mismatch.to_string()))?;
     }
-    if were_off {
-        let sql = "PRAGMA foreign_keys = OFF".to_owned();
-        let arguments = Arguments::default();
-        sql_request
-            .statements
-            .insert(0, SqlRequest { sql, arguments });
-    }
+    let is_stateful = state.is_stateful || origin.transaction;
     let pushed = service
         .queue
-        .push(service, origin, sql_request, state.is_stateful || were_off);
+        .push(service, origin, sql_request, is_stateful);
     let number = pushed.await?;
     if wait {
         let written = tokio::time::timeout(timeout, service.queue.reach(number)).await;
@@ -203,6 +216,14 @@ pub(super) async fn enqueue<N: Node>(
         response.headers_mut(),
     );
     Ok(response)
+}
+
+/// Whether a request needs a transaction around it to be atomic. Some clients always ask for one, and their single
+/// statements can still share a batch.
+fn needs_transaction(request: &[SqlRequest]) -> bool {
+    let all = || request.iter().flat_map(|it| statements(&it.sql));
+    let first = all().find(|text| !sql::is_pragma(text));
+    all().nth(1).is_some() && !first.is_some_and(sql::is_begin)
 }
 
 /// Whether a request is a batch from another node's queue. Only those are forwarded with the right to write but not to read.
@@ -282,14 +303,20 @@ async fn write<N: Node>(
     match node.leader(|leader| leader != Leader::Unknown).await {
         Leader::Here => write_here(node, origin, statements.to_vec()).await,
         Leader::At(leader) => {
-            let path = format!("/{}/db/execute", encoded(&origin.database));
+            let mut path = route::path(&origin.database, "/db/execute");
+            if origin.transaction {
+                path.push_str("?transaction");
+            }
+            let mut headers = HeaderMap::new();
+            headers.extend(origin.authorization.clone().map(|it| (AUTHORIZATION, it)));
+            origin.foreign_keys.add_to(&mut headers);
             let body = request::write(statements).into();
             let answer = forwarder
                 .post(
                     node,
                     leader,
                     &path,
-                    origin.authorization.as_ref(),
+                    headers,
                     origin.permit.user().cloned(),
                     body,
                 )
@@ -297,6 +324,12 @@ async fn write<N: Node>(
             let answer = serde_json::from_slice::<serde_json::Value>(&answer);
             let answer = answer.map_err(|error| Refusal::bad_request(error.to_string()))?;
             match answer.get("error").and_then(|error| error.as_str()) {
+                // The transaction would fail again, and block the queue.
+                Some(error)
+                    if error == run::TRANSACTION_ENDED || error.contains("constraint failed") =>
+                {
+                    Err(Refusal::bad_request(error))
+                }
                 Some(error) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error)),
                 None => Ok(()),
             }
@@ -312,8 +345,9 @@ async fn write_here<N: Node>(
 ) -> Result<(), Refusal> {
     let session = node.open_for(&origin.permit, &origin.database, ReadConsistency::Newest);
     let mut session = session.await?;
+    let (options, mut count) = (origin.options(), ChangeCount::default());
     let body = body::produce(move |mut out| async move {
-        run::perform(&mut session, &statements, &RequestOptions::QUEUED, &mut out).await?;
+        run::perform(&mut session, &statements, &options, &mut count, &mut out).await?;
         Ok(out)
     });
     let mut body = body.await?;
@@ -321,10 +355,4 @@ async fn write_here<N: Node>(
         frame.map_err(|error| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
     }
     Ok(())
-}
-
-/// Percent-encodes a database name for a path.
-fn encoded(name: &str) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
-    utf8_percent_encode(name, ESCAPED).to_string()
 }

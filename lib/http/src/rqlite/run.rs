@@ -12,6 +12,8 @@ use std::time::{Duration, Instant};
 use ferrolite_sql_text::statements;
 use ferrolite_wire::ErrorCode;
 
+use super::change_count::ChangeCount;
+use super::foreign_keys::{self, ForeignKeys};
 use super::request::SqlRequest;
 use super::result::{Form, Kind, ResultWriter};
 use super::sql;
@@ -26,6 +28,8 @@ use crate::json;
 use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
 use crate::refusal::Refusal;
 
+pub(super) const TRANSACTION_ENDED: &str = "a statement ended the request's transaction";
+
 /// The options of a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RequestOptions {
@@ -36,8 +40,7 @@ pub(super) struct RequestOptions {
     pub(super) is_queued: bool,
     /// The request is forwarded to the leader if this follower cannot serve it.
     pub(super) is_follower_read: bool,
-    /// An earlier request of the connection has turned foreign keys off.
-    pub(super) foreign_keys_off: bool,
+    pub(super) foreign_keys: ForeignKeys,
     pub(super) timings: bool,
     /// The timeout for each statement.
     pub(super) statement_timeout: Option<Duration>,
@@ -57,7 +60,7 @@ impl RequestOptions {
         transaction: false,
         is_queued: true,
         is_follower_read: false,
-        foreign_keys_off: false,
+        foreign_keys: ForeignKeys::ON,
         timings: false,
         statement_timeout: None,
         extent: AccessLevel::Writes,
@@ -93,12 +96,13 @@ pub(super) async fn answer(
     session: &mut RetryGuard<impl Session>,
     statements: &[SqlRequest],
     options: &RequestOptions,
+    count: &mut ChangeCount,
     out: &mut Output,
 ) -> Result<(), Refusal> {
     let begun = Instant::now();
     out.push(r#"{"results":["#);
     let start = out.position();
-    let ran = perform(session, statements, options, out).await;
+    let ran = perform(session, statements, options, count, out).await;
     let ran = match ran {
         Ok(()) if session.in_transaction() && !options.is_queued => Err(state::left_open()),
         Ok(()) => Ok(()),
@@ -166,6 +170,7 @@ pub(super) async fn perform(
     session: &mut impl Session,
     statements: &[SqlRequest],
     options: &RequestOptions,
+    count: &mut ChangeCount,
     out: &mut Output,
 ) -> Result<(), Failure> {
     if statements
@@ -174,13 +179,16 @@ pub(super) async fn perform(
     {
         return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
     }
-    if options.extent > AccessLevel::Reads && may_write(statements) {
+    let writes = options.extent > AccessLevel::Reads && may_write(statements);
+    if writes {
         session.prepare_to_write().await?;
     }
-    let state = match State::after(options.foreign_keys_off, statements, options.wrapping()) {
+    let state = match State::after(options.foreign_keys, statements, options.wrapping()) {
         // Queues of older nodes do not check what they accept.
         Err(_) if options.is_queued => {
-            return run_each(session, statements, options, out).await.map(drop);
+            return run_each(session, statements, options, count, out)
+                .await
+                .map(drop);
         }
         state => state?,
     };
@@ -189,7 +197,9 @@ pub(super) async fn perform(
         && !statements
             .iter()
             .all(|sql_request| sql::is_pragma(&sql_request.sql));
-    if state.wraps_without_foreign_keys() || options.foreign_keys_off && !is_wrapped {
+    let are_off = state.wraps_without_foreign_keys() || options.foreign_keys.are_off && !is_wrapped;
+    // A session cannot be reused after a PRAGMA, so plain queries do without it.
+    if are_off && (writes || foreign_keys::are_named(statements)) {
         control(session, "PRAGMA foreign_keys = OFF").await?;
     }
     if let Some(limit) = options.statement_timeout
@@ -206,9 +216,11 @@ pub(super) async fn perform(
             .iter()
             .all(|sql_request| sql::is_write(&sql_request.sql))
     {
-        match run_in_transaction(session, statements, options, out).await {
+        let before = *count;
+        match run_in_transaction(session, statements, options, count, out).await {
             // After a timeout on the write lock, running them separately would wait that long for each statement.
             Err(failure) if !is_fatal(&failure) && !failure.code.is_busy() && out.rewind(start) => {
+                *count = before;
                 if session.in_transaction() {
                     control(session, "ROLLBACK").await?;
                 }
@@ -217,9 +229,11 @@ pub(super) async fn perform(
         }
     }
     if options.transaction {
-        return run_in_transaction(session, statements, options, out).await;
+        return run_in_transaction(session, statements, options, count, out).await;
     }
-    run_each(session, statements, options, out).await.map(drop)
+    run_each(session, statements, options, count, out)
+        .await
+        .map(drop)
 }
 
 /// Runs the statements in one transaction.
@@ -227,6 +241,7 @@ async fn run_in_transaction(
     session: &mut impl Session,
     statements: &[SqlRequest],
     options: &RequestOptions,
+    count: &mut ChangeCount,
     out: &mut Output,
 ) -> Result<(), Failure> {
     let begin = if options.form.kind == Kind::Query {
@@ -235,10 +250,9 @@ async fn run_in_transaction(
         "BEGIN IMMEDIATE"
     };
     control(session, begin).await?;
-    let is_complete = run_each(session, statements, options, out).await?;
+    let is_complete = run_each(session, statements, options, count, out).await?;
     if !session.in_transaction() {
-        let message = "a statement ended the request's transaction";
-        return Err(Failure::new(ErrorCode::ABORT, message));
+        return Err(Failure::new(ErrorCode::ABORT, TRANSACTION_ENDED));
     }
     let end = if is_complete { "COMMIT" } else { "ROLLBACK" };
     control(session, end).await
@@ -249,13 +263,14 @@ async fn run_each(
     session: &mut impl Session,
     statements: &[SqlRequest],
     options: &RequestOptions,
+    count: &mut ChangeCount,
     out: &mut Output,
 ) -> Result<bool, Failure> {
     for (nth, sql_request) in nonempty(statements).enumerate() {
         if nth > 0 {
             out.push(",");
         }
-        let has_succeeded = run_one(session, sql_request, options, out).await;
+        let has_succeeded = run_one(session, sql_request, options, count, out).await;
         // Earlier statements may have taken effect, so the request cannot count as undone.
         let has_succeeded = has_succeeded.map_err(|failure| {
             if nth > 0 && !options.transaction && options.extent > AccessLevel::Reads {
@@ -280,11 +295,12 @@ async fn run_one(
     session: &mut impl Session,
     sql_request: &SqlRequest,
     options: &RequestOptions,
+    count: &mut ChangeCount,
     out: &mut Output,
 ) -> Result<bool, Failure> {
     let begun = Instant::now();
     let mut answer = ResultWriter::new(out, options.form);
-    let ran = run_sql(session, sql_request, options, &mut answer).await;
+    let ran = run_sql(session, sql_request, options, count, &mut answer).await;
     let took = options.timings.then(|| begun.elapsed());
     let outcome = ran.as_ref().copied();
     answer.finish(
@@ -302,8 +318,13 @@ async fn run_sql(
     session: &mut impl Session,
     sql_request: &SqlRequest,
     options: &RequestOptions,
+    count: &mut ChangeCount,
     rows: &mut impl Rows,
 ) -> Result<ExecSummary, Failure> {
+    if statements(&sql_request.sql).next().is_none() {
+        sql_request.arguments.check("")?;
+        return Ok(ExecSummary::default());
+    }
     let sql: Arc<str> = Arc::from(&*sql_request.sql);
     // A single statement is checked while it is bound, which saves a pass over it.
     let is_single = statements(&sql).nth(1).is_none();
@@ -316,7 +337,9 @@ async fn run_sql(
         if is_single {
             cursor.check_positional()?;
         }
-        match run_with_timeout(session, statement, rows, options).await {
+        let text = sql_request.sql.get(statement.at..).unwrap_or_default();
+        let ran = run_with_timeout(session, statement, rows, options).await;
+        match ran.map(|done| count.report(text, done)) {
             Ok(done) if cursor.advance(&done) => {}
             Err(failure) if !cursor.is_first() => return Err(after_others(failure)),
             last => return last,

@@ -1,6 +1,7 @@
 //! Streaming execution of an SQL script, such as a dump that is larger than memory.
 //!
-//! The script runs in one transaction. Most dumps contain their own; otherwise an implicit one is opened.
+//! The script runs in one transaction. Most dumps contain their own; otherwise an implicit one is opened, in which
+//! the transactions that the script begins later become savepoints.
 
 use std::sync::Arc;
 
@@ -8,6 +9,8 @@ use ferrolite_sql_text::dump::Loader;
 use ferrolite_sql_text::{Splitter, TransactionEffect, classify};
 use ferrolite_wire::ErrorCode;
 
+use super::decoder::Decoder;
+use super::foreign_keys::ForeignKeys;
 use super::sql;
 use super::state::{self, State};
 use crate::access::AccessLevel;
@@ -19,6 +22,11 @@ use crate::node::{ExecSummary, Failure, Session, Statement};
 use crate::refusal::Refusal;
 use crate::upload::Upload;
 
+/// The savepoint that stands in for a transaction of the script.
+const SAVEPOINT: &str = "ferrolite_script_transaction";
+/// Maximum size of the [preamble](Script::preamble), in bytes.
+const PREAMBLE_BYTES: usize = 1 << 20;
+
 /// Which side opened the transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Transaction {
@@ -26,6 +34,8 @@ enum Transaction {
     Undecided,
     FromScript,
     Implicit,
+    /// The script has begun a transaction inside the implicit one.
+    Nested,
 }
 
 /// See the [module](self).
@@ -35,18 +45,26 @@ pub(super) struct Script<S> {
     transaction: Transaction,
     state: State,
     loader: Loader,
+    /// Leading schema changes, such as the DROP statements that a user has added before a dump. They are held back so that
+    /// the dump's `PRAGMA foreign_keys = OFF` can precede the transaction. `sqlite3` and rqlite run them without foreign keys too.
+    preamble: Vec<String>,
+    preamble_bytes: usize,
+    has_set_foreign_keys: bool,
     /// The outcome of the last statement.
     last: Option<ExecSummary>,
 }
 
 impl<S: Session> Script<S> {
     /// Creates a script whose statements run at the access level `extent`.
-    pub(super) fn new(session: S, extent: AccessLevel) -> Self {
+    pub(super) fn new(session: S, extent: AccessLevel, foreign_keys: ForeignKeys) -> Self {
         Self {
             session,
             extent,
             transaction: Transaction::Undecided,
-            state: State::default(),
+            state: State::new(foreign_keys),
+            preamble: Vec::new(),
+            preamble_bytes: 0,
+            has_set_foreign_keys: false,
             loader: Loader::default(),
             last: None,
         }
@@ -58,29 +76,27 @@ impl<S: Session> Script<S> {
         upload: &mut Upload,
         mut held: Reservation,
     ) -> Result<Result<ExecSummary, Failure>, Refusal> {
-        let mut splitter = Splitter::new();
+        if self.state.leaves_foreign_keys_off() {
+            control(&mut self.session, "PRAGMA foreign_keys = OFF").await?;
+        }
+        let (mut decoder, mut splitter) = (Decoder::default(), Splitter::new());
         // The splitter requires whole lines.
-        let mut line = Vec::new();
+        let mut line = String::new();
+        let mut may_be_empty = false;
         loop {
             let chunk = upload.next().await?;
             let is_last = chunk.is_none();
             let searched = line.len();
-            line.extend_from_slice(&chunk.unwrap_or_default());
+            decoder.decode(&chunk.unwrap_or_default(), is_last, &mut line)?;
             held.grow_to(line.len() + splitter.pending_bytes())?;
-            let newline = line.iter().skip(searched).rposition(|byte| *byte == b'\n');
-            if newline.is_none() && !is_last {
-                continue;
-            }
-            let end = newline.map_or(0, |at| searched + at + 1);
-            let rest = if is_last {
-                Vec::new()
-            } else {
-                line.split_off(end)
+            let newline = line.get(searched..).and_then(|new| new.rfind('\n'));
+            let rest = match newline {
+                _ if is_last => String::new(),
+                Some(at) => line.split_off(searched + at + 1),
+                None => continue,
             };
-            let lines = std::str::from_utf8(&line);
-            splitter.push(lines.map_err(|_| {
-                Refusal::bad_request("request body is neither an SQLite file nor UTF-8 text")
-            })?);
+            may_be_empty |= newline.is_some() || !is_failed_upload(&line);
+            splitter.push(&line);
             line = rest;
             let ran = self.run_whole(&mut splitter, is_last).await;
             if let Err(failure) = ran {
@@ -94,16 +110,17 @@ impl<S: Session> Script<S> {
                 break;
             }
         }
-        let Some(last) = self.last else {
+        if self.last.is_none() && !may_be_empty {
             return Err(Refusal::bad_request("no statements"));
-        };
+        }
+        let last = self.last.unwrap_or_default();
         Ok(self.finish().await.map(|()| last))
     }
 
     /// Commits the implicit transaction. A script that ends inside its own transaction, such as a truncated dump,
     /// fails.
     async fn finish(&mut self) -> Result<(), Failure> {
-        if self.transaction == Transaction::FromScript && self.session.in_transaction() {
+        if self.transaction != Transaction::Implicit && self.session.in_transaction() {
             return Err(state::left_open());
         }
         self.state.finish()?;
@@ -124,6 +141,9 @@ impl<S: Session> Script<S> {
         if is_last && let Some(statement) = splitter.finish() {
             self.step(&statement.text).await?;
         }
+        if is_last && !self.preamble.is_empty() {
+            self.begin().await?;
+        }
         Ok(())
     }
 
@@ -131,15 +151,63 @@ impl<S: Session> Script<S> {
         if sql::is_disallowed(text) {
             return Err(Failure::new(ErrorCode::ERROR, sql::DISALLOWED_PRAGMA));
         }
-        if self.transaction == Transaction::Undecided && !sql::is_pragma(text) {
-            self.transaction = if classify(text).transaction == TransactionEffect::Opens {
-                Transaction::FromScript
+        if self.transaction == Transaction::Undecided {
+            let is_first = self.preamble.is_empty();
+            let foreign_keys = state::sets_foreign_keys(text);
+            if sql::is_pragma(text)
+                && (is_first || foreign_keys == Some(false) && !self.has_set_foreign_keys)
+            {
+                self.has_set_foreign_keys |= foreign_keys.is_some();
+                return self.execute(text).await;
+            }
+            let kind = classify(text);
+            if kind.changes_schema && self.preamble_bytes + text.len() < PREAMBLE_BYTES {
+                self.preamble_bytes += text.len();
+                self.preamble.push(text.to_owned());
+                return Ok(());
+            }
+            if is_first && kind.transaction == TransactionEffect::Opens {
+                self.transaction = Transaction::FromScript;
             } else {
-                control(&mut self.session, "BEGIN IMMEDIATE").await?;
-                self.state.wrap();
-                Transaction::Implicit
-            };
+                self.begin().await?;
+            }
         }
+        match self.transaction {
+            Transaction::Implicit if sql::is_begin(text) => {
+                self.check_syntax(text).await?;
+                self.transaction = Transaction::Nested;
+                self.execute(&format!("SAVEPOINT {SAVEPOINT}")).await
+            }
+            Transaction::Nested if classify(text).transaction == TransactionEffect::Closes => {
+                self.check_syntax(text).await?;
+                self.transaction = Transaction::Implicit;
+                self.state.use_foreign_keys();
+                if sql::starts_with(text, "rollback") {
+                    self.execute(&format!("ROLLBACK TO {SAVEPOINT}")).await?;
+                }
+                self.execute(&format!("RELEASE {SAVEPOINT}")).await
+            }
+            _ => self.execute(text).await,
+        }
+    }
+
+    /// Checks a statement that is replaced. Without its semicolon, it would swallow the next statement.
+    async fn check_syntax(&mut self, text: &str) -> Result<(), Failure> {
+        self.session.describe(text).await.map(drop)
+    }
+
+    /// Opens the implicit transaction, and runs the preamble.
+    async fn begin(&mut self) -> Result<(), Failure> {
+        control(&mut self.session, "BEGIN IMMEDIATE").await?;
+        self.state.wrap();
+        self.transaction = Transaction::Implicit;
+        for text in std::mem::take(&mut self.preamble) {
+            self.execute(&text).await?;
+        }
+        Ok(())
+    }
+
+    async fn execute(&mut self, text: &str) -> Result<(), Failure> {
         self.state.step(text)?;
         let statement = Statement {
             sql: Arc::from(text),
@@ -156,4 +224,13 @@ impl<S: Session> Script<S> {
         self.last = Some(done);
         Ok(())
     }
+}
+
+/// Whether a body of one line without statements is a mistake rather than an empty script. `curl -d` removes line breaks,
+/// which turns a script that starts with a comment into one long comment.
+fn is_failed_upload(line: &str) -> bool {
+    line.is_empty()
+        || line
+            .split_once("--")
+            .is_some_and(|(_, comment)| comment.contains(';'))
 }

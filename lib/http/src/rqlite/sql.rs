@@ -13,13 +13,21 @@ const DISALLOWED: [(&str, bool); 5] = [
 ];
 pub(super) const DISALLOWED_PRAGMA: &str = "disallowed pragma";
 
-pub(super) fn is_pragma(sql: &str) -> bool {
+pub(super) fn starts_with(sql: &str, keyword: &str) -> bool {
     let first = tokens(sql).next();
-    first.is_some_and(|first| first.is_keyword(sql, "pragma"))
+    first.is_some_and(|first| first.is_keyword(sql, keyword))
+}
+
+pub(super) fn is_pragma(sql: &str) -> bool {
+    starts_with(sql, "pragma")
+}
+
+pub(crate) fn is_begin(sql: &str) -> bool {
+    starts_with(sql, "begin")
 }
 
 /// The name of a PRAGMA and the first token of its value, both [`unquoted`].
-pub(super) fn pragma(sql: &str) -> Option<(String, Option<String>)> {
+pub(crate) fn pragma(sql: &str) -> Option<(String, Option<String>)> {
     if !is_pragma(sql) {
         return None;
     }

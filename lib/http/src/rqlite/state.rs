@@ -14,6 +14,7 @@ use ferrolite_sql_text::lexer::{TokenKind, tokens};
 use ferrolite_sql_text::{classify, statements};
 use ferrolite_wire::ErrorCode;
 
+use super::foreign_keys::ForeignKeys;
 use super::request::SqlRequest;
 use super::sql::{self, unquoted};
 use crate::node::Failure;
@@ -82,6 +83,7 @@ pub(super) struct State {
     /// The open savepoints, and whether each has been rolled back to.
     savepoints: Vec<(String, bool)>,
     foreign_keys_off: bool,
+    foreign_keys_off_by_default: bool,
     /// `PRAGMA foreign_keys = ON` was ignored because a transaction was open.
     has_ignored_on: bool,
     /// State that no statement has used so far.
@@ -94,16 +96,22 @@ pub(super) struct State {
 }
 
 impl State {
+    /// The state at the start of a request.
+    pub(super) fn new(foreign_keys: ForeignKeys) -> Self {
+        Self {
+            foreign_keys_off: foreign_keys.are_off,
+            foreign_keys_off_by_default: foreign_keys.are_off_by_default,
+            ..Self::default()
+        }
+    }
+
     /// Checks a whole request, before which its connection has left foreign keys on or off.
     pub(super) fn after(
-        foreign_keys_off: bool,
+        foreign_keys: ForeignKeys,
         request: &[SqlRequest],
         wrapping: Wrapping,
     ) -> Result<Self, Failure> {
-        let mut state = Self {
-            foreign_keys_off,
-            ..Self::default()
-        };
+        let mut state = Self::new(foreign_keys);
         for sql in request
             .iter()
             .flat_map(|sql_request| statements(&sql_request.sql))
@@ -215,15 +223,18 @@ impl State {
             ));
         }
         if self.in_transaction() {
-            // Dumps turn foreign keys off around their transaction even if they contain no rows.
-            let is_of_transaction = |name| [FOREIGN_KEYS, DEFER_FOREIGN_KEYS].contains(&name);
-            self.unused_settings
-                .retain(|setting| !is_of_transaction(setting.name));
+            self.use_foreign_keys();
         }
         self.has_begun = false;
         self.savepoints.clear();
         self.is_stateful = true;
         Ok(())
+    }
+
+    /// Counts the foreign key settings as used. Dumps set them around their transaction even if they contain no rows.
+    pub(super) fn use_foreign_keys(&mut self) {
+        self.unused_settings
+            .retain(|setting| ![FOREIGN_KEYS, DEFER_FOREIGN_KEYS].contains(&setting.name));
     }
 
     fn pragma(&mut self, sql: &str) -> Result<(), Failure> {
@@ -252,7 +263,8 @@ impl State {
                 return Err(ignored_in_transaction());
             }
         }
-        if setting.default != Some(is_on) {
+        let is_default_off = name == FOREIGN_KEYS && self.foreign_keys_off_by_default;
+        if setting.default != Some(is_on) && !is_default_off {
             self.unused_settings.push(*setting);
         }
         Ok(())
@@ -328,6 +340,12 @@ pub(super) fn left_open() -> Failure {
     refused("the transaction was still open at the end of the request and has been rolled back")
 }
 
+/// The value to which a statement sets `PRAGMA foreign_keys`, if it does.
+pub(super) fn sets_foreign_keys(sql: &str) -> Option<bool> {
+    let (_, value) = sql::pragma(sql).filter(|(name, _)| name == FOREIGN_KEYS)?;
+    value.as_deref().map(is_on)
+}
+
 fn ignored_in_transaction() -> Failure {
     refused(
         "PRAGMA foreign_keys has no effect inside a transaction: make it the first statement of the request",
@@ -362,7 +380,7 @@ mod tests {
             sql: sql.to_owned(),
             arguments: Arguments::default(),
         }];
-        State::after(false, &request, wrapping)
+        State::after(ForeignKeys::ON, &request, wrapping)
             .map_or_else(|failure| failure.message, |_| String::new())
     }
 

@@ -32,10 +32,9 @@ async fn backup() {
     assert!(plain == file());
     let without_log = client.ask("GET /db/backup?fmt=delete", "").await;
     assert_eq!(without_log.body[16..21], [0x10, 0, 1, 1, 7]);
-    assert_eq!(
-        client.ask("GET /db/backup?fmt=x", "").await.text(),
-        "invalid backup format\n"
-    );
+    let invalid = client.ask("GET /db/backup?fmt=x", "").await;
+    assert_eq!(invalid.status, 400);
+    assert_eq!(invalid.text(), "invalid backup format\n");
 }
 
 /// A file replaces the database regardless of its content type. `/boot` rejects other data.

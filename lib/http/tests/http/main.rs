@@ -9,6 +9,7 @@
 mod access;
 mod browsers;
 mod client;
+mod compatibility;
 mod files;
 mod forwarding;
 mod health;
@@ -19,3 +20,4 @@ mod page;
 mod queue;
 mod rqlite;
 mod silence;
+mod socket;

@@ -4,6 +4,7 @@
 pub(crate) mod backup;
 #[cfg(feature = "shell")]
 pub(crate) mod certificate;
+mod compatibility;
 pub(crate) mod config;
 mod identity;
 #[cfg(feature = "shell")]

@@ -93,6 +93,8 @@ pub(crate) struct ServeArgs {
     /// Host names under which browsers may reach this node, in addition to IP addresses, localhost and the members' names
     #[arg(long, value_name = "HOST,…", value_delimiter = ',')]
     allow_host: Vec<String>,
+    #[command(flatten)]
+    compatibility: super::compatibility::CompatibilityArgs,
     /// One-way network latency between nodes, in milliseconds. The heartbeat interval is 10 times this value, and the
     /// election timeout 40 to 80 times
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=10_000))]
@@ -252,6 +254,7 @@ impl ServeArgs {
         options.jwt_audiences.clone_from(&self.jwt_audience);
         options.allowed_origins.clone_from(&self.allow_origin);
         options.allowed_hosts.clone_from(&self.allow_host);
+        self.compatibility.apply(&mut options);
         Ok(options)
     }
 

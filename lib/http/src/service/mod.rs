@@ -1,41 +1,41 @@
 //! The request pipeline: routing, authorization, dispatch to the leader, and error responses.
 
+mod leader;
+mod relay;
+
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use tokio::time::Instant;
 
+pub(crate) use self::relay::Client;
 use crate::access::{Credentials, Forwarded, Rights};
 use crate::body::Body;
 use crate::body_budget::BodyBudget;
+use crate::compatibility::Compatibility;
 use crate::cross_origin::Browsers;
 use crate::cross_origin::OriginGuard;
-use crate::execution::retry_guard::RESENT;
-use crate::forward::{self, FORWARDED, Forwarder, Sender, UNDONE};
+use crate::forward::{self, Forwarder, Sender, UNDONE};
 use crate::metrics::Requests;
-use crate::node::{Leader, Node};
+use crate::node::Node;
 use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
-use crate::route::Target;
+use crate::route::{Target, WEBSOCKET};
 use crate::rqlite::foreign_keys::ConnectionSettings;
 use crate::server::Options;
 use crate::upload::{BufferedBody, Upload};
 use crate::{access, changes, health, hrana, rqlite, status_page};
 
 /// Default timeout for waiting for a leader.
-const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Delay before a request is retried on a node that was not the leader.
-const RETRY_DELAY: Duration = Duration::from_millis(50);
+pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// State shared by all requests.
 pub(crate) struct Service<N: Node> {
@@ -47,6 +47,9 @@ pub(crate) struct Service<N: Node> {
     /// The node's client URL.
     url: HeaderValue,
     pub(crate) body_budget: BodyBudget,
+    pub(crate) response_budget: BodyBudget,
+    pub(crate) change_counts: Arc<rqlite::ChangeCounts>,
+    pub(crate) compatibility: Compatibility,
     pub(crate) page: status_page::Page,
     guard: OriginGuard,
     pub(crate) requests: Requests,
@@ -102,7 +105,12 @@ impl AuthorizedRequest<'_> {
 }
 
 impl<N: Node> Service<N> {
-    pub(crate) fn new(node: Arc<N>, options: Options, browsers: Browsers) -> Self {
+    pub(crate) fn new(
+        node: Arc<N>,
+        options: Options,
+        browsers: Browsers,
+        compatibility: Compatibility,
+    ) -> Self {
         let streams = hrana::StreamTable::new(options.limits.stream, options.limits.streams);
         let url = node.status().url;
         let has_tls = url.starts_with("https://");
@@ -111,6 +119,9 @@ impl<N: Node> Service<N> {
             guard: OriginGuard::new(browsers, options.allowed_origin.clone(), has_tls),
             url: url.unwrap_or_else(|_| HeaderValue::from_static("")),
             body_budget: BodyBudget::new(&options.limits),
+            response_budget: BodyBudget::for_responses(&options.limits),
+            change_counts: Arc::default(),
+            compatibility,
             node,
             options,
             forwarder: Arc::default(),
@@ -133,10 +144,18 @@ impl<N: Node> Service<N> {
         foreign_keys: Arc<ConnectionSettings>,
     ) -> Result<Response<Body>, Infallible> {
         let uri = request.uri().clone();
-        let mut target = Target::new(uri.path());
+        let mut target = if hrana::socket::is_handshake(request.headers()) {
+            Target::of_websocket(uri.path())
+        } else {
+            Target::new(uri.path())
+        };
         target.or_namespace(request.headers());
+        let routed = self
+            .compatibility
+            .select_tenant(&mut target, &mut request)
+            .and_then(|()| rqlite::rewrite_dump(&mut target, &mut request));
         let scope = foreign_keys.apply(&target, &mut request);
-        let parameters = QueryString::new(uri.query());
+        let parameters = QueryString::new(request.uri().query());
         let is_pretty = parameters.has("pretty");
         let cors = self.guard.cors(request.method(), request.headers());
         let answered = if request.method() == Method::OPTIONS {
@@ -146,7 +165,9 @@ impl<N: Node> Service<N> {
             match self
                 .guard
                 .check(&*self.node, request.method(), route, request.headers())
+                .and(routed)
             {
+                Ok(()) if route == WEBSOCKET => hrana::socket::accept(request, &target.database),
                 Ok(()) => {
                     self.authorize_and_dispatch(&target, parameters, request, &caller)
                         .await
@@ -203,15 +224,7 @@ impl<N: Node> Service<N> {
             .authorize(caller, &credentials, forwarded, &target.database);
         let permit = permit.await;
         let (rights, user) = (permit.rights(), permit.user().cloned());
-        let needed =
-            access::check(route, request.method(), rights).map_err(|refusal| {
-                match self.node.login_error() {
-                    Some(reason) if user.is_none() => {
-                        Refusal::new(StatusCode::FORBIDDEN, format!("not authorized: {reason}"))
-                    }
-                    _ => refusal,
-                }
-            })?;
+        let needed = self.check_access(route, request.method(), &permit)?;
         // Retries are automatic, so the parameter is only validated.
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();
@@ -236,6 +249,23 @@ impl<N: Node> Service<N> {
             permit.during(needed, answering).await?
         };
         Ok(response.map(|body| permit.guard(needed, body)))
+    }
+
+    /// Refuses a request that `permit` does not allow. Otherwise returns the rights that its sender must keep.
+    fn check_access(
+        &self,
+        route: &str,
+        method: &Method,
+        permit: &Permit,
+    ) -> Result<Rights, Refusal> {
+        access::check(route, method, permit.rights()).map_err(|refusal| {
+            match self.node.login_error() {
+                Some(reason) if permit.user().is_none() => {
+                    Refusal::new(StatusCode::FORBIDDEN, format!("not authorized: {reason}"))
+                }
+                _ => refusal,
+            }
+        })
     }
 
     /// Answers an authorized request, here or at the leader.
@@ -275,148 +305,6 @@ impl<N: Node> Service<N> {
         let leader_timeout = leader_timeout.saturating_sub(begun.elapsed());
         self.answer_at_leader(&authorized, head, body, leader_timeout)
             .await
-    }
-
-    /// Returns `answer`, unless it is 410 Gone. Then the request, which has no body, is forwarded, because the leader
-    /// may still have the data.
-    async fn or_leader(
-        &self,
-        answer: Result<Response<Body>, Refusal>,
-        head: request::Parts,
-        sender: &Sender,
-    ) -> Result<Response<Body>, Refusal> {
-        let is_gone = matches!(&answer, Err(refusal) if refusal.status == StatusCode::GONE);
-        if !is_gone || head.headers.contains_key(FORWARDED) {
-            return answer;
-        }
-        match self.node.leader(|_| true).await {
-            Leader::At(leader) => {
-                let request = Request::from_parts(head, Body::Whole(Bytes::new()));
-                self.forwarder
-                    .forward(&*self.node, leader, sender, request)
-                    .await
-            }
-            Leader::Here | Leader::Unknown => answer,
-        }
-    }
-
-    /// Waits for a leader. Returns `None` if it is this node, and fails if an already forwarded request would have to
-    /// be forwarded again.
-    async fn leader(
-        &self,
-        leader_timeout: Duration,
-        head: &request::Parts,
-    ) -> Result<Option<u64>, Refusal> {
-        let known = self.node.leader(|leader| leader != Leader::Unknown);
-        let known = tokio::time::timeout(leader_timeout, known).await;
-        match known.unwrap_or(Leader::Unknown) {
-            Leader::Here => Ok(None),
-            Leader::At(leader) if !head.headers.contains_key(FORWARDED) => Ok(Some(leader)),
-            Leader::At(_) | Leader::Unknown => Err(Refusal::no_leader()),
-        }
-    }
-
-    /// Runs a request on the current leader. It is retried across a change of leader as long as it cannot have taken
-    /// effect.
-    async fn answer_at_leader(
-        &self,
-        authorized: &AuthorizedRequest<'_>,
-        mut head: request::Parts,
-        body: BufferedBody,
-        leader_timeout: Duration,
-    ) -> Result<Response<Body>, Refusal> {
-        let mut deadline = Instant::now() + leader_timeout;
-        let mut is_first = true;
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let leader = self.leader(left, &head).await?;
-            let sent = Instant::now();
-            let answer = match leader {
-                None => {
-                    let upload = Upload::whole(body.clone());
-                    self.answer_here(authorized.call(head.clone(), upload))
-                        .await
-                }
-                Some(leader) if authorized.parameters.has("redirect") => {
-                    forward::redirect(&self.node, leader, &head, leader_timeout).await
-                }
-                Some(leader) => {
-                    let request = Body::Whole(body.bytes.clone());
-                    let request = Request::from_parts(head.clone(), request);
-                    self.forwarder
-                        .forward(&*self.node, leader, &authorized.sender, request)
-                        .await
-                }
-            };
-            let answer = answer.map_err(|refusal| {
-                if refusal.is_lost() && forward::only_reads(authorized.route, &body.bytes) {
-                    head.headers.insert(RESENT, HeaderValue::from_static("1"));
-                    Refusal::no_leader()
-                } else {
-                    refusal
-                }
-            });
-            let is_undone = match &answer {
-                Ok(response) => response.headers().contains_key(UNDONE),
-                Err(refusal) => refusal.is_undone(),
-            };
-            // A long query that loses its leader still gets the whole wait for the next one.
-            if std::mem::take(&mut is_first) {
-                deadline += sent.elapsed();
-            }
-            // The forwarding node does the retries.
-            let is_last = head.headers.contains_key(FORWARDED) || Instant::now() >= deadline;
-            if !is_undone || is_last {
-                return answer;
-            }
-            self.pause_after(leader).await;
-        }
-    }
-
-    /// Runs a request whose body can be sent only once. Only the search for a reachable leader is retried.
-    async fn stream_to_leader(
-        &self,
-        authorized: &AuthorizedRequest<'_>,
-        head: request::Parts,
-        body: Incoming,
-        leader_timeout: Duration,
-    ) -> Result<Response<Body>, Refusal> {
-        let deadline = Instant::now() + leader_timeout;
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let Some(leader) = self.leader(left, &head).await? else {
-                let upload = Upload::new(body, self.options.limits.patience);
-                return self.answer_here(authorized.call(head, upload)).await;
-            };
-            let refusal = if authorized.parameters.has("redirect") {
-                match forward::redirect(&self.node, leader, &head, leader_timeout).await {
-                    Ok(response) => return Ok(response),
-                    Err(refusal) => refusal,
-                }
-            } else {
-                match self.forwarder.connect(&*self.node, leader).await {
-                    Ok(link) => {
-                        let request = Request::from_parts(head, Body::Forwarded(body));
-                        let sent =
-                            self.forwarder
-                                .send(&*self.node, link, &authorized.sender, request);
-                        return sent.await;
-                    }
-                    Err(refusal) => refusal,
-                }
-            };
-            if Instant::now() >= deadline {
-                return Err(refusal);
-            }
-            self.pause_after(Some(leader)).await;
-        }
-    }
-
-    /// Waits briefly for a leader other than the one that has just failed, which may also recover. `None` is this node.
-    async fn pause_after(&self, failed: Option<u64>) {
-        let failed = failed.map_or(Leader::Here, Leader::At);
-        let changed = self.node.leader(|leader| leader != failed);
-        let _ = tokio::time::timeout(RETRY_DELAY, changed).await;
     }
 
     async fn answer_here(&self, call: Call) -> Result<Response<Body>, Refusal> {

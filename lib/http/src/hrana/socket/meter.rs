@@ -1,0 +1,121 @@
+//! The connection below the WebSocket framing. It charges incomplete messages to the body budget, and records when the
+//! client last made progress.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use hyper::upgrade::Upgraded;
+use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
+
+use crate::body_budget::{BodyBudget, Reservation};
+use crate::limits::PACE_BYTES;
+use crate::refusal::Refusal;
+
+/// The header size of a client's ping or pong.
+const CONTROL_HEADER_BYTES: usize = 6;
+
+/// The counters of a connection.
+pub(super) struct Meter {
+    budget: BodyBudget,
+    /// Bytes received since the last complete message.
+    incomplete: usize,
+    held: Option<Reservation>,
+    /// Bytes transferred since the last progress.
+    transferred: usize,
+    /// When the client last completed a message, or sent or read [`PACE_BYTES`].
+    pub(super) progress: Instant,
+}
+
+impl Meter {
+    pub(super) fn new(budget: BodyBudget) -> Self {
+        Self {
+            budget,
+            incomplete: 0,
+            held: None,
+            transferred: 0,
+            progress: Instant::now(),
+        }
+    }
+
+    pub(super) fn end_message(&mut self) {
+        (self.incomplete, self.held) = (0, None);
+        self.transfer(PACE_BYTES);
+    }
+
+    /// Accounts for a ping or pong. They do not keep a large, stalled message alive.
+    pub(super) fn end_control_frame(&mut self, payload: usize) {
+        self.incomplete = self
+            .incomplete
+            .saturating_sub(CONTROL_HEADER_BYTES + payload);
+        if self.incomplete <= PACE_BYTES {
+            self.transfer(PACE_BYTES);
+        }
+    }
+
+    fn transfer(&mut self, bytes: usize) {
+        self.transferred += bytes;
+        if self.transferred >= PACE_BYTES {
+            (self.transferred, self.progress) = (0, Instant::now());
+        }
+    }
+
+    fn receive(&mut self, bytes: usize) -> Result<(), Refusal> {
+        self.transfer(bytes);
+        self.incomplete = self.incomplete.saturating_add(bytes);
+        if self.incomplete <= PACE_BYTES {
+            return Ok(());
+        }
+        let held = match &mut self.held {
+            Some(held) => held,
+            none => none.insert(self.budget.reserve(0)?),
+        };
+        // The count includes frame headers. The framing layer enforces the exact limit.
+        held.grow_to(self.incomplete.min(self.budget.max_body_bytes))
+    }
+}
+
+/// See the [module](self).
+pub(super) struct Metered {
+    pub(super) connection: TokioIo<Upgraded>,
+    pub(super) meter: Arc<Mutex<Meter>>,
+}
+
+impl AsyncRead for Metered {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        ready!(Pin::new(&mut self.connection).poll_read(context, buffer))?;
+        let charged = self.meter.lock().receive(buffer.filled().len() - before);
+        Poll::Ready(
+            charged.map_err(|refusal| io::Error::new(io::ErrorKind::OutOfMemory, refusal.message)),
+        )
+    }
+}
+
+impl AsyncWrite for Metered {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let written = ready!(Pin::new(&mut self.connection).poll_write(context, bytes))?;
+        self.meter.lock().transfer(written);
+        Poll::Ready(Ok(written))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.connection).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.connection).poll_shutdown(context)
+    }
+}

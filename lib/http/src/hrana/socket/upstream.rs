@@ -1,0 +1,258 @@
+//! The client side of Hrana over HTTP, with which a stream reaches the leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http_body_util::BodyExt;
+use hyper::StatusCode;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+
+use super::protocol::Reply;
+use crate::body::Body;
+use crate::body_budget::Reservation;
+use crate::hrana::error::StreamError;
+use crate::hrana::model::{Request, Text};
+use crate::node::Node;
+use crate::permit::Permit;
+use crate::refusal::Refusal;
+use crate::service::{Client, LEADER_TIMEOUT};
+use crate::upload::BufferedBody;
+
+pub(super) const PIPELINE: &str = "/v3/pipeline";
+/// Responses up to this size are exempt from the response budget, so that a commit is always acknowledged.
+const FREE_BYTES: usize = 16 << 10;
+
+/// A client whose `hello` was accepted.
+pub(super) struct Login<N: Node> {
+    pub(super) client: Client<N>,
+    pub(super) permit: Permit,
+}
+
+/// A request without references to stored SQL.
+pub(super) struct Payload {
+    pub(super) request: Request,
+    /// Its size and its share of the body budget, if it comes from the client.
+    pub(super) bytes: usize,
+    pub(super) held: Option<Arc<Reservation>>,
+}
+
+impl Payload {
+    /// A request of the server's own.
+    pub(super) fn internal(request: Request) -> Self {
+        Self {
+            request,
+            bytes: 0,
+            held: None,
+        }
+    }
+
+    pub(super) fn sql(sql: String) -> Self {
+        Self::internal(Request::Sequence(Text {
+            sql: Some(sql),
+            sql_id: None,
+        }))
+    }
+}
+
+/// The outcome of a request after which the session is still open.
+pub(super) struct Exchange {
+    pub(super) result: Result<Reply, StreamError>,
+    pub(super) baton: String,
+    pub(super) is_autocommit: bool,
+}
+
+#[derive(Serialize)]
+struct PipelineRequest<'a> {
+    baton: Option<&'a str>,
+    requests: &'a [&'a Request],
+}
+
+#[derive(Serialize)]
+struct CursorRequest<'a> {
+    baton: Option<&'a str>,
+    #[serde(flatten)]
+    batch: &'a Request,
+}
+
+#[derive(Deserialize)]
+struct PipelineResponse<'a> {
+    baton: String,
+    #[serde(borrow)]
+    results: (
+        Outcome<Autocommit>,
+        Outcome<&'a RawValue>,
+        Outcome<Autocommit>,
+    ),
+}
+
+#[derive(Deserialize)]
+struct Outcome<T> {
+    response: Option<T>,
+    error: Option<StreamError>,
+}
+
+impl<T> Outcome<T> {
+    fn into_result(self) -> Result<T, StreamError> {
+        self.response
+            .ok_or_else(|| self.error.unwrap_or_else(|| aborted("a result is missing")))
+    }
+}
+
+#[derive(Deserialize)]
+struct Autocommit {
+    is_autocommit: bool,
+}
+
+/// The error for an incomplete or malformed response.
+pub(super) fn aborted(cause: impl std::fmt::Display) -> StreamError {
+    let message = format!(
+        "the statement or the leader failed during the response: whether the request took effect is unknown ({cause})"
+    );
+    StreamError::new("RESPONSE_ABORTED", message)
+}
+
+/// A response that is being received.
+pub(super) struct Download {
+    body: Body,
+    pub(super) bytes: Vec<u8>,
+    held: Reservation,
+    limit: usize,
+}
+
+impl Download {
+    /// Appends the next chunk to the bytes. Returns false at the end of the response.
+    pub(super) async fn receive(&mut self) -> Result<bool, StreamError> {
+        let Some(frame) = self.body.frame().await else {
+            return Ok(false);
+        };
+        let chunk = frame.map_err(aborted)?.into_data().unwrap_or_default();
+        let charged = self
+            .held
+            .grow_to((self.bytes.len() + chunk.len()).saturating_sub(FREE_BYTES));
+        charged.map_err(|refusal| {
+            let cause = match refusal.status {
+                StatusCode::PAYLOAD_TOO_LARGE => format!("the response exceeds the limit of {} bytes", self.limit),
+                _ => "too many large responses in progress".to_owned(),
+            };
+            StreamError::new("RESPONSE_TOO_LARGE", format!("{cause}: select fewer rows, or use HTTP; whether a write took effect is unknown"))
+        })?;
+        self.bytes.extend_from_slice(&chunk);
+        Ok(true)
+    }
+}
+
+impl<N: Node> Login<N> {
+    /// Runs a request in the session that `baton` identifies, or in a new one.
+    pub(super) async fn exchange(
+        &self,
+        baton: Option<&str>,
+        payload: &Payload,
+    ) -> Result<Exchange, StreamError> {
+        // If a pipeline started with ROLLBACK, the leader would replace an expired session silently, without its settings.
+        let requests = &[
+            &Request::GetAutocommit,
+            &payload.request,
+            &Request::GetAutocommit,
+        ];
+        let mut download = self
+            .post(
+                PIPELINE,
+                PipelineRequest { baton, requests },
+                payload,
+                LEADER_TIMEOUT,
+            )
+            .await?;
+        while download.receive().await? {}
+        let PipelineResponse {
+            baton,
+            results: (_, result, state),
+        } = serde_json::from_slice(&download.bytes).map_err(aborted)?;
+        Ok(Exchange {
+            result: result.into_result().map(|json| Reply {
+                json: json.get().to_owned(),
+                held: Some(download.held),
+            }),
+            baton,
+            is_autocommit: state.into_result()?.is_autocommit,
+        })
+    }
+
+    /// Starts a batch whose result is streamed.
+    pub(super) async fn cursor(
+        &self,
+        baton: Option<&str>,
+        payload: &Payload,
+    ) -> Result<Download, StreamError> {
+        let batch = &payload.request;
+        self.post(
+            "/v3/cursor",
+            CursorRequest { baton, batch },
+            payload,
+            LEADER_TIMEOUT,
+        )
+        .await
+    }
+
+    /// Closes a session. If that fails, it has expired or will expire.
+    pub(super) async fn close(self: Arc<Self>, baton: String) {
+        let payload = Payload::internal(Request::Close);
+        let request = PipelineRequest {
+            baton: Some(&baton),
+            requests: &[&payload.request],
+        };
+        if let Ok(mut download) = self
+            .post(PIPELINE, request, &payload, super::CLOSE_TIMEOUT)
+            .await
+        {
+            // The connection to the leader is reused only after the whole response.
+            while download.receive().await == Ok(true) {}
+        }
+    }
+
+    async fn post(
+        &self,
+        route: &'static str,
+        request: impl Serialize,
+        payload: &Payload,
+        leader_timeout: Duration,
+    ) -> Result<Download, StreamError> {
+        let service = &self.client.service;
+        let bytes = serde_json::to_vec(&request)
+            .map_err(|error| Refusal::bad_request(error.to_string()))?;
+        let held = match &payload.held {
+            Some(held) => Arc::clone(held),
+            None => Arc::new(service.body_budget.reserve(0)?),
+        };
+        let body = BufferedBody {
+            bytes: bytes.into(),
+            held,
+        };
+        let (head, body) = self
+            .client
+            .post(route, body, leader_timeout)
+            .await?
+            .into_parts();
+        let budget = &service.response_budget;
+        let mut download = Download {
+            body,
+            bytes: Vec::new(),
+            held: budget.reserve(0)?,
+            limit: budget.max_body_bytes,
+        };
+        if head.status.is_success() {
+            return Ok(download);
+        }
+        while download.receive().await? {}
+        Err(
+            match serde_json::from_slice::<StreamError>(&download.bytes) {
+                Ok(error) if !error.code.is_empty() => error,
+                Ok(error) => Refusal::new(head.status, error.message).into(),
+                Err(_) => {
+                    Refusal::new(head.status, String::from_utf8_lossy(&download.bytes).trim())
+                        .into()
+                }
+            },
+        )
+    }
+}

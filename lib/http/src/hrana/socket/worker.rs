@@ -1,0 +1,145 @@
+//! The task of a stream, which runs its requests in order.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{mpsc, watch};
+use tokio::time::{sleep, timeout};
+
+use super::CLOSE_TIMEOUT;
+use super::cursor::{self, Cursor};
+use super::protocol::{self, Reply};
+use super::session::{EXPIRED, Session};
+use super::transport::{Outbox, Ticket};
+use super::upstream::{Login, Payload};
+use crate::hrana::error::StreamError;
+use crate::node::Node;
+
+pub(super) enum Work {
+    Run(Payload),
+    OpenCursor(Payload),
+    /// With the maximum number of entries.
+    FetchCursor(u32),
+    CloseCursor,
+    Close,
+}
+
+/// A queued request.
+pub(super) struct Job<N: Node> {
+    pub(super) request_id: i32,
+    pub(super) work: Work,
+    /// The login that was current when the request arrived.
+    pub(super) login: Arc<Login<N>>,
+    pub(super) ticket: Ticket,
+}
+
+/// See the [module](self).
+pub(super) struct Worker<N: Node> {
+    jobs: mpsc::UnboundedReceiver<Job<N>>,
+    outbox: Outbox,
+    session: Session<N>,
+    /// The open cursor, or the error for a fetch.
+    cursor: Result<Cursor, StreamError>,
+    /// How long an unread cursor may keep its snapshot and locks.
+    cursor_timeout: Duration,
+}
+
+impl<N: Node> Worker<N> {
+    pub(super) fn new(
+        login: Arc<Login<N>>,
+        jobs: mpsc::UnboundedReceiver<Job<N>>,
+        outbox: Outbox,
+    ) -> Self {
+        Self {
+            jobs,
+            outbox,
+            cursor: Err(cursor::not_open()),
+            cursor_timeout: login.client.service.options.limits.patience,
+            session: Session::new(login),
+        }
+    }
+
+    /// Runs jobs until their queue or the socket is closed, and then closes the session.
+    pub(super) async fn run(mut self, is_closed: watch::Receiver<bool>) {
+        let mut closing = is_closed.clone();
+        let aborted = async {
+            drop(closing.wait_for(|is_closed| *is_closed).await);
+            // A response that is on its way has the baton that is needed to release the write lock.
+            sleep(CLOSE_TIMEOUT).await;
+        };
+        let working = async {
+            while let Some(job) = self.next_job().await {
+                if *is_closed.borrow() {
+                    return;
+                }
+                let outcome = Box::pin(self.perform(job.work, job.login)).await;
+                let Reply { json, held } = protocol::response(job.request_id, outcome);
+                // A client that does not read gets no further results.
+                let _ = self.outbox.send(json, job.ticket).await;
+                drop(held);
+            }
+        };
+        tokio::select! {
+            () = working => {}
+            () = aborted => {}
+        }
+        drop(self.cursor);
+        self.session.close().await;
+    }
+
+    async fn next_job(&mut self) -> Option<Job<N>> {
+        if self.cursor.as_ref().is_ok_and(Cursor::is_running) {
+            if let Ok(job) = timeout(self.cursor_timeout, self.jobs.recv()).await {
+                return job;
+            }
+            self.cursor = Err(StreamError::new(
+                EXPIRED,
+                "the cursor has expired due to inactivity",
+            ));
+            self.session.abandon();
+        }
+        self.jobs.recv().await
+    }
+
+    async fn perform(&mut self, work: Work, login: Arc<Login<N>>) -> Result<Reply, StreamError> {
+        match work {
+            Work::Run(payload) => {
+                self.session.log_in(login);
+                let outcome = self.session.run(&payload).await;
+                if outcome.is_err() && !self.jobs.is_empty() {
+                    self.session.guard_requests_after(&payload.request);
+                }
+                outcome
+            }
+            Work::OpenCursor(payload) => {
+                self.session.log_in(login);
+                self.cursor = Cursor::open(&mut self.session, payload).await;
+                self.cursor
+                    .as_ref()
+                    .map(|_| Reply::empty("open_cursor"))
+                    .map_err(Clone::clone)
+            }
+            Work::FetchCursor(max_count) => {
+                let cursor = self.cursor.as_mut().map_err(|error| error.clone())?;
+                let fetched = cursor.fetch(&mut self.session, max_count).await;
+                fetched.inspect_err(|error| self.cursor = Err(error.clone()))
+            }
+            Work::CloseCursor => self
+                .close_cursor()
+                .await
+                .map(|()| Reply::empty("close_cursor")),
+            Work::Close => {
+                let closed = self.close_cursor().await;
+                self.session.close().await;
+                closed.map(|()| Reply::empty("close_stream"))
+            }
+        }
+    }
+
+    async fn close_cursor(&mut self) -> Result<(), StreamError> {
+        match std::mem::replace(&mut self.cursor, Err(cursor::not_open())) {
+            Ok(cursor) => cursor.close(&mut self.session, self.cursor_timeout).await,
+            Err(_) => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! Runs requests on the leader, and retries them across leader changes.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::body::Incoming;
+use hyper::header::HeaderValue;
+use hyper::http::request;
+use hyper::{Request, Response, StatusCode};
+use tokio::time::Instant;
+
+use super::{AuthorizedRequest, Service};
+use crate::body::Body;
+use crate::execution::retry_guard::RESENT;
+use crate::forward::{self, FORWARDED, Sender, UNDONE};
+use crate::node::{Leader, Node};
+use crate::refusal::Refusal;
+use crate::upload::{BufferedBody, Upload};
+
+/// Delay before a request is retried on a node that was not the leader.
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+impl<N: Node> Service<N> {
+    /// Returns `answer`, unless it is 410 Gone. Then the request, which has no body, is forwarded, because the leader
+    /// may still have the data.
+    pub(super) async fn or_leader(
+        &self,
+        answer: Result<Response<Body>, Refusal>,
+        head: request::Parts,
+        sender: &Sender,
+    ) -> Result<Response<Body>, Refusal> {
+        let is_gone = matches!(&answer, Err(refusal) if refusal.status == StatusCode::GONE);
+        if !is_gone || head.headers.contains_key(FORWARDED) {
+            return answer;
+        }
+        match self.node.leader(|_| true).await {
+            Leader::At(leader) => {
+                let request = Request::from_parts(head, Body::Whole(Bytes::new()));
+                self.forwarder
+                    .forward(&*self.node, leader, sender, request)
+                    .await
+            }
+            Leader::Here | Leader::Unknown => answer,
+        }
+    }
+
+    /// Waits for a leader. Returns `None` if it is this node, and fails if an already forwarded request would have to
+    /// be forwarded again.
+    pub(super) async fn leader(
+        &self,
+        leader_timeout: Duration,
+        head: &request::Parts,
+    ) -> Result<Option<u64>, Refusal> {
+        let known = self.node.leader(|leader| leader != Leader::Unknown);
+        let known = tokio::time::timeout(leader_timeout, known).await;
+        match known.unwrap_or(Leader::Unknown) {
+            Leader::Here => Ok(None),
+            Leader::At(leader) if !head.headers.contains_key(FORWARDED) => Ok(Some(leader)),
+            Leader::At(_) | Leader::Unknown => Err(Refusal::no_leader()),
+        }
+    }
+
+    /// Runs a request on the current leader. It is retried across a change of leader as long as it cannot have taken
+    /// effect.
+    pub(super) async fn answer_at_leader(
+        &self,
+        authorized: &AuthorizedRequest<'_>,
+        mut head: request::Parts,
+        body: BufferedBody,
+        leader_timeout: Duration,
+    ) -> Result<Response<Body>, Refusal> {
+        let mut deadline = Instant::now() + leader_timeout;
+        let mut is_first = true;
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let leader = self.leader(left, &head).await?;
+            let sent = Instant::now();
+            let answer = match leader {
+                None => {
+                    let upload = Upload::whole(body.clone());
+                    self.answer_here(authorized.call(head.clone(), upload))
+                        .await
+                }
+                Some(leader) if authorized.parameters.has("redirect") => {
+                    forward::redirect(&self.node, leader, &head, leader_timeout).await
+                }
+                Some(leader) => {
+                    let request = Body::Whole(body.bytes.clone());
+                    let request = Request::from_parts(head.clone(), request);
+                    self.forwarder
+                        .forward(&*self.node, leader, &authorized.sender, request)
+                        .await
+                }
+            };
+            let answer = answer.map_err(|refusal| {
+                if refusal.is_lost() && forward::only_reads(authorized.route, &body.bytes) {
+                    head.headers.insert(RESENT, HeaderValue::from_static("1"));
+                    Refusal::no_leader()
+                } else {
+                    refusal
+                }
+            });
+            let is_undone = match &answer {
+                Ok(response) => response.headers().contains_key(UNDONE),
+                Err(refusal) => refusal.is_undone(),
+            };
+            // A long query that loses its leader still gets the whole wait for the next one.
+            if std::mem::take(&mut is_first) {
+                deadline += sent.elapsed();
+            }
+            // The forwarding node does the retries.
+            let is_last = head.headers.contains_key(FORWARDED) || Instant::now() >= deadline;
+            if !is_undone || is_last {
+                return answer;
+            }
+            self.pause_after(leader).await;
+        }
+    }
+
+    /// Runs a request whose body can be sent only once. Only the search for a reachable leader is retried.
+    pub(super) async fn stream_to_leader(
+        &self,
+        authorized: &AuthorizedRequest<'_>,
+        head: request::Parts,
+        body: Incoming,
+        leader_timeout: Duration,
+    ) -> Result<Response<Body>, Refusal> {
+        let deadline = Instant::now() + leader_timeout;
+        loop {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let Some(leader) = self.leader(left, &head).await? else {
+                let upload = Upload::new(body, self.options.limits.patience);
+                return self.answer_here(authorized.call(head, upload)).await;
+            };
+            let refusal = if authorized.parameters.has("redirect") {
+                match forward::redirect(&self.node, leader, &head, leader_timeout).await {
+                    Ok(response) => return Ok(response),
+                    Err(refusal) => refusal,
+                }
+            } else {
+                match self.forwarder.connect(&*self.node, leader).await {
+                    Ok(link) => {
+                        let request = Request::from_parts(head, Body::Forwarded(body));
+                        let sent =
+                            self.forwarder
+                                .send(&*self.node, link, &authorized.sender, request);
+                        return sent.await;
+                    }
+                    Err(refusal) => refusal,
+                }
+            };
+            if Instant::now() >= deadline {
+                return Err(refusal);
+            }
+            self.pause_after(Some(leader)).await;
+        }
+    }
+
+    /// Waits briefly for a leader other than the one that has just failed, which may also recover. `None` is this node.
+    async fn pause_after(&self, failed: Option<u64>) {
+        let failed = failed.map_or(Leader::Here, Leader::At);
+        let changed = self.node.leader(|leader| leader != failed);
+        let _ = tokio::time::timeout(RETRY_DELAY, changed).await;
+    }
+}

@@ -1,0 +1,80 @@
+//! Requests that the server makes on behalf of a WebSocket client. They are authorized, forwarded and retried like the
+//! requests of an HTTP client.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::{HeaderMap, Request, Response};
+
+use super::{AuthorizedRequest, Service};
+use crate::access::{Credentials, Forwarded, Rights};
+use crate::body::Body;
+use crate::forward::Sender;
+use crate::node::Node;
+use crate::permit::Permit;
+use crate::query_string::QueryString;
+use crate::refusal::Refusal;
+use crate::route;
+use crate::upload::BufferedBody;
+
+/// A client with its credentials, and the database that it uses.
+pub(crate) struct Client<N: Node> {
+    pub(crate) service: Arc<Service<N>>,
+    pub(crate) caller: N::Caller,
+    pub(crate) database: String,
+    /// Its `Authorization` header, if it has one.
+    pub(crate) headers: HeaderMap,
+}
+
+impl<N: Node> Client<N> {
+    /// Checks the credentials for a POST to `route`. Also returns the rights that the client must keep while it runs.
+    pub(crate) async fn authorize(&self, route: &str) -> Result<(Permit, Rights), Refusal> {
+        let (node, credentials) = (&self.service.node, Credentials::of(&self.headers));
+        let permit = node.authorize(
+            &self.caller,
+            &credentials,
+            Forwarded::default(),
+            &self.database,
+        );
+        let permit = permit.await;
+        let needed = self
+            .service
+            .check_access(route, &hyper::Method::POST, &permit)?;
+        Ok((permit, needed))
+    }
+
+    /// Posts `body` to a route of the leader, which may be this node.
+    pub(crate) async fn post(
+        &self,
+        route: &'static str,
+        body: BufferedBody,
+        leader_timeout: Duration,
+    ) -> Result<Response<Body>, Refusal> {
+        let (permit, needed) = self.authorize(route).await?;
+        let request = Request::post(route::path(&self.database, route)).body(());
+        let request = request
+            .map_err(|error| Refusal::bad_request(format!("invalid database name: {error}")))?;
+        let (mut head, ()) = request.into_parts();
+        head.headers.clone_from(&self.headers);
+        let authorized = AuthorizedRequest {
+            route,
+            database: &self.database,
+            sender: Sender {
+                rights: permit.rights(),
+                user: permit.user().cloned(),
+            },
+            permit: &permit,
+            parameters: QueryString::default(),
+        };
+        let response = {
+            // Boxed, so that idle streams stay small.
+            let mut answering =
+                Box::pin(
+                    self.service
+                        .answer_at_leader(&authorized, head, body, leader_timeout),
+                );
+            permit.during(needed, answering.as_mut()).await?
+        };
+        Ok(response.map(|body| permit.guard(needed, body)))
+    }
+}

@@ -1,0 +1,91 @@
+//! Streams whose session on the leader is lost.
+
+use super::*;
+
+/// Runs statements through a follower, which then becomes the leader.
+async fn fail_over_after(statements: &[&str]) -> (Arc<Mock>, Socket) {
+    let (_, follower) = pair();
+    let mut socket = Socket::of(&server(&follower)).await;
+    for sql in statements {
+        socket.run(sql).await;
+    }
+    follower.set_leader(Leader::Here);
+    (follower, socket)
+}
+
+const OFF: &str = "PRAGMA foreign_keys = OFF";
+
+/// Neither a PRAGMA that writes nor one that SQLite has ignored is repeated.
+#[tokio::test(start_paused = true)]
+async fn settings_are_restored() {
+    let on = "PRAGMA foreign_keys = ON";
+    let (leader, mut socket) = fail_over_after(&[
+        on,
+        OFF,
+        "PRAGMA user_version = 1",
+        "BEGIN",
+        on,
+        "INSERT",
+        "COMMIT",
+    ])
+    .await;
+    assert_eq!(
+        socket.error(execute(1, "SELECT last_insert_rowid()")).await,
+        "STREAM_EXPIRED"
+    );
+    socket.run("INSERT").await;
+    assert_eq!(leader.ran(), [OFF, "INSERT"]);
+
+    let (leader, mut socket) = fail_over_after(&[OFF, "BEGIN"]).await;
+    socket.run("ROLLBACK").await;
+    assert_eq!(leader.ran(), [OFF, "BEGIN", "ROLLBACK"]);
+
+    let (leader, mut socket) = fail_over_after(&[OFF]).await;
+    socket.ok(open_cursor("INSERT")).await;
+    assert_eq!(leader.ran(), [OFF, "INSERT"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_transaction_fails_until_it_is_rolled_back() {
+    let (leader, mut socket) = fail_over_after(&["BEGIN", "INSERT"]).await;
+    for sql in ["INSERT", "SAVEPOINT a", "ROLLBACK TO a", "COMMIT", "INSERT"] {
+        assert_eq!(socket.error(execute(1, sql)).await, "STREAM_EXPIRED");
+    }
+    assert!(leader.ran().is_empty());
+    socket.run("ROLLBACK").await;
+    socket.run("INSERT").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_temporary_table_is_reported_once() {
+    let (_, mut socket) = fail_over_after(&["CREATE TEMP TABLE t(a)"]).await;
+    assert_eq!(socket.error(execute(1, "INSERT")).await, "STREAM_EXPIRED");
+    socket.run("INSERT").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_reads_are_repeated_after_silence() {
+    let (leader, follower) = pair();
+    let mut socket = Socket::of(&server(&follower)).await;
+    socket.run("SELECT").await;
+    follower.silence_connections();
+    socket.run("SELECT").await;
+    follower.silence_connections();
+    assert_eq!(socket.error(execute(1, "INSERT")).await, "LEADER_LOST");
+    socket.run("SELECT").await;
+    assert_eq!(leader.ran(), ["SELECT"; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn pipelined_writes_do_not_run_without_their_begin() {
+    let node = node(1, Leader::Unknown);
+    let mut socket = Socket::of(&server(&node)).await;
+    socket.send(1, execute(1, "BEGIN")).await;
+    socket.send(2, execute(1, "INSERT")).await;
+    assert_eq!(socket.next().await.unwrap()["error"]["code"], "NOT_LEADER");
+    node.set_leader(Leader::Here);
+    assert_eq!(
+        socket.next().await.unwrap()["error"]["code"],
+        "STREAM_EXPIRED"
+    );
+}
