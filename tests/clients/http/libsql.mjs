@@ -3,11 +3,11 @@
 //     node libsql.mjs SERVERS CLUSTER [OPTION…]
 //
 // CLUSTER is the program that starts (with those options) and kills them. Prints as checks.py does. Its packages are found from the folder that it is in. With
-// HTTP_TOKEN it speaks TLS, and shows that token.
+// HTTP_TOKEN it speaks TLS, and shows that token. With LIBSQL_SCHEME=ws it uses WebSockets.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 
-import { createClient } from "@libsql/client/http";
+import { createClient } from "@libsql/client/web";
 import { LibsqlDialect } from "@libsql/kysely-libsql";
 import { eq, sql } from "drizzle-orm";
 import { drizzle } from "drizzle-orm/libsql/http";
@@ -18,7 +18,8 @@ const [, , list, cluster, ...options] = process.argv;
 const authToken = process.env.HTTP_TOKEN;
 const scheme = authToken ? "https" : "http";
 const servers = list.split(",");
-const urls = servers.map((server) => `${scheme}://${server}/js/`);
+const transport = process.env.LIBSQL_SCHEME ?? scheme;
+const urls = servers.map((server) => `${transport}://${server}/js-${transport}/`);
 const client = createClient({ url: urls[1], authToken });
 const checks = {
   async "statements and values"() {
@@ -108,10 +109,11 @@ const checks = {
 for (const [name, check] of Object.entries(checks)) {
   try {
     await check();
-    console.log(`ok - libsql for js: ${name}`);
+    console.log(`ok - libsql for js over ${transport}: ${name}`);
   } catch (error) {
-    console.log(`not ok - libsql for js: ${name}: ${String(error?.stack ?? error).replace(/\s+/g, " ").slice(0, 400)}`);
+    console.log(`not ok - libsql for js over ${transport}: ${name}: ${String(error?.stack ?? error).replace(/\s+/g, " ").slice(0, 400)}`);
   }
 }
 client.close();
-console.log("end");
+// A failed check may leave a WebSocket open.
+process.stdout.write("end\n", () => process.exit());

@@ -3,7 +3,7 @@
 use super::error::{RequestError, StreamError};
 use super::model::{Batch, Condition};
 use super::result::{Layout, ResultWriter};
-use super::stream::{Stream, discard_partial_result};
+use super::stream::Stream;
 use crate::body::Output;
 use crate::json;
 use crate::node::Session;
@@ -77,7 +77,7 @@ pub(super) async fn write<S: Session>(
             match stream.execute(&step.stmt, out).await {
                 Ok(()) => (Some(true), None),
                 Err(RequestError::Statement(error)) => {
-                    discard_partial_result(out, start, &error)?;
+                    stream.discard_partial_result(out, start, &error)?;
                     (Some(false), Some(error))
                 }
                 Err(request_error) => return Err(request_error),

@@ -9,6 +9,7 @@ mod baton;
 mod error;
 mod model;
 mod result;
+mod retraction;
 mod retry;
 pub(crate) mod socket;
 mod stream;
@@ -126,6 +127,7 @@ async fn resume<N: Node>(
 async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
     let resent = Resent::of(&call.headers);
+    let may_retract = call.headers.contains_key(retraction::HEADER);
     let (pipeline, held) = read::<_, Pipeline>(service, call).await?;
     let mut stream = resume(
         service,
@@ -136,6 +138,7 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
         resent,
     )
     .await?;
+    stream.may_retract = may_retract;
     let streams = Arc::clone(&service.streams);
     let body = body::produce(move |mut out| async move {
         out.push(r#"{"results":["#);

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::ErrorCode;
 
-use super::batch;
 use super::baton::{self, Loss};
 use super::error::{RequestError, StreamError};
 use super::model::{Batch, Request, Stmt, Text, resolve_sql};
 use super::result::{self, Layout, ResultWriter};
+use super::{batch, retraction};
 use crate::access::AccessLevel;
 use crate::body::Output;
 use crate::execution::cursor::StatementCursor;
@@ -35,6 +35,8 @@ pub(crate) struct Stream<S> {
     stored: HashMap<i64, Arc<str>>,
     /// The current request may have committed a write, so it cannot be sent to another leader.
     pub(super) may_have_committed: bool,
+    /// The sender of the current pipeline accepts a [`retraction`].
+    pub(super) may_retract: bool,
     /// The state that statements have left in the session.
     left: Loss,
     /// This stream replaces an expired one that had written.
@@ -51,6 +53,7 @@ impl<S: Session> Stream<S> {
             extent: AccessLevel::Reads,
             stored: HashMap::new(),
             may_have_committed: false,
+            may_retract: false,
             left: Loss::Nothing,
             has_lost_counts: false,
             only_reads: false,
@@ -291,7 +294,7 @@ impl<S: Session> Stream<S> {
             Ok(()) => {}
             Err(RequestError::Fatal(refusal)) => return Err(refusal),
             Err(RequestError::Statement(error)) => {
-                discard_partial_result(out, start, &error)?;
+                self.discard_partial_result(out, start, &error)?;
                 out.push(r#"{"type":"error","error":"#);
                 error.write(out.text());
             }
@@ -299,16 +302,22 @@ impl<S: Session> Stream<S> {
         out.push("}");
         Ok(())
     }
-}
 
-/// Discards the partial output of a failed result. If some of it has been sent, the whole response must be aborted.
-pub(super) fn discard_partial_result(
-    out: &mut Output,
-    start: usize,
-    error: &StreamError,
-) -> Result<(), Refusal> {
-    if out.rewind(start) {
-        return Ok(());
+    /// Discards the partial output of a failed result. If some of it has been sent and cannot be retracted, the whole
+    /// response must be aborted.
+    pub(super) fn discard_partial_result(
+        &self,
+        out: &mut Output,
+        start: usize,
+        error: &StreamError,
+    ) -> Result<(), Refusal> {
+        if out.rewind(start) {
+            return Ok(());
+        }
+        if !self.may_retract {
+            return Err(RequestError::Statement(error.clone()).into());
+        }
+        out.push(&retraction::marker(start));
+        Ok(())
     }
-    Err(RequestError::Statement(error.clone()).into())
 }

@@ -22,7 +22,7 @@ pub(crate) struct Client<N: Node> {
     pub(crate) service: Arc<Service<N>>,
     pub(crate) caller: N::Caller,
     pub(crate) database: String,
-    /// Its `Authorization` header, if it has one.
+    /// The headers of each request, including `Authorization` if the client has credentials.
     pub(crate) headers: HeaderMap,
 }
 

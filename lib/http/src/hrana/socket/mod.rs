@@ -130,6 +130,7 @@ impl Upgrade {
                 .authorization
                 .into_iter()
                 .map(|it| (AUTHORIZATION, it))
+                .chain([(super::retraction::HEADER, 1.into())])
                 .collect(),
         };
         let mut dispatcher = Dispatcher::new(client, self.version, outbox.clone());

@@ -17,6 +17,9 @@ use crate::node::Node;
 use crate::rqlite::is_begin;
 
 pub(super) const EXPIRED: &str = "STREAM_EXPIRED";
+/// Errors after which a session may reject every statement: an operator has ended its transaction, the engine has failed,
+/// or the database was deleted.
+const POSSIBLY_FATAL: [&str; 3] = ["SQLITE_INTERRUPT", "SQLITE_INTERNAL", "SQLITE_READONLY"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Transaction {
@@ -105,7 +108,11 @@ impl<N: Node> Session<N> {
             match self.exchange(payload).await {
                 Err(error) if error.code == EXPIRED && may_retry => may_retry = false,
                 outcome => {
-                    if outcome.is_err()
+                    if matches!(&outcome, Ok(Err(error)) if POSSIBLY_FATAL.contains(&&*error.code))
+                    {
+                        self.probe().await;
+                    }
+                    if self.baton.is_none()
                         && payload
                             .request
                             .statements()
@@ -228,6 +235,18 @@ impl<N: Node> Session<N> {
             restored.inspect_err(|_| self.abandon())?;
         }
         Ok(())
+    }
+
+    /// Abandons the session if it no longer runs statements.
+    async fn probe(&mut self) {
+        let query = Payload::sql("SELECT 1".to_owned());
+        let Ok(exchange) = self.login.exchange(self.baton.as_deref(), &query).await else {
+            return self.abandon();
+        };
+        self.baton = Some(exchange.baton);
+        if exchange.result.is_err() {
+            self.abandon();
+        }
     }
 
     /// Updates the transaction state. A failure is recorded there.

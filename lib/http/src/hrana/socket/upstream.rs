@@ -13,6 +13,7 @@ use crate::body::Body;
 use crate::body_budget::Reservation;
 use crate::hrana::error::StreamError;
 use crate::hrana::model::{Request, Text};
+use crate::hrana::retraction;
 use crate::node::Node;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
@@ -138,6 +139,10 @@ impl Download {
             StreamError::new("RESPONSE_TOO_LARGE", format!("{cause}: select fewer rows, or use HTTP; whether a write took effect is unknown"))
         })?;
         self.bytes.extend_from_slice(&chunk);
+        if chunk.len() > FREE_BYTES {
+            // On the leader this task also encodes the result, and must not delay Raft messages.
+            tokio::task::yield_now().await;
+        }
         Ok(true)
     }
 }
@@ -164,10 +169,12 @@ impl<N: Node> Login<N> {
             )
             .await?;
         while download.receive().await? {}
+        let mut body = String::from_utf8(download.bytes).map_err(aborted)?;
+        retraction::apply(&mut body).ok_or_else(|| aborted("malformed retraction"))?;
         let PipelineResponse {
             baton,
             results: (_, result, state),
-        } = serde_json::from_slice(&download.bytes).map_err(aborted)?;
+        } = serde_json::from_str(&body).map_err(aborted)?;
         Ok(Exchange {
             result: result.into_result().map(|json| Reply {
                 json: json.get().to_owned(),

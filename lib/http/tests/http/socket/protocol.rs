@@ -102,6 +102,37 @@ async fn streams_are_concurrent_and_ordered() {
     }
 }
 
+/// A statement that fails after its first rows have left the leader reports its own error, and keeps the transaction.
+#[tokio::test(start_paused = true)]
+async fn late_errors() {
+    use ferrolite_wire::Value::{Float, Text};
+    let (leader, follower) = pair();
+    let rows = vec![vec![Text("ä\0".repeat(20_000))], vec![Float(f64::INFINITY)]];
+    leader.on(
+        "SELECT late",
+        Outcome {
+            columns: vec![("a", None)],
+            rows,
+            ..Outcome::default()
+        },
+    );
+    let mut socket = Socket::of(&server(&follower)).await;
+    socket.run("BEGIN").await;
+    assert_eq!(
+        socket.error(execute(1, "SELECT late")).await,
+        "SQLITE_MISMATCH"
+    );
+    let steps = ["SELECT late", "SELECT", "SELECT late"].map(|sql| json!({"stmt": {"sql": sql}}));
+    let batch = socket
+        .ok(json!({"type": "batch", "stream_id": 1, "batch": {"steps": steps}}))
+        .await;
+    assert_eq!(
+        batch["result"]["step_results"],
+        json!([null, socket.run("SELECT").await, null])
+    );
+    socket.run("COMMIT").await;
+}
+
 /// A cursor returns every entry, and closing one early keeps the transaction.
 #[tokio::test(start_paused = true)]
 async fn cursors() {
