@@ -6,6 +6,7 @@
 use std::sync::Arc;
 
 use ferrolite_sql_text::dump::Loader;
+use ferrolite_sql_text::lexer::tokens;
 use ferrolite_sql_text::{Splitter, TransactionEffect, classify};
 use ferrolite_wire::ErrorCode;
 
@@ -95,6 +96,11 @@ impl<S: Session> Script<S> {
                 Some(at) => line.split_off(searched + at + 1),
                 None => continue,
             };
+            if is_last && !may_be_empty && has_runaway_comment(&line) {
+                return Err(Refusal::bad_request(
+                    "lines end in a carriage return, which does not end an SQL comment: convert them to LF or CRLF",
+                ));
+            }
             may_be_empty |= newline.is_some() || !is_failed_upload(&line);
             splitter.push(&line);
             line = rest;
@@ -233,4 +239,12 @@ fn is_failed_upload(line: &str) -> bool {
         || line
             .split_once("--")
             .is_some_and(|(_, comment)| comment.contains(';'))
+}
+
+/// Whether a body without line feeds ends in a comment that swallows the statements after a carriage return.
+fn has_runaway_comment(line: &str) -> bool {
+    let end = tokens(line).last().map_or(0, |last| last.range.end);
+    let comment = line.get(end..).and_then(|tail| tail.split_once("--"));
+    let swallowed = comment.and_then(|(_, comment)| comment.split_once('\r'));
+    swallowed.is_some_and(|(_, rest)| !rest.trim().is_empty())
 }

@@ -140,7 +140,11 @@ async fn empty_scripts() {
     ] {
         assert_eq!(client.post(path, body).await, r#"{"results":[{}]}"#);
     }
-    for body in ["", "-- sent without line breaksINSERT;"] {
+    for body in [
+        "",
+        "-- sent without line breaksINSERT;",
+        "INSERT;\r-- note\rINSERT;",
+    ] {
         assert_eq!(client.ask("POST /db/load", body).await.status, 400);
     }
     assert!(leader.ran().is_empty());
