@@ -12,7 +12,7 @@ const USAGE: &str = "\
 Usage: cargo xtask COMMAND
 
   quick [CRATE_DIRECTORY...]  Check formatting, then lint and test the changed crates, or the named ones
-  ci [STEP...]                Run all CI steps, or the named ones
+  ci [--slow | STEP...]       Run the steps of CI, the slow steps, or the named ones
   list                        List the CI steps
   tidy                        Check the layout, the layers and the links, and lint the scripts";
 
