@@ -57,9 +57,6 @@ impl Session {
             && !statement.marks.returning
             && !statement.writes_temporary();
         state.defer_flush(defers);
-        if !was_open {
-            state.has_written.store(false, Ordering::Relaxed);
-        }
         // A client can start other statements between the rows of this one.
         let halts_alone = statement.findings.has_virtual_tables
             && statement.changes_rows()

@@ -33,8 +33,6 @@ pub(crate) struct State {
     pub(crate) loading: Mutex<Option<Arc<Hosted>>>,
     pub(crate) run: Mutex<Run>,
     is_flush_deferred: AtomicBool,
-    /// The current transaction has written to a virtual table.
-    pub(crate) has_written: AtomicBool,
     /// No other statement can be running when the current write halts.
     pub(crate) halts_alone: AtomicBool,
 }
@@ -88,14 +86,14 @@ impl State {
         self.is_flush_deferred.load(Ordering::Relaxed)
     }
 
-    /// [Bounds the memory](spilled_pages) of the coming commit, if the transaction has written to a virtual table. No
-    /// cursor may be in use, and an error must roll the transaction back.
+    /// [Bounds the memory](spilled_pages) of the coming commit. No cursor may be in use, and an error must roll the
+    /// transaction back.
     pub(crate) fn prepare_commit(&self, connection: &Connection) -> Result<(), LimboError> {
         match self.io.get() {
-            Some(io) if self.has_written.load(Ordering::Relaxed) => budget::unstoppable(|| {
+            Some(io) => budget::unstoppable(|| {
                 spilled_pages::exclude_from_commit(&connection.get_pager(), &io.view)
             }),
-            _ => Ok(()),
+            None => Ok(()),
         }
     }
 

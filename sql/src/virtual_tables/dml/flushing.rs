@@ -92,7 +92,6 @@ fn add_start(
     let start = calls::instruction(connection, (started, 0), started, move |connection, _| {
         if writes {
             let state = State::of(connection)?;
-            state.has_written.store(true, Ordering::Relaxed);
             let mut run = state.run.lock();
             (run.rows, run.next_slice) = (0, None);
             // After FAIL the engine commits at once. The session avoids this case with a savepoint where it can.

@@ -1,4 +1,4 @@
-//! A large transaction that writes to a virtual table commits without writing its spilled pages again.
+//! A large transaction commits without writing its spilled pages again.
 //!
 //! The engine holds all frames of a commit in memory, so their number stands for its memory use.
 
@@ -107,6 +107,26 @@ fn spilled_pages_are_written_once() {
         assert!(frames < taken.pages + 700, "{script}: {taken:?}");
         database.assert_totals(FILLED);
     }
+}
+
+#[test]
+fn spilled_pages_of_ordinary_tables_are_written_once() {
+    let mut database = Replicated::new(10_000);
+    let taken = database.play(
+        "BEGIN
+        CREATE TABLE staged(name TEXT UNIQUE, data)
+        INSERT INTO staged SELECT 'n' || value, printf('%.120000c', 'x') FROM generate_series(1, 100)
+        DROP TABLE tree
+        ALTER TABLE staged RENAME TO file
+        COMMIT",
+    );
+    let taken = taken.unwrap();
+    let frames = taken.last_frame - taken.first_frame + 1;
+    assert!(frames < taken.pages + 700, "{taken:?}");
+    let mut replica = opened(&database.directory).connect().unwrap();
+    let intact = "SELECT count(*) FROM file WHERE data = printf('%.120000c', 'x')";
+    assert_eq!(run(&mut replica, intact).unwrap(), "100");
+    assert_eq!(run(&mut replica, "PRAGMA integrity_check").unwrap(), "ok");
 }
 
 #[test]
