@@ -96,9 +96,11 @@ fn describe(arg: &Arg) -> (String, String) {
     let mut default = markdown(computed.trim_end_matches(']'));
     if arg.get_action().takes_values() {
         for value in arg.get_possible_values() {
-            let help = markdown(&value.get_help().unwrap().to_string());
-            let help = help.trim_end_matches('.');
-            write!(description, "<br>`{}`: {help}.", value.get_name()).unwrap();
+            write!(description, "<br>`{}`", value.get_name()).unwrap();
+            if let Some(help) = value.get_help() {
+                let help = markdown(&help.to_string());
+                write!(description, ": {}.", help.trim_end_matches('.')).unwrap();
+            }
         }
         let fixed = arg.get_default_values().first();
         if let Some(fixed) = fixed.filter(|fixed| !fixed.is_empty()) {
