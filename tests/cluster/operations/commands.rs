@@ -393,12 +393,12 @@ async fn import_and_export_keep_everything() {
         !output.status.success(),
         "a file was replaced that nobody said may be replaced"
     );
-    let text_file = cluster.root().join("words.txt");
+    let text_file = cluster.root().join("words.sqlite");
     std::fs::write(&text_file, "words\n".repeat(1000)).unwrap();
     let output = finished(&mut import(&text_file, "words")).await;
     assert!(!output.status.success());
     assert!(
-        text(&output.stderr).contains("words.txt"),
+        text(&output.stderr).contains("words.sqlite"),
         "{}",
         text(&output.stderr)
     );
