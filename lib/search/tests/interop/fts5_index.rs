@@ -92,7 +92,7 @@ impl<'a> Pair<'a> {
                     "REPLACE INTO t(rowid, a, b) VALUES ({rowid}, '{a}', '{b}')"
                 ))),
                 (None, Some(_)) if self.our_turn => {
-                    drop(self.session.apply(&Change::Delete { rowid }).unwrap())
+                    self.session.apply(&Change::Delete { rowid }).unwrap();
                 }
                 (None, Some(_)) => drop(
                     self.stock

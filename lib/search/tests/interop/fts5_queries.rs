@@ -95,7 +95,7 @@ fn expression(rng: &mut Rng, depth: u8) -> String {
         3 => format!("{}{}", filter(rng), term(rng)),
         4..8 => sequence(rng, 2, " ", term),
         8 => format!("{}({})", filter(rng), nested(rng)),
-        8..11 => format!("({})", nested(rng)),
+        9..11 => format!("({})", nested(rng)),
         _ => {
             let operator = pick(rng, &[" OR ", " OR ", " AND ", " NOT "]);
             sequence(rng, 3, operator, &mut nested)
