@@ -10,6 +10,7 @@ import (
 var (
 	lock  sync.Mutex
 	known = map[string]string{}
+	taken = map[string]bool{}
 )
 
 // Of is the address that stands for a name, the same each time within one process.
@@ -19,11 +20,16 @@ func Of(name string) string {
 	if address, is := known[name]; is {
 		return address
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		panic(err) // A test cannot go on without a port.
+	// The system may choose the port of a node that is not running.
+	for {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			panic(err) // A test cannot go on without a port.
+		}
+		defer listener.Close()
+		if address := listener.Addr().String(); !taken[address] {
+			known[name], taken[address] = address, true
+			return address
+		}
 	}
-	defer listener.Close()
-	known[name] = listener.Addr().String()
-	return known[name]
 }
