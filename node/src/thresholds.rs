@@ -3,6 +3,8 @@
 //! They trade speed against memory and fairness, and must never change a result. Tests check that by running the same
 //! SQL with [`Thresholds::TINY`], under which a few rows take the paths that otherwise need thousands.
 
+use std::time::Duration;
+
 use ferrolite_wal::frames::PART_BYTES;
 
 /// See the [module](self).
@@ -33,6 +35,9 @@ pub(crate) struct Thresholds {
     /// Overrides the size of each session's page cache and sort buffer.
     pub(crate) cache_pages: Option<u32>,
 }
+
+/// The time that a statement may spend on a network thread, during which its client receives no heartbeats.
+pub(crate) const MAX_INLINE_TIME: Duration = Duration::from_millis(100);
 
 impl Thresholds {
     const STANDARD: Self = Self {

@@ -111,7 +111,7 @@ pub enum Error {
     /// The statement was interrupted.
     #[error("interrupted")]
     Interrupted,
-    /// The statement needs more instructions than its [allowance](crate::Session::set_allowance). It has had no effect.
+    /// The statement needs more instructions or time than its [allowance](crate::Session::set_allowance). It has had no effect.
     #[error("interrupted: the statement exceeded its instruction limit")]
     AllowanceExceeded,
     /// The statement exceeded one of its [limits](crate::Limits).

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::options::Options;
 use crate::sys::memory::{Machine, mapping_limit};
-use crate::thresholds::Thresholds;
+use crate::thresholds::{MAX_INLINE_TIME, Thresholds};
 
 const MIN_VALUE_BYTES: u64 = 16 << 20;
 /// Above the 64 MiB that the engine gives to the hash table of a join.
@@ -51,6 +51,7 @@ pub(crate) fn statement_limits(options: &Options, on_this_machine: bool) -> Limi
     let resources = resources();
     let mut limits = limits_for(options, memory_limit());
     limits.resources = Some(resources);
+    limits.allowance_time = Some(MAX_INLINE_TIME);
     limits.stack_bytes = sql_stack_bytes() / 4;
     limits
 }

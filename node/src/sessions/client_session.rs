@@ -3,7 +3,7 @@
 //! Most statements are small, such as a lookup by key or a single insert. Moving them to another thread and back would
 //! cost several times their work, so they run [inline](ExecutionMode::Inline) on the network thread that read the
 //! request. A long statement must not, because it would delay other clients and nodes. An inline statement therefore
-//! has an instruction allowance. If it exceeds that, it is interrupted, which undoes its changes, and restarted on a
+//! has an allowance of instructions and time. If it exceeds that, it is interrupted, undone, and restarted on a
 //! [blocking thread](ExecutionMode::Blocking). The session remembers which statements are heavy.
 //!
 //! [Permits](crate::scheduling::permits) limit how many statements run on blocking threads at once.
@@ -47,7 +47,7 @@ use crate::databases::follower_reads::Attached;
 use crate::databases::live::{LiveDatabase, Opening};
 use crate::replica::handle::Handle;
 use crate::scheduling::permits::{Permit, Working};
-use crate::thresholds::Thresholds;
+use crate::thresholds::{MAX_INLINE_TIME, Thresholds};
 
 /// An inline statement that takes longer than this is heavy.
 const LIGHT_TIME: Duration = Duration::from_millis(2);
@@ -436,9 +436,12 @@ impl ClientSession {
 
     /// Whether a statement that took this many instructions since `begun` may run on a network thread.
     fn is_light(&self, mode: ExecutionMode, instructions: u64, begun: Instant) -> bool {
-        // On a blocking thread, the elapsed time may include waiting for the client.
-        instructions <= self.thresholds.light_instructions
-            && (mode == ExecutionMode::Blocking || begun.elapsed() <= LIGHT_TIME)
+        let limit = match mode {
+            ExecutionMode::Inline => LIGHT_TIME,
+            // The elapsed time may include waiting for the client.
+            ExecutionMode::Blocking => MAX_INLINE_TIME,
+        };
+        instructions <= self.thresholds.light_instructions && begun.elapsed() <= limit
     }
 
     /// Records the cost of a statement.

@@ -24,6 +24,9 @@ pub struct Limits {
     pub temporary_per_database_byte: u64,
     /// Time from the start of a statement to its last row.
     pub time: Option<Duration>,
+    /// Time after which a statement has exceeded its [allowance](crate::Session::set_allowance), however few instructions it
+    /// has executed. It applies only to statements with an allowance.
+    pub allowance_time: Option<Duration>,
     /// Stack for recursive foreign key actions, in bytes. Undoing them needs about three times as much.
     pub stack_bytes: usize,
     /// The machine on which the statements run.
@@ -44,6 +47,7 @@ impl Default for Limits {
             temporary_bytes: u64::MAX,
             temporary_per_database_byte: 0,
             time: None,
+            allowance_time: None,
             stack_bytes: usize::MAX,
             resources: None,
             tick_instructions: 128,

@@ -269,10 +269,12 @@ impl State {
         if is_writer || self.run.ticks % TICKS_PER_POLL < ticks {
             self.check_callback()?;
         }
-        if self.limits.time.is_none() && self.limits.resources.is_none() {
+        let is_timed = self.limits.time.or(self.limits.allowance_time).is_some();
+        if !is_timed && self.limits.resources.is_none() {
             return Ok(());
         }
         let now = Instant::now();
+        self.check_allowance_time(now)?;
         let measured = self.check_time(now)?;
         if now - *measured < MEASURE_INTERVAL {
             return Ok(());
@@ -284,6 +286,16 @@ impl State {
     fn check_callback(&self) -> Result<(), Error> {
         match &self.interrupted {
             Some(is_interrupted) if is_interrupted() => Err(Error::Interrupted),
+            _ => Ok(()),
+        }
+    }
+
+    /// Instructions alone do not bound a statement's duration: they may handle large values, or wait for a slow disk.
+    fn check_allowance_time(&mut self, now: Instant) -> Result<(), Error> {
+        let may_restart = self.run.allowance.is_some() && self.run.kind != Stoppable::Never;
+        let (began, _) = *self.run.clock.get_or_insert((now, now));
+        match self.limits.allowance_time {
+            Some(limit) if may_restart && now - began >= limit => Err(Error::AllowanceExceeded),
             _ => Ok(()),
         }
     }
@@ -316,6 +328,10 @@ impl State {
 
     /// Checks that the statement may hold a value of `bytes`, and its copies.
     fn reserve_value(&mut self, bytes: usize) -> Result<(), Error> {
+        // With large values, the next tick may be seconds away. A write must wait for it.
+        if self.run.kind == Stoppable::Anywhere {
+            self.check_allowance_time(Instant::now())?;
+        }
         if self.limits.resources.is_none() {
             return Ok(());
         }

@@ -140,6 +140,34 @@ fn a_statement_that_exceeds_its_allowance_can_be_run_again() {
     }
 }
 
+#[test]
+fn a_slow_statement_exceeds_an_allowance_of_any_size() {
+    for (sql, tick_instructions) in [
+        ("SELECT sum(n) FROM plain", 8),
+        ("UPDATE plain SET n = n + 100", 8),
+        ("SELECT length(hex(zeroblob(1000000)))", 128),
+    ] {
+        let (_directory, mut session) = prepared(true);
+        let result = run(&mut session, sql);
+        let expected = outcome(&mut session, result);
+
+        let (_directory, mut session) = prepared(true);
+        let mut limits = Limits::default();
+        limits.tick_instructions = tick_instructions;
+        limits.allowance_time = Some(Duration::ZERO);
+        session.set_limits(limits);
+        session.set_allowance(Some(u64::MAX));
+        assert_eq!(
+            run(&mut session, sql),
+            Err(Error::AllowanceExceeded),
+            "{sql}"
+        );
+        session.set_allowance(None);
+        let result = run(&mut session, sql);
+        assert_eq!(outcome(&mut session, result), expected, "{sql}");
+    }
+}
+
 /// An interrupt is reported as such wherever it arrives. It undoes the statement, or the whole transaction and reports that too.
 #[test]
 fn an_interrupt_is_never_reported_as_busy() {
