@@ -8,6 +8,8 @@ INSERT INTO task VALUES (1, -1); INSERT INTO task VALUES (1, 1); SELECT * FROM t
 CREATE TABLE t(a, b, UNIQUE ('a')); CREATE INDEX i ON t(b, 'a' DESC); ALTER TABLE t RENAME a TO c; INSERT INTO t VALUES (1, 1); INSERT INTO t VALUES (1, 2); SELECT c FROM t;
 -- @ a column that another column's CHECK needs
 CREATE TABLE t(a, b CHECK (b > a)); INSERT INTO t VALUES (1, 2); ALTER TABLE t DROP a; SELECT * FROM t;
+-- @ a type may end in empty brackets
+CREATE TABLE t(tags TEXT[] DEFAULT '[]', grid int[][]); ALTER TABLE t ADD r REAL[]; INSERT INTO t VALUES (1, '2', 3), ('{a}', '{}', NULL); INSERT INTO t DEFAULT VALUES; SELECT quote(tags), quote(grid), quote(r) FROM t ORDER BY rowid;
 -- @ an integer key with a length is not the rowid
 CREATE TABLE t(id INTEGER(11) PRIMARY KEY, v); INSERT INTO t VALUES (7, 'a'), ('x', 'b'); SELECT rowid, id FROM t ORDER BY v;
 CREATE TABLE u(id INTEGER (11), v, PRIMARY KEY (id)) WITHOUT ROWID; INSERT INTO u VALUES (7, 'a'), ('x', 'b'); SELECT * FROM u;

@@ -4,6 +4,7 @@
 //! define a table with the same rows and constraints, and that text is compiled and stored. Everything else remains as
 //! written, including comments, whitespace and names.
 
+mod array_types;
 pub(crate) mod constraint_syntax;
 mod rowid_type;
 
@@ -40,6 +41,7 @@ pub(crate) fn kept(sql: &str) -> Result<Option<StoredText>> {
         "constraint",
         "deferrable",
         "check",
+        "[]",
     ];
     if !begins || !changing.iter().any(|word| has_word(sql, word)) {
         return Ok(None);
@@ -94,6 +96,7 @@ fn edits(table: &TableText<'_>) -> Result<Edits> {
     without_rowid::edit(table, &mut edits)?;
     stored_columns::edit(table, &mut edits);
     rowid_type::edit(table, &mut edits);
+    array_types::edit(table, &mut edits);
     constraint_syntax::edit(table, &mut edits);
     Ok(edits)
 }
@@ -176,6 +179,11 @@ impl<'t> TableText<'t> {
     /// Returns a range of the text.
     pub(crate) fn text(&self, range: Range<usize>) -> &'t str {
         self.text.get(range).unwrap_or_default()
+    }
+
+    fn is_strict(&self) -> bool {
+        let mut options = self.options.iter().flat_map(Part::outer);
+        options.any(|word| word.is("strict"))
     }
 
     /// Parses a CREATE TABLE. Returns `None` for other statements and for CREATE TABLE … AS.

@@ -49,6 +49,7 @@ pub(crate) fn in_added_column(sql: &str) -> Option<EditedText> {
     let table = TableText::of(&written).filter(|table| table.constraints.is_empty())?;
     let mut edits = Edits::default();
     edit(&table, &mut edits);
+    super::array_types::edit(&table, &mut edits);
     let text = Some(edits.apply(&written)).filter(|text| *text != written)?;
     let start = column.as_ptr().addr() - sql.as_ptr().addr();
     let end = start + column.len();

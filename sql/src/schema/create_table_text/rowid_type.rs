@@ -24,14 +24,9 @@ pub(super) fn edit(table: &TableText<'_>, edits: &mut Edits) {
     else {
         return;
     };
-    let is_strict = table
-        .options
-        .iter()
-        .flat_map(Part::outer)
-        .any(|word| word.is("strict"));
     if words.next().is_some_and(|next| next.is("(")) {
         // A STRICT table is rejected for the length, and the error has the type as it was written.
-        if !is_strict {
+        if !table.is_strict() {
             edits.replace(kind.start..kind.end(), "INT");
         }
     } else if has_rowid && kind.text.starts_with(['"', '\'', '`']) {
