@@ -10,6 +10,7 @@
 
 mod cursor;
 mod dispatcher;
+mod fragmenter;
 mod meter;
 mod protocol;
 mod session;

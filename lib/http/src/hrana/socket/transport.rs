@@ -20,6 +20,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::{Data, OpCode};
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message, Utf8Bytes};
 
+use super::fragmenter::Fragmenter;
 use super::meter::{Meter, Metered};
 use crate::body_budget::BodyBudget;
 use crate::limits::{Limits, PACE_BYTES};
@@ -31,7 +32,7 @@ const MIN_TICKET_BYTES: usize = 4 << 10;
 /// The longest reason that fits into a close frame.
 const REASON_BYTES: usize = 123;
 
-type Socket = WebSocketStream<Metered>;
+type Socket = WebSocketStream<Fragmenter<Metered>>;
 
 /// A close frame. A long reason is truncated.
 pub(super) fn close(code: CloseCode, reason: impl ToString) -> CloseFrame {
@@ -60,7 +61,8 @@ pub(super) async fn open(
         .max_write_buffer_size(2 * FRAGMENT_BYTES)
         .max_message_size(Some(limits.body_bytes))
         .max_frame_size(Some(limits.body_bytes));
-    let (sink, source) = Socket::from_raw_socket(metered, Role::Server, Some(config))
+    let fragmenter = Fragmenter::new(metered, limits.body_bytes);
+    let (sink, source) = Socket::from_raw_socket(fragmenter, Role::Server, Some(config))
         .await
         .split();
     let (outbox, queue) = mpsc::unbounded_channel();
@@ -81,7 +83,7 @@ pub(super) async fn linger(reader: Reader, writer: Writer) -> io::Result<u64> {
         .reunite(writer.sink)
         .map_err(|_| io::ErrorKind::NotConnected)?;
     reader.meter.lock().end_message();
-    let connection = &mut socket.get_mut().connection;
+    let connection = &mut socket.get_mut().connection.get_mut().connection;
     connection.shutdown().await?;
     tokio::io::copy(connection, &mut tokio::io::sink()).await
 }
