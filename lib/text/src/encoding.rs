@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-use crate::Error;
+use crate::{Error, Utf16};
 
 /// The size limit. The largest legitimate files are certificate revocation lists.
 const MAX_MIB: u64 = 256;
@@ -46,10 +46,17 @@ pub fn read_lossy(path: &Path) -> io::Result<String> {
 /// Whether the bytes begin with the byte order mark of UTF-8 or UTF-16.
 #[must_use]
 pub fn has_byte_order_mark(bytes: &[u8]) -> bool {
-    matches!(
-        bytes,
-        [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, ..] | [0xfe, 0xff, ..]
-    )
+    byte_order_mark_bytes(bytes) > 0
+}
+
+/// Returns the length of a leading byte order mark, or 0.
+#[must_use]
+pub fn byte_order_mark_bytes(bytes: &[u8]) -> usize {
+    match bytes {
+        [0xef, 0xbb, 0xbf, ..] => 3,
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => 2,
+        _ => 0,
+    }
 }
 
 /// Decodes UTF-8 or UTF-16, removes byte order marks, and converts line endings to LF.
@@ -68,10 +75,10 @@ pub fn decode(bytes: &[u8]) -> Result<String, Error> {
 /// comments, so a file in a legacy code page is accepted if its settings are ASCII.
 #[must_use]
 pub fn decode_lossy(bytes: &[u8]) -> String {
-    let text = match bytes {
-        [0xff, 0xfe, ..] | [1..=0x7f, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, 1..=0x7f, ..] => utf16(bytes, u16::from_be_bytes),
-        _ => String::from_utf8_lossy(bytes).into_owned(),
+    let replaced = |decoded: Option<char>| decoded.unwrap_or(REPLACEMENT_CHARACTER);
+    let text = match Utf16::detect(bytes) {
+        Some(utf16) => utf16.characters(bytes).map(replaced).collect(),
+        None => String::from_utf8_lossy(bytes),
     };
     // The `copy` command of Windows appends Ctrl-Z, and concatenated files have a byte order mark each.
     text.trim_start_matches('\u{feff}')
@@ -80,15 +87,6 @@ pub fn decode_lossy(bytes: &[u8]) -> String {
         .replace('\r', "\n")
         .replace("\n\u{feff}", "\n")
         .replace('\0', "\u{fffd}")
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
-    let units = bytes
-        .chunks(2)
-        .map(|pair| pair.try_into().map_or(0xfffd, unit));
-    char::decode_utf16(units)
-        .map(|decoded| decoded.unwrap_or(REPLACEMENT_CHARACTER))
-        .collect()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! Input means what its author intended, or it is rejected with its line number.
 //!
-//! - [`read`] and [`decode`] handle encodings, byte order marks and line endings.
+//! - [`read`] and [`decode`] handle encodings, byte order marks and line endings. [`Utf16`] also decodes streams.
 //! - [`ini`] parses the quotes and comments of `name = value` lines.
 //! - [`json`] accepts comments and trailing commas in JSON.
 //! - [`expand`] resolves `~` and environment variables.
@@ -17,10 +17,14 @@ mod encoding;
 pub mod expand;
 pub mod ini;
 pub mod json;
+mod utf16;
 
 use std::{fmt, io};
 
-pub use encoding::{decode, decode_lossy, has_byte_order_mark, read, read_bytes, read_lossy};
+pub use encoding::{
+    byte_order_mark_bytes, decode, decode_lossy, has_byte_order_mark, read, read_bytes, read_lossy,
+};
+pub use utf16::Utf16;
 
 /// An invalid line.
 #[derive(Debug, Clone, PartialEq, Eq)]

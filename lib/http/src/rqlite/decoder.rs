@@ -1,12 +1,13 @@
 //! Incremental decoding of an uploaded script in UTF-8 or UTF-16, with or without a byte order mark.
 
+use ferrolite_text::{Utf16, byte_order_mark_bytes};
+
 use crate::refusal::Refusal;
 
 #[derive(Debug, Clone, Copy)]
 enum Encoding {
     Utf8,
-    /// With the function that reads a code unit in its byte order.
-    Utf16(fn([u8; 2]) -> u16),
+    Utf16(Utf16),
 }
 
 /// See the [module](self).
@@ -33,12 +34,12 @@ impl Decoder {
         };
         let decoded = match encoding {
             Encoding::Utf8 => utf8(&self.pending, text),
-            Encoding::Utf16(unit) => utf16(&self.pending, unit, text),
+            Encoding::Utf16(order) => utf16(&self.pending, order, text),
         };
         let decoded = decoded.filter(|bytes| !is_last || *bytes == self.pending.len());
         let decoded = decoded.ok_or_else(|| {
             Refusal::bad_request(match encoding {
-                Encoding::Utf8 => "request body is neither an SQLite file nor UTF-8 text",
+                Encoding::Utf8 => "request body is neither an SQLite file nor UTF-8 text; if it is compressed, decompress it",
                 Encoding::Utf16(_) => "request body is truncated or invalid UTF-16",
             })
         })?;
@@ -48,15 +49,8 @@ impl Decoder {
 
     /// Consumes the byte order mark. SQL starts with an ASCII character, so a zero byte also identifies UTF-16.
     fn detect(&mut self) -> Encoding {
-        let (encoding, mark) = match self.pending.as_slice() {
-            [0xef, 0xbb, 0xbf, ..] => (Encoding::Utf8, 3),
-            [0xff, 0xfe, ..] => (Encoding::Utf16(u16::from_le_bytes), 2),
-            [0xfe, 0xff, ..] => (Encoding::Utf16(u16::from_be_bytes), 2),
-            [1..=0x7f, 0, ..] => (Encoding::Utf16(u16::from_le_bytes), 0),
-            [0, 1..=0x7f, ..] => (Encoding::Utf16(u16::from_be_bytes), 0),
-            _ => (Encoding::Utf8, 0),
-        };
-        self.pending.drain(..mark);
+        let encoding = Utf16::detect(&self.pending).map_or(Encoding::Utf8, Encoding::Utf16);
+        self.pending.drain(..byte_order_mark_bytes(&self.pending));
         *self.encoding.insert(encoding)
     }
 }
@@ -73,17 +67,13 @@ fn utf8(bytes: &[u8], text: &mut String) -> Option<usize> {
 }
 
 /// Returns the number of bytes decoded, or `None` for invalid input.
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16, text: &mut String) -> Option<usize> {
-    const HIGH_SURROGATES: std::ops::Range<u16> = 0xd800..0xdc00;
-    let units = match bytes.as_chunks().0 {
-        [complete @ .., last] if HIGH_SURROGATES.contains(&unit(*last)) => complete,
-        complete => complete,
-    };
-    for character in char::decode_utf16(units.iter().copied().map(unit)) {
+fn utf16(bytes: &[u8], order: Utf16, text: &mut String) -> Option<usize> {
+    let complete = bytes.get(..order.complete_bytes(bytes))?;
+    for character in order.characters(complete) {
         // UTF-32 looks like UTF-16 with a NUL after each character.
-        text.push(character.ok().filter(|character| *character != '\0')?);
+        text.push(character.filter(|character| *character != '\0')?);
     }
-    Some(size_of_val(units))
+    Some(complete.len())
 }
 
 #[cfg(test)]

@@ -6,6 +6,8 @@
 
 use std::io::{self, Read};
 
+use ferrolite_text::Utf16;
+
 /// A character encoding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Encoding {
@@ -184,7 +186,7 @@ impl<R: Read> Decoder<R> {
     /// Decodes the buffered bytes. If `ends` is set, an incomplete character is invalid.
     fn decode(&mut self, ends: bool) {
         let bytes = std::mem::take(&mut self.rest);
-        let unit = match self.encoding {
+        let utf16 = match self.encoding {
             Encoding::Utf8 => {
                 self.text.extend_from_slice(&bytes);
                 return;
@@ -199,28 +201,15 @@ impl<R: Read> Decoder<R> {
                 }
                 return;
             }
-            Encoding::Utf16Le => u16::from_le_bytes,
-            Encoding::Utf16Be => u16::from_be_bytes,
+            Encoding::Utf16Le => Utf16::LittleEndian,
+            Encoding::Utf16Be => Utf16::BigEndian,
         };
-        let (pairs, odd) = bytes.as_chunks::<2>();
-        let mut units: Vec<u16> = pairs.iter().map(|pair| unit(*pair)).collect();
-        // Keep a high surrogate until its low surrogate arrives.
-        let waits = !ends
-            && units
-                .last()
-                .is_some_and(|last| (0xd800..0xdc00).contains(last));
-        if waits {
-            units.pop();
-            self.rest
-                .extend(pairs.last().into_iter().flatten().copied());
-        }
-        for decoded in char::decode_utf16(units) {
-            self.put(decoded.ok());
-        }
-        match ends {
-            true if !odd.is_empty() => self.put(None),
-            _ => self.rest.extend_from_slice(odd),
-        }
+        let (complete, rest) = bytes.split_at(match ends {
+            true => bytes.len(),
+            false => utf16.complete_bytes(&bytes),
+        });
+        utf16.characters(complete).for_each(|c| self.put(c));
+        self.rest.extend_from_slice(rest);
     }
 }
 
