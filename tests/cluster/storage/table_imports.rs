@@ -47,10 +47,13 @@ async fn a_table_above_the_transaction_limit_is_imported_atomically() {
         .await
         .unwrap();
     assert!(output.contains("columns: id INTEGER, v TEXT"), "{output}");
-    let error = shell(".import t.csv t").await.unwrap_err();
+    let error = run(&["import", "t.csv", "-d", "app"]).await.unwrap_err();
     assert!(error.contains("--no-atomic"), "{error}");
     assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n401\n");
 
     shell(".import --no-atomic t.csv t").await.unwrap();
     assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n801\n");
+
+    shell(".import t.csv t").await.unwrap();
+    assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n1201\n");
 }

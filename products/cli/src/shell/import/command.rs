@@ -87,6 +87,7 @@ pub async fn import_table(
         options: &options,
         extra: &extra,
         prefix: "",
+        may_split: false,
     };
     let connect = || ReconnectingSession::connect(target.clone(), |note| print_note("", note));
     // Opening a database creates it, so a new one is opened only after the file has been validated.

@@ -86,6 +86,7 @@ pub(super) async fn import_with(
         options,
         extra,
         prefix: "-- ",
+        may_split: true,
     };
     let existing = import.existing_columns(connection).await?;
     let prepared = import.prepare(input, existing).await?;
@@ -110,6 +111,8 @@ struct Import<'a> {
     extra: &'a ExtraOptions,
     /// The prefix of notes.
     prefix: &'static str,
+    /// Whether rows that cannot be appended atomically are committed in batches. Scripts that use `.import` rely on this.
+    may_split: bool,
 }
 
 impl Import<'_> {
@@ -155,10 +158,20 @@ impl Import<'_> {
                 rows: 0,
             },
             in_doubt: AtomicBool::new(false),
+            no_atomic: self.extra.no_atomic,
             is_over: false,
         };
         staging::drop_leftovers(connection, &self.options.table).await;
-        let result = running.load(connection, prepared).await;
+        let mut result = running.load(connection, prepared).await;
+        let may_split = self.may_split && !running.no_atomic && prepared.plan.create.is_none();
+        if may_split && result.as_ref().is_err_and(Failure::is_too_large) {
+            running.progress.bar.note(&format!(
+                "{}warning: the rows exceed one transaction and are committed in batches, as with --no-atomic",
+                self.prefix
+            ));
+            (running.no_atomic, running.progress.rows) = (true, 0);
+            result = running.load(connection, prepared).await;
+        }
         running.is_over = true;
         result.map_err(|failure| explain(failure, &prepared.source.name, &running.outcome()))
     }
@@ -170,6 +183,8 @@ struct Running<'a> {
     progress: ImportProgress,
     /// Whether the outcome of a commit to the target table is unknown.
     in_doubt: AtomicBool,
+    /// Whether rows are committed in batches.
+    no_atomic: bool,
     is_over: bool,
 }
 
@@ -181,9 +196,7 @@ impl Running<'_> {
         prepared: &Arc<Prepared>,
     ) -> Result<(), Failure> {
         let table = self.import.options.table.as_str();
-        let &ExtraOptions {
-            replace, no_atomic, ..
-        } = self.import.extra;
+        let (replace, no_atomic) = (self.import.extra.replace, self.no_atomic);
         let create = prepared.plan.create.as_deref();
         let drop = replace.then(|| staging::drop_table(table));
         let direct = || Job {
@@ -229,7 +242,7 @@ impl Running<'_> {
             _ if self.in_doubt.load(Ordering::Relaxed) => {
                 format!("the outcome of the last commit is unknown: count the rows of {table}")
             }
-            rows @ 1.. if self.import.extra.no_atomic => {
+            rows @ 1.. if self.no_atomic => {
                 format!(
                     "{table} already contains the first {}",
                     counted(rows, "row")
