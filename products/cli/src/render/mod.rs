@@ -11,6 +11,7 @@ pub mod cell;
 pub(crate) mod formula;
 pub mod grid;
 mod plain;
+pub(crate) mod type_markers;
 
 use std::io::{self, Write};
 
@@ -128,7 +129,9 @@ pub(crate) enum Variant {
     Sqlite3Csv,
     /// CSV with CRLF, in which no text starts like a formula.
     Spreadsheet,
-    /// JSON objects without the enclosing array.
+    /// JSON in which blobs are [distinct](type_markers) from strings.
+    TypedJson,
+    /// The objects of [`TypedJson`](Self::TypedJson), without the enclosing array.
     JsonLines,
 }
 

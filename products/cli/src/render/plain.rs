@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use ferrolite_wire::Value;
 
-use super::{Details, Format, Mode, Variant, cell, formula};
+use super::{Details, Format, Mode, Variant, cell, formula, type_markers};
 use crate::sql::literal;
 
 /// Writes one result without looking ahead.
@@ -138,7 +138,7 @@ impl Plain {
             Variant::Sqlite3Csv => text.bytes().any(|it| !it.is_ascii_graphic() || it == b'\''),
             // A spreadsheet may split fields at any of these.
             Variant::Spreadsheet => text.contains([',', ';', '\t']),
-            Variant::Standard | Variant::JsonLines => false,
+            Variant::Standard | Variant::TypedJson | Variant::JsonLines => false,
         };
         let is_plain = !text.is_empty() && !has_special
             && !text.contains(['"', '\n', '\r'])
@@ -211,6 +211,9 @@ impl Plain {
                 Value::Float(number) => out.write_all(literal::format_real(*number).as_bytes()),
                 Value::Text(text) | Value::Iso8601(text) => {
                     write!(out, "{}", self.json_text(text)?)
+                }
+                Value::Blob(bytes) if self.variant != Variant::Standard => {
+                    out.write_all(type_markers::blob_to_json(bytes).as_bytes())
                 }
                 Value::Blob(bytes) => {
                     let mut digits = String::new();

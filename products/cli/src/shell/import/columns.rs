@@ -29,7 +29,7 @@ pub struct ColumnStats {
     /// The number of `true` and `false` values.
     booleans: u64,
     blobs: u64,
-    /// The number of values that the format marks as numbers or booleans, and as strings.
+    /// The number of values that the format marks as numbers, booleans or blobs, and as strings.
     typed: u64,
     strings: u64,
     /// Whether a value is an integer that a double would round.
@@ -82,6 +82,10 @@ impl ColumnStats {
                 self.typed += 1;
                 self.values += 1;
                 self.booleans += 1;
+            }
+            FieldType::Blob => {
+                self.typed += 1;
+                self.add(text, line);
             }
             _ => self.add(text, line),
         }

@@ -34,6 +34,8 @@ pub(super) enum FieldType {
     String,
     Number,
     Boolean,
+    /// A blob, written as `X'00FF'`.
+    Blob,
     Null,
 }
 

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::io::BufRead;
 
+use ferrolite_wire::Value;
 use serde::Deserialize;
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
@@ -15,6 +16,7 @@ use serde_json::value::RawValue;
 use super::fields::FieldType;
 use super::records::{MAX_COLUMNS, MAX_RECORD_BYTES, Record, too_many_columns};
 use crate::error::{Error, Result};
+use crate::render::{cell, type_markers};
 
 /// The maximum nesting depth of a row, which is also the limit of SQLite's JSON functions.
 const MAX_DEPTH: usize = 1_000;
@@ -224,7 +226,17 @@ impl Scanner {
         match text.as_bytes().first() {
             Some(b'n') => record.set(index, FieldType::Null, ""),
             Some(b't' | b'f') => record.set(index, FieldType::Boolean, text),
-            Some(b'[' | b'{') => record.set(index, FieldType::String, &minify(text)),
+            Some(b'[' | b'{') => {
+                let text = minify(text);
+                match type_markers::blob_from_json(&text) {
+                    Some(blob) => record.set(
+                        index,
+                        FieldType::Blob,
+                        &cell::sql(&Value::Blob(blob.into())),
+                    ),
+                    None => record.set(index, FieldType::String, &text),
+                }
+            }
             Some(b'"') => {
                 let string = serde_json::from_str(text);
                 let Text(string) = string.map_err(|error| self.syntax_error(&error))?;

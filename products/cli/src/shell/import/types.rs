@@ -131,10 +131,7 @@ impl From<Cell<&str>> for ferrolite_wire::Value {
             Cell::Integer(number) => Self::Integer(number),
             Cell::Real(number) => Self::Float(number),
             Cell::Text(text) => Self::Text(text.to_owned()),
-            Cell::Hex(digits) => {
-                let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-                Self::Blob((0..digits.len()).step_by(2).filter_map(byte).collect())
-            }
+            Cell::Hex(digits) => Self::Blob(from_hex(digits).into()),
         }
     }
 }
@@ -159,6 +156,7 @@ impl Conversion {
             return Some(Cell::Null);
         }
         let converted = match (self.column_type, field_type) {
+            (_, FieldType::Blob) => blob_digits(text).map(Cell::Hex),
             (ColumnType::Text, _) => return Some(Cell::Text(text)),
             (_, FieldType::Boolean) => boolean(text),
             (ColumnType::Boolean, _) if boolean(text).is_some() || self.is_new => boolean(text),
@@ -211,6 +209,11 @@ pub(super) fn is_missing_marker(text: &str) -> bool {
         text,
         "NA" | "N/A" | "n/a" | "#N/A" | "<NA>" | "NaN" | "nan" | "NULL" | "null" | "None" | "\\N"
     )
+}
+
+pub(super) fn from_hex(digits: &str) -> Vec<u8> {
+    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
+    (0..digits.len()).step_by(2).filter_map(byte).collect()
 }
 
 fn is_hex(text: &str) -> bool {

@@ -3,12 +3,13 @@
 //! The cells are streamed once into a temporary JSON Lines file, in which line N holds row N as an array. The rest of
 //! the import reads that file, which is much faster than parsing the XML again.
 
+mod cells;
+
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 
-use calamine::{DataRef, ExcelDateTime, Reader, SheetType, SheetVisible, Style, Xlsx};
-use serde_json::Value;
+use calamine::{DataRef, Reader, SheetType, SheetVisible, Xlsx};
 
 use super::fields::FieldType;
 use super::records::MAX_COLUMNS;
@@ -125,7 +126,7 @@ impl Workbook<'_> {
     fn sheet(&mut self, name: &str) -> Result<Option<Sheet>> {
         let unreadable = |error| invalid(self.file, error);
         let mut cells = self.xlsx.worksheet_cells_reader(name).map_err(unreadable)?;
-        let paddings: Vec<usize> = cells.styles().iter().map(zero_padding).collect();
+        let formats: Vec<String> = cells.styles().iter().map(cells::number_format).collect();
         let mut spool = Spool::new().map_err(temporary_file_error)?;
         let bar = progress::bytes_counter("reading");
         let (mut has_empty_cells, mut first_error) = (false, None);
@@ -144,8 +145,8 @@ impl Workbook<'_> {
                 }
                 _ => {}
             }
-            let value = value(cell.get_value(), paddings.get(style).copied().unwrap_or(0));
-            if !value.is_null() {
+            let format = formats.get(style).map_or("", String::as_str);
+            if let Some(value) = cells::to_json(cell.get_value(), format) {
                 let written = spool.write(row, column as usize, &value);
                 let written = written.and_then(|()| check_expansion(self.bytes, spool.value_bytes));
                 written
@@ -207,7 +208,7 @@ impl Spool {
         })
     }
 
-    fn write(&mut self, row: u32, column: usize, value: &Value) -> io::Result<()> {
+    fn write(&mut self, row: u32, column: usize, json: &str) -> io::Result<()> {
         if column >= MAX_COLUMNS {
             return Err(io::Error::other(format!("more than {MAX_COLUMNS} columns")));
         }
@@ -226,12 +227,11 @@ impl Spool {
                 column
             }
         };
-        let text = value.to_string();
-        write!(self.out, "{}{text}", "null,".repeat(gap))?;
+        write!(self.out, "{}{json}", "null,".repeat(gap))?;
         self.margin = self.margin.min(column);
         self.columns = self.columns.max(column + 1);
         self.values += 1;
-        self.value_bytes += text.len() as u64;
+        self.value_bytes += json.len() as u64;
         if self.rows * self.columns as u64 > FREE_CELLS.max(self.values * MAX_CELLS_PER_VALUE) {
             return Err(io::Error::other(format!(
                 "the sheet exceeds the limit of {FREE_CELLS} cells or {MAX_CELLS_PER_VALUE} cells per value; delete \
@@ -257,97 +257,10 @@ impl Spool {
     }
 }
 
-/// Returns the width of a number format such as `00000`, which displays a code with leading zeros, or 0.
-fn zero_padding(style: &Style) -> usize {
-    let format = style
-        .number_format
-        .as_ref()
-        .map_or("", |format| &format.format_code);
-    let pads = (2..=32).contains(&format.len()) && format.bytes().all(|byte| byte == b'0');
-    if pads { format.len() } else { 0 }
-}
-
-fn value(cell: &DataRef<'_>, padding: usize) -> Value {
-    let text = |text: &str| {
-        if text.is_empty() {
-            Value::Null
-        } else {
-            text.into()
-        }
-    };
-    match cell {
-        DataRef::Int(number) => (*number).into(),
-        DataRef::Float(number)
-            if number.fract() == 0.0 && number.abs() <= super::numbers::EXACT_INTEGERS =>
-        {
-            #[expect(
-                clippy::cast_possible_truncation,
-                reason = "the number is an integer in range"
-            )]
-            let integer = *number as i64;
-            match padding {
-                0 => integer.into(),
-                _ => format!("{integer:0padding$}").into(),
-            }
-        }
-        DataRef::Float(number) => (*number).into(),
-        DataRef::Bool(truth) => (*truth).into(),
-        DataRef::SharedString(string) => text(string),
-        DataRef::String(string) | DataRef::DateTimeIso(string) | DataRef::DurationIso(string) => {
-            text(string)
-        }
-        DataRef::DateTime(moment) => date(moment),
-        DataRef::Error(_) | DataRef::Empty => Value::Null,
-    }
-}
-
-/// Formats a date, time or duration as SQLite's date functions expect it.
-fn date(moment: &ExcelDateTime) -> Value {
-    /// The serial number of 10000-01-01.
-    const END: f64 = 2_958_466.0;
-    let days = moment.as_f64();
-    if !(0.0..END).contains(&days) {
-        return days.into();
-    }
-    let time = |milliseconds: i64| {
-        let seconds = milliseconds / 1000;
-        let time = format!(
-            "{:02}:{:02}:{:02}",
-            seconds / 3600,
-            seconds / 60 % 60,
-            seconds % 60
-        );
-        match milliseconds % 1000 {
-            0 => time,
-            fraction => format!("{time}.{fraction:03}"),
-        }
-    };
-    if moment.is_duration() || days < 1.0 {
-        #[expect(
-            clippy::cast_possible_truncation,
-            reason = "the number is an integer in range"
-        )]
-        return time((days * 86_400_000.0).round() as i64).into();
-    }
-    let (year, month, day, hour, minute, second, millisecond) = moment.to_ymd_hms_milli();
-    let date = format!("{year:04}-{month:02}-{day:02}");
-    let seconds = i64::from(hour) * 3600 + i64::from(minute) * 60 + i64::from(second);
-    match seconds * 1000 + i64::from(millisecond) {
-        0 => date.into(),
-        milliseconds => format!("{date} {}", time(milliseconds)).into(),
-    }
-}
-
-/// Returns the field type of a string cell. A string stays text, unless it stands for a value that a cell cannot hold.
+/// Returns the field type of a string cell. A string stays text, unless it marks a missing number.
 pub(super) fn string_type(text: &str) -> FieldType {
-    let is_long = |number: i64| number.unsigned_abs() >= 10u64.pow(15);
-    let is_substitute = text.parse().is_ok_and(is_long)
-        || matches!(text, "Inf" | "-Inf")
-        || types::blob_digits(text).is_some()
-        || types::is_missing_marker(text);
-    if is_substitute {
-        FieldType::Quoted
-    } else {
-        FieldType::String
+    match types::is_missing_marker(text) {
+        true => FieldType::Quoted,
+        false => FieldType::String,
     }
 }

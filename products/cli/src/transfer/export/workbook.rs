@@ -7,7 +7,7 @@ use ferrolite_wire::Value;
 use rust_xlsxwriter::{Format, XlsxError};
 
 use super::writer::location;
-use crate::render::{cell, formula};
+use crate::render::{cell, formula, type_markers};
 
 /// The number of rows that fit below a sheet's header.
 const MAX_ROWS: u32 = 1_048_575;
@@ -27,6 +27,30 @@ pub(super) fn number(value: &Value) -> Option<f64> {
         Value::Float(it) => it.is_finite().then_some(it),
         _ => None,
     }
+}
+
+/// Returns the format that a value's cell needs, if any.
+fn cell_format(value: &Value, is_in_empty_row: bool) -> Option<Format> {
+    let code = match value {
+        // With this format, the cell also remains text when a user edits it.
+        Value::Text(text) | Value::Iso8601(text) if formula::is_formula(text) => {
+            return Some(Format::new().set_quote_prefix());
+        }
+        Value::Text(text) | Value::Iso8601(text) if text.is_empty() => {
+            type_markers::EMPTY_STRING_FORMAT
+        }
+        Value::Null if is_in_empty_row => type_markers::NULL_FORMAT,
+        Value::Float(real) if real.fract() == 0.0 && real.abs() < 1e16 => type_markers::REAL_FORMAT,
+        Value::Integer(_) | Value::Float(_) | Value::Blob(_) if number(value).is_none() => {
+            return Some(
+                Format::new()
+                    .set_quote_prefix()
+                    .set_num_format(type_markers::LITERAL_FORMAT),
+            );
+        }
+        _ => return None,
+    };
+    Some(Format::new().set_num_format(code))
 }
 
 /// A workbook with a sheet for each table. A long table continues on further sheets.
@@ -68,22 +92,24 @@ impl Workbook {
         self.rows += 1;
         let last = self.sheets.len().saturating_sub(1);
         let sheet = self.file.worksheet_from_index(last).map_err(io_error)?;
+        let is_empty = values.iter().all(|value| *value == Value::Null);
         for ((column, name), value) in (0..).zip(&self.columns).zip(values) {
             self.bytes += CELL_BYTES;
-            if let Some(number) = number(value) {
-                sheet
-                    .write_number(self.rows, column, number)
-                    .map_err(io_error)?;
-                continue;
-            }
-            let text = cell::text(value, "");
-            self.bytes += ESCAPE_BYTES * text.len() as u64;
-            let written = if formula::is_formula(&text) {
-                // With this format, the cell also remains text when a user edits it.
-                let format = Format::new().set_quote_prefix();
-                sheet.write_string_with_format(self.rows, column, text, &format)
-            } else {
-                sheet.write_string(self.rows, column, text)
+            let written = match (number(value), cell_format(value, is_empty)) {
+                (Some(number), None) => sheet.write_number(self.rows, column, number),
+                (Some(number), Some(format)) => {
+                    sheet.write_number_with_format(self.rows, column, number, &format)
+                }
+                (None, format) => {
+                    let text = cell::text(value, "");
+                    self.bytes += ESCAPE_BYTES * text.len() as u64;
+                    match format {
+                        Some(format) => {
+                            sheet.write_string_with_format(self.rows, column, text, &format)
+                        }
+                        None => sheet.write_string(self.rows, column, text),
+                    }
+                }
             };
             written.map_err(|error| match error {
                 XlsxError::MaxStringLengthExceeded => io::Error::other(format!(

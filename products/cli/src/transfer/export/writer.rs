@@ -12,7 +12,7 @@ use crate::shell::runner::counted;
 const FORMULA: &str = "a spreadsheet would run text as a formula; for spreadsheets, export to .xlsx or use --format spreadsheet";
 const BLOB: &str = "blobs are written as hexadecimal text";
 const LONG_NUMBER: &str = "numbers that a spreadsheet cannot hold exactly are written as text";
-const EMPTY_TEXT: &str = "empty strings are written as empty cells, like NULL";
+const EMPTY_ROW: &str = "the row has only NULLs; to import such rows, use --keep-empty-rows";
 
 /// A format that holds only column names and rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,16 +29,20 @@ impl TableFormat {
     /// Returns the warning that a value needs in this format.
     fn caveat(self, value: &Value) -> Option<&'static str> {
         match (self, value) {
+            (Self::Json | Self::JsonLines, _) => None,
             (_, Value::Blob(_)) => Some(BLOB),
             (Self::Csv | Self::Tsv, Value::Text(text)) => {
                 formula::is_formula(text).then_some(FORMULA)
             }
-            (Self::Xlsx, Value::Text(text)) => text.is_empty().then_some(EMPTY_TEXT),
             (Self::Xlsx, Value::Integer(_) | Value::Float(_)) => {
                 workbook::number(value).is_none().then_some(LONG_NUMBER)
             }
             _ => None,
         }
+    }
+
+    fn is_delimited(self) -> bool {
+        matches!(self, Self::Csv | Self::SpreadsheetCsv | Self::Tsv)
     }
 
     /// Returns `None` for a workbook.
@@ -47,7 +51,7 @@ impl TableFormat {
             Self::Csv => (Mode::Csv, Variant::Sqlite3Csv),
             Self::SpreadsheetCsv => (Mode::Csv, Variant::Spreadsheet),
             Self::Tsv => (Mode::Csv, Variant::Standard),
-            Self::Json => (Mode::Json, Variant::Standard),
+            Self::Json => (Mode::Json, Variant::TypedJson),
             Self::JsonLines => (Mode::Json, Variant::JsonLines),
             Self::Xlsx => return None,
         };
@@ -134,8 +138,9 @@ impl<'o> TableWriter<'o> {
     }
 
     fn inspect(&mut self, values: &[Value]) {
+        let is_blank = self.format.is_delimited() && values.iter().all(|it| *it == Value::Null);
         for (value, column) in values.iter().zip(&self.columns) {
-            if let Some(caveat) = self.format.caveat(value) {
+            if let Some(caveat) = self.format.caveat(value).or(is_blank.then_some(EMPTY_ROW)) {
                 let first = || (0, location(&self.table, self.rows, column));
                 self.caveats.entry(caveat).or_insert_with(first).0 += 1;
             }
@@ -198,6 +203,15 @@ mod tests {
     }
 
     #[test]
+    fn csv_reports_rows_that_an_import_would_skip() {
+        let (_, warnings) = written(TableFormat::SpreadsheetCsv, &[[Value::Null, Value::Null]]);
+        assert_eq!(
+            warnings,
+            [format!("t, row 1, column a (2 values in all): {EMPTY_ROW}")]
+        );
+    }
+
+    #[test]
     fn a_workbook_reports_changed_values() {
         let rows = [
             [i64::MAX.into(), "".into()],
@@ -205,7 +219,6 @@ mod tests {
         ];
         let expected = [
             format!("t, row 2, column @b (1 value in all): {BLOB}"),
-            format!("t, row 1, column @b (1 value in all): {EMPTY_TEXT}"),
             format!("t, row 1, column a (1 value in all): {LONG_NUMBER}"),
         ];
         assert_eq!(written(TableFormat::Xlsx, &rows).1, expected);

@@ -7,9 +7,33 @@ use super::read;
 use crate::transfer::export::writer::{TableFormat, TableWriter};
 
 const TYPES: [&str; 5] = ["INTEGER", "REAL", "NUMERIC", "TEXT", "BLOB"];
-const PIECES: [&str; 24] = [
-    "", " ", ",", ";", "\t", "|", "\"", "'", "\n", "\r\n", "\\", "ä", "😀", "=1+1", "007", "1.10",
-    "12E3", "5", "NA", "true", "<&>", "_x0041_", "X'00'", "\u{1}",
+const PIECES: [&str; 26] = [
+    "",
+    " ",
+    ",",
+    ";",
+    "\t",
+    "|",
+    "\"",
+    "'",
+    "\n",
+    "\r\n",
+    "\\",
+    "ä",
+    "😀",
+    "=1+1",
+    "007",
+    "1.10",
+    "12E3",
+    "5",
+    "NA",
+    "true",
+    "<&>",
+    "_x0041_",
+    "X'00'",
+    "\u{1}",
+    "Inf",
+    "4000123412341234",
 ];
 
 fn value(random: &mut Rng, column_type: &str) -> Value {
@@ -40,46 +64,23 @@ fn value(random: &mut Rng, column_type: &str) -> Value {
     }
 }
 
-/// Whether an imported value equals the exported one. xlsx has one type of number, and no empty string.
-fn is_same(format: TableFormat, exported: &Value, imported: &Value) -> bool {
-    match (format, exported, imported) {
-        (TableFormat::Xlsx, Value::Float(real), Value::Integer(integer)) => {
-            *real == *integer as f64
-        }
-        (TableFormat::Xlsx, Value::Text(text), Value::Null) => text.is_empty(),
-        _ => exported == imported,
-    }
-}
-
 fn round_trip(format: TableFormat, file: &str, seed: u64) {
     let random = &mut Rng::with_seed(seed);
-    let is_json = file.contains("json");
+    let is_typed = !matches!(format, TableFormat::Csv | TableFormat::Tsv);
     let is_inferred = random.bool();
-    // In JSON a blob is an ordinary string.
-    let choices = if is_inferred && is_json {
-        &TYPES[..4]
-    } else {
-        &TYPES[..]
-    };
     let types: Vec<&str> = (0..random.usize(1..6))
-        .map(|_| *random.choice(choices).unwrap())
+        .map(|_| random.choice(TYPES).unwrap())
         .collect();
     let names: Vec<String> = (0..types.len()).map(|n| format!("c{n}")).collect();
     let mut rows: Vec<Vec<Value>> = Vec::new();
     for number in 0..random.usize(1..12) {
         let row = types.iter().map(|&column_type| match random.u8(..5) {
-            // Only JSON can show that a column of numeric strings is text.
-            _ if number == 0 && column_type == "TEXT" && !is_json => "word".into(),
+            // CSV cannot show that a column of numeric strings is text.
+            _ if number == 0 && column_type == "TEXT" && !is_typed => "word".into(),
             0 if number > 0 => Value::Null,
             _ => value(random, column_type),
         });
         rows.push(row.collect());
-    }
-    if matches!(format, TableFormat::Xlsx) {
-        rows.retain(|row| {
-            row.iter()
-                .any(|value| !is_same(format, value, &Value::Null))
-        });
     }
 
     let mut bytes = Vec::new();
@@ -100,24 +101,15 @@ fn round_trip(format: TableFormat, file: &str, seed: u64) {
         .map(String::as_str)
         .filter(|_| !is_inferred)
         .collect();
-    let context = format!("{file}, seed {seed}: {rows:?}");
-    // A single column of values such as `a;b` looks like two columns below a title.
-    let options = match types == ["TEXT"] && is_inferred && !is_json {
+    let context = format!("{file}, seed {seed}");
+    let options = match types == ["TEXT"] && is_inferred {
+        _ if is_typed => "",
+        // A single column of values such as `a;b` looks like two columns below a title.
         true => "--keep-empty-rows --separator none",
         false => "--keep-empty-rows",
     };
     let (plan, imported) = read(file, &bytes, options, &existing).expect(&context);
-    assert_eq!(
-        (&plan.columns, imported.len()),
-        (&names, rows.len()),
-        "{context}"
-    );
-    for (exported, imported) in rows.iter().flatten().zip(imported.iter().flatten()) {
-        assert!(
-            is_same(format, exported, imported),
-            "{exported:?} became {imported:?}; {context}"
-        );
-    }
+    assert_eq!((plan.columns, imported), (names, rows), "{context}");
 }
 
 #[test]
@@ -132,7 +124,7 @@ fn text_formats_round_trip() {
 
 #[test]
 fn xlsx_round_trips() {
-    for seed in 0..40 {
+    for seed in 0..100 {
         round_trip(TableFormat::Xlsx, "t.xlsx", seed);
     }
 }
