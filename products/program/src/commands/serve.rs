@@ -400,7 +400,14 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     notify::ready(&state);
     if args.identity.is_single_node() {
         let (directory, address) = (directory.display(), node.address());
-        log::info!("the data is in {directory}; connect with: ferrolite shell --servers {address}");
+        let tls = args
+            .tls_ca
+            .as_ref()
+            .map(|ca| format!(" --tls-ca {}", ca.display()));
+        let tls = tls.unwrap_or_default();
+        log::info!(
+            "the data is in {directory}; connect with: ferrolite shell --servers {address}{tls}"
+        );
     }
     let reloading = async {
         while hangup.recv().await.is_some() {
