@@ -156,6 +156,11 @@ async fn a_dump_loads_completely_or_changes_nothing() {
         }
         assert_eq!(user.output("shell app .dump").await, before);
     }
+    user.write("kpet.csv", "a\n1\n");
+    user.reports("import kpet.csv app --append", false, &["no table kpet"])
+        .await;
+    user.reports("import a.sql fresh --append", false, &["no database fresh"])
+        .await;
     user.reports("export fresh -", false, &["no database fresh"])
         .await;
 
@@ -198,6 +203,16 @@ async fn conversions_and_obstacles_of_a_file_are_reported() {
         "view all rows:",
     ];
     user.reports("import a.db a", true, &changes).await;
+    user.write(
+        "k.sql",
+        "CREATE TABLE [k](a PRIMARY KEY, b AS (a) STORED) WITHOUT ROWID;",
+    );
+    user.reports(
+        "import k.sql k",
+        true,
+        &["table k: WITHOUT ROWID", "table k: its STORED"],
+    )
+    .await;
     let query = "shell a: INSERT INTO t VALUES (8, 'eight'); PRAGMA integrity_check;
         SELECT id, [the value], b FROM [all rows] JOIN q USING (id) JOIN w ON w.a = id ORDER BY id";
     assert_eq!(user.output(query).await, "ok\n7|seven|7x\n8|eight|8x\n");

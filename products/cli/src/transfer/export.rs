@@ -9,7 +9,7 @@ mod rows;
 mod workbook;
 pub(crate) mod writer;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anstream::{eprintln, println};
@@ -70,6 +70,13 @@ pub struct BackupArgs {
     /// Read from a follower, if there is one, to reduce the load on the leader
     #[arg(long)]
     pub from_follower: bool,
+}
+
+/// Whether an export to this path would be anything but an uncompressed SQLite file.
+#[must_use]
+pub fn implies_other_format(file: &Path) -> bool {
+    let is_sqlite = matches!(Format::of(file), Ok(None | Some(Format::Sqlite)));
+    !is_sqlite || format::is_gzip(file) || file == Path::new("-")
 }
 
 /// Runs `ferrolite export`.

@@ -13,11 +13,12 @@ use ferrolite_client::ConversionOptions;
 use super::file_type::{ExpectedType, FileType};
 use super::header;
 use crate::cluster;
+use crate::deletion;
 use crate::error::{Error, Result};
 use crate::input::Input;
 use crate::interrupt::Interrupts;
 use crate::servers::Servers;
-use crate::shell::import::{TableArgs, import_table};
+use crate::shell::import::{TableArgs, TableMode, import_table};
 
 /// The arguments of `ferrolite import`.
 #[derive(Debug, Clone, Args)]
@@ -76,7 +77,7 @@ struct FurtherArgs {
     /// Skip and report the unsupported objects of an SQLite file or dump, and the views and triggers that use them
     #[arg(long)]
     skip_unsupported: bool,
-    /// Run an SQL dump in an existing database
+    /// Run an SQL dump in an existing database. With a tabular file, require that the table exists
     #[arg(long, conflicts_with = "replace")]
     append: bool,
     #[command(flatten)]
@@ -115,11 +116,19 @@ impl Job {
         // Open the file first, so that an invalid file is reported before an invalid address.
         let input = Input::open_async(file).await?;
         self.check(&input)?;
+        if self.further.append {
+            deletion::find(&cluster::connect(servers).await?, database).await?;
+        }
         let loaded = match input.file_type() {
             FileType::Database => self.load_pages(&input).await?,
             FileType::Dump => dump::load(&cluster::connect(servers).await?, &input, self).await?,
             _ => {
-                return import_table(input, &self.further.table, servers, database, *replace).await;
+                let mode = match (replace, self.further.append) {
+                    (true, _) => TableMode::Replace,
+                    (_, true) => TableMode::Append,
+                    _ => TableMode::CreateOrAppend,
+                };
+                return import_table(input, &self.further.table, servers, database, mode).await;
             }
         };
         let done = done.map_or_else(|| format!("{} imported", input.name()), str::to_owned);

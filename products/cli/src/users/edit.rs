@@ -8,6 +8,7 @@ use ferrolite_client::users::{Key, Level, NewUser, UserError, rqlite};
 
 use super::{UserCommand, password_prompt, permissions};
 use crate::error::{Error, Result};
+use crate::shell::runner::counted;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -110,7 +111,7 @@ pub(super) async fn apply(client: &Client, command: UserCommand) -> Result<Summa
                 let notes = user.notes.iter();
                 (summary.notes).extend(notes.map(|note| format!("{}: {note}", user.name)));
             }
-            format!("{} users imported", imported.len())
+            format!("{} imported", counted(imported.len() as u64, "user"))
         }
         UserCommand::List { .. } => String::new(),
     };

@@ -7,6 +7,9 @@ use super::types::{self, ColumnType};
 use crate::shell::runner::counted;
 use crate::transfer::file_type::shell_word;
 
+/// Words in the names of columns in which `9.5` and `10.50` are not versions.
+const QUANTITIES: &str = "amount balance cost height lat latitude lng lon longitude price rate score temperature total weight";
+
 /// Statistics of the values seen in a column.
 #[derive(Debug, Clone, Default)]
 pub struct ColumnStats {
@@ -164,9 +167,11 @@ impl ColumnStats {
     /// Keeps `3.10` as text in a column of versions, and `2.000` where it may mean two thousand.
     pub(super) fn set_context(&mut self, name: &str, file_has_commas: bool) {
         let name = name.to_ascii_lowercase();
-        let is_version = name
-            .split(|c: char| !c.is_alphabetic())
+        let mut words = name.split(|c: char| !c.is_alphabetic());
+        let is_version = words
+            .clone()
             .any(|word| matches!(word, "version" | "ver" | "release"));
+        self.plain.has_measurements |= words.any(|word| QUANTITIES.split(' ').any(|it| it == word));
         let may_be_grouped =
             self.with_comma.count == self.values && (file_has_commas || self.plain.integers > 0);
         self.keeps_padding = is_version || may_be_grouped;
@@ -180,6 +185,11 @@ impl ColumnStats {
     /// Whether the first value is a JSON array of objects or arrays.
     pub(super) fn has_nested_rows(&self) -> bool {
         matches!(self.texts.text.as_bytes(), [b'[', b'{' | b'[', ..])
+    }
+
+    /// Whether the first value is a JSON object.
+    pub(super) fn has_object(&self) -> bool {
+        self.texts.text.starts_with('{')
     }
 
     /// Whether the column is numeric except for one string in `line`, its first line.

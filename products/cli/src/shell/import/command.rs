@@ -13,6 +13,7 @@ use crate::render::cell::escape_controls;
 use crate::servers::Servers;
 use crate::shell::reconnect::{ReconnectingSession, Target};
 use crate::shell::runner::counted;
+use crate::spelling;
 
 /// The options of `ferrolite import` for tabular files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
@@ -45,7 +46,18 @@ pub struct TableArgs {
     extra: ExtraOptions,
 }
 
-/// Imports a tabular file into a table, and prints the column types and a summary. `replace` replaces the table.
+/// What an import does with its table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TableMode {
+    /// Creates the table unless it exists.
+    CreateOrAppend,
+    /// Fails unless the table exists.
+    Append,
+    /// Drops the table if it exists.
+    Replace,
+}
+
+/// Imports a tabular file into a table, and prints the column types and a summary.
 ///
 /// # Errors
 /// Fails if the file is invalid, the cluster is unreachable, or a row is rejected.
@@ -54,7 +66,7 @@ pub async fn import_table(
     args: &TableArgs,
     servers: &Servers,
     database: &str,
-    replace: bool,
+    mode: TableMode,
 ) -> Result<()> {
     let Some(table) = args.table.as_deref().or(input.stem()) else {
         return Err(Error::Input {
@@ -80,7 +92,7 @@ pub async fn import_table(
         staleness: None,
     };
     let extra = ExtraOptions {
-        replace,
+        replace: mode == TableMode::Replace,
         ..args.extra.clone()
     };
     let import = Import {
@@ -97,6 +109,9 @@ pub async fn import_table(
             true => Vec::new(),
             false => import.existing_columns(&mut connect().await?).await?,
         };
+    if mode == TableMode::Append && existing.is_empty() {
+        return Err(spelling::missing(database, "table", &options.table, &[]));
+    }
     let prepared = import.prepare(input, existing).await?;
     import.load(&mut connect().await?, &prepared).await?;
 

@@ -1,5 +1,6 @@
 //! Header row detection: finds the column names below any title or grouping rows, and maps them to the table's columns.
 
+use super::fields::FieldType;
 use super::json::Key;
 use super::numbers;
 use super::options::ImportOptions;
@@ -46,6 +47,7 @@ pub struct SampleRecord {
     next_position: u64,
     width: usize,
     fields: Vec<String>,
+    starts_with_quote: bool,
     /// The number and content of the first field that cannot be a name.
     odd: Option<(usize, Vec<u8>)>,
 }
@@ -63,6 +65,7 @@ impl SampleRecord {
             width: record.width(),
             odd: odd.map(|(column, field)| (column, field.to_vec())),
             fields: record.fields().map(text).collect(),
+            starts_with_quote: matches!(record.fields[..], [first, ..] if first.field_type == FieldType::Quoted),
         }
     }
 
@@ -161,6 +164,22 @@ fn find_header(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecord> {
     sample.first().filter(|first| first.fields.len() >= usual)
 }
 
+/// Whether each row starts with a quoted name that has no field in the header row, as R's `write.table` writes it.
+fn has_row_names(sample: &[SampleRecord]) -> bool {
+    let [header, rows @ ..] = sample else {
+        return false;
+    };
+    let names = header.fields.len();
+    names > 1
+        && header.filled() == names
+        && header.odd.is_none()
+        && rows
+            .first()
+            .is_some_and(|row| row.position == header.next_position && row.width > names)
+        && rows.iter().all(|row| row.fields.len() == names + 1)
+        && sample.iter().all(|record| record.starts_with_quote)
+}
+
 /// Finds the column names for a new table.
 ///
 /// # Errors
@@ -176,6 +195,19 @@ pub fn new_head(
         return Err(Error::input(format!("{} has no header row", source.name)));
     };
     let is_explicit = options.skip_lines.is_some();
+    if !is_explicit && has_row_names(sample) {
+        let mut notes = vec![format!(
+            "warning: line {0} lacks one name, so the first column is named row_name; if that line is a title, use --skip {0}",
+            first.line
+        )];
+        let names = [&["row_name".to_owned()], first.used()].concat();
+        return Ok(HeaderRow {
+            columns: column_names(&names, names.len(), &mut notes),
+            first_line: first.next_position,
+            unnamed: None,
+            notes,
+        });
+    }
     let head = match find_header(sample, usual) {
         _ if is_explicit => first,
         Some(head) => head,
@@ -189,7 +221,7 @@ pub fn new_head(
                 ),
                 advice: Some(format!(
                     "if the header row is further down, skip the lines above it, for example with --skip {}; to \
-                     use this line and name the other columns column2 and so on, use --skip {}",
+                     use this line and generate the names of the last columns, use --skip {}",
                     first.line,
                     first.line.saturating_sub(1)
                 )),
@@ -426,7 +458,14 @@ pub fn existing_head(
                 ),
             }),
         }),
-        _ => Ok(by_order),
+        _ if first.has_numbers() => Ok(by_order),
+        _ => Ok(HeaderRow {
+            notes: vec![format!(
+                "line {0} names no column of {1}, and is imported as data; if it is a header row, use --skip {0}",
+                first.line, options.table
+            )],
+            ..by_order
+        }),
     }
 }
 

@@ -111,7 +111,7 @@ impl Scanner {
         self.value.clear();
         self.value_line = self.line;
         let (mut depth, mut in_string, mut escaped) = (0usize, false, false);
-        let mut next_check = 100_000;
+        let (mut next_check, mut has_non_finite) = (100_000, false);
         loop {
             let buffer = self.source.fill_buf();
             let buffer = buffer.map_err(|error| Error::file("cannot read", &self.file)(error))?;
@@ -130,6 +130,7 @@ impl Scanner {
                     b']' | b'}' => depth -= 1,
                     b'[' | b'{' => depth += 1,
                     b'"' => in_string = true,
+                    b'N' | b'I' => has_non_finite = true,
                     b'\n' => self.line += 1,
                     _ => {}
                 }
@@ -140,6 +141,9 @@ impl Scanner {
             let used = end.unwrap_or(buffer.len());
             self.value.extend_from_slice(buffer.split_at(used).0);
             self.source.consume(used);
+            if has_non_finite && (end.is_some() || self.value.len() > next_check) {
+                self.value = replace_non_finite(&self.value);
+            }
             if end.is_some() {
                 return Ok(());
             }
@@ -165,13 +169,13 @@ impl Scanner {
         }
     }
 
-    /// Returns an incomplete value without a final `1.` or `-`, which the parser would report as a syntax error.
+    /// Returns an incomplete value without a final `1.`, `-` or `Inf`, which the parser would report as a syntax error.
     fn without_partial_number(&self) -> &[u8] {
         let partial = self
             .value
             .iter()
             .rev()
-            .take_while(|byte| b"+-.eE".contains(byte));
+            .take_while(|byte| b"+-.".contains(byte) || byte.is_ascii_alphabetic());
         self.value.split_at(self.value.len() - partial.count()).0
     }
 
@@ -246,6 +250,23 @@ impl Scanner {
         }
         Ok(())
     }
+}
+
+/// Replaces Python's `NaN` and `Infinity`, which are not JSON, with the values that SQLite reads them as.
+fn replace_non_finite(json: &[u8]) -> Vec<u8> {
+    let (mut in_string, mut escaped) = (false, false);
+    let mut text = Vec::with_capacity(json.len());
+    for &byte in json {
+        in_string ^= byte == b'"' && !escaped;
+        escaped = !escaped && byte == b'\\';
+        text.push(byte);
+        for (word, value) in [("NaN", "null"), ("Infinity", "9.0e+999")] {
+            if !in_string && text.ends_with(word.as_bytes()) {
+                text.splice(text.len() - word.len().., value.bytes());
+            }
+        }
+    }
+    text
 }
 
 /// Removes the whitespace between the tokens of valid JSON. Unlike parsing and printing, this preserves all digits.

@@ -40,7 +40,7 @@ use crate::error::{Error, Result};
 use crate::input::{self, Input};
 use crate::progress;
 use crate::render::cell;
-pub use command::{TableArgs, import_table};
+pub use command::{TableArgs, TableMode, import_table};
 use load::{Failure, ImportProgress, Job, Prepared};
 use options::ExtraOptions;
 pub use options::ImportOptions;

@@ -126,6 +126,10 @@ impl Plan {
                     key.name,
                     shell_word(&key.name)
                 ));
+            } else if plan.rows == 1 && survey.columns.iter().all(ColumnStats::has_object) {
+                plan.notes.push(
+                    "warning: the file is imported as a single row of JSON objects; in pandas, write it with orient=\"records\"".to_owned(),
+                );
             }
         }
 
@@ -188,9 +192,9 @@ impl Plan {
         let mut notes = source.notes.clone();
         let width = (!existing.is_empty()).then_some(existing.len());
         let syntax = Syntax::detect(source, &start, options, width, &mut notes)?;
-        let skipped = options
-            .skip_lines
-            .unwrap_or(separator::said(&start).is_some().into());
+        // Excel and PowerShell may write a line of metadata first.
+        let has_preamble = separator::said(&start).is_some() || start.starts_with(b"#TYPE ");
+        let skipped = options.skip_lines.unwrap_or(has_preamble.into());
         let mut first_position = skipped.saturating_add(1);
         let sample = match &syntax {
             Syntax::Delimited(format) => {

@@ -247,7 +247,8 @@ impl<R: BufRead> Records<R> {
         Error::Input {
             message: format!("{} line {line}: field {field} {what}", self.file),
             advice: Some(
-                "write a quote inside a quoted field twice; to treat quotes as ordinary characters, use --no-quotes"
+                "write a quote inside a quoted field twice; to treat quotes as ordinary characters, use --no-quotes; \
+                 if the fields are split wrongly, use --separator"
                     .to_owned(),
             ),
         }

@@ -6,6 +6,7 @@
 
 use std::cmp::Ordering;
 
+use super::numbers;
 use super::records::{Format, Record, Records};
 use crate::error::{Error, Result};
 
@@ -159,14 +160,7 @@ pub fn find(
             .find(|byte| names.is_some_and(|names| names.contains(byte)));
         return names.map_or(Detection::None, |byte| Detection::Certain(*byte));
     };
-    // A single name above lines that split unevenly heads a column of lists, such as `a|b`.
-    let mut first_line = start
-        .iter()
-        .take_while(|byte| !matches!(byte, b'\r' | b'\n'));
-    let is_name = first_line.all(|byte| byte.is_ascii_alphanumeric() || *byte == b'_');
-    let is_uneven = best.fitting * 4 <= (best.records - best.first) * 3
-        && matches!(best.separator, b';' | b'|');
-    if best.first > 0 && (columns == Some(1) || (is_name && is_uneven)) {
+    if best.first > 0 && (columns == Some(1) || is_single_column(start, best, columns)) {
         return Detection::None;
     }
     if best.is_like_prose {
@@ -184,6 +178,39 @@ pub fn find(
         [one] => Detection::Certain(*one),
         _ => Detection::Either(equal),
     }
+}
+
+/// Whether a first line without the separator names a column of lists such as `a|b`, or of numbers such as `1,5`. Otherwise
+/// it is a title above the header row.
+fn is_single_column(start: &[u8], fit: &Fit, columns: Option<usize>) -> bool {
+    let text = String::from_utf8_lossy(start);
+    let lines: Vec<&str> = text.lines().take(MAX_RECORDS).collect();
+    let [first, values @ ..] = lines.as_slice() else {
+        return false;
+    };
+    let fits_table = columns == Some(fit.fields);
+    if fit.separator == b',' {
+        let is_number = |line: &&str| line.is_empty() || numbers::localized(line, b',').is_some();
+        return !fits_table
+            && !values.is_empty()
+            && !first.contains(',')
+            && values.iter().all(is_number);
+    }
+    // A header row follows a gap, or starts with a name and has numbers below it.
+    let is_digit = |c: char| c.is_ascii_digit();
+    let has_number = |line: &&str| {
+        let mut fields = line.split(char::from(fit.separator));
+        fields.any(|field| {
+            field
+                .trim_start_matches(['"', ' ', '-'])
+                .starts_with(is_digit)
+        })
+    };
+    let has_header = matches!(values, [second, rows @ ..]
+        if second.is_empty() || (!second.starts_with(is_digit) && rows.iter().any(has_number)));
+    let is_uneven = fit.fitting * 4 <= (fit.records - fit.first) * 3;
+    let is_name = first.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+    is_name && matches!(fit.separator, b';' | b'|') && (is_uneven || !(has_header || fits_table))
 }
 
 /// Whether every comma is between two digits.
@@ -298,6 +325,8 @@ mod tests {
             ("Report; 2024\n\na,b,c\n1,2,3\n4,5,6\n", b','),
             ("a,b,c,tags\n1,2,3,x|y\n1,2,3\n1,2,3,x|y\n1,2,3,x|y\n", b','),
             ("id;name;city\n", b';'),
+            ("Sales\nland;2023\nFR;1\n", b';'),
+            ("People\n\nname;city\nAna;Graz\n", b';'),
             ("a;b\n1\n2\n3\n", b';'),
             ("1;Ana;12,5\n2;Bob;7,25\n", b';'),
             ("0,\"t;0\"\n1,\"t;1\"\n", b','),
@@ -308,6 +337,11 @@ mod tests {
         assert_eq!(found("word\none\ntwo words\n", None), Detection::None);
         assert_eq!(found("tags\na|b\nc\nd|e\nf|g\n", None), Detection::None);
         assert_eq!(found("tags\na|b\nd|e\n", Some(1)), Detection::None);
+        assert_eq!(found("tags\na|b\nd|e\n", None), Detection::None);
+        assert_eq!(
+            found("Preis in €\r\n1,5\r\n10,25\r\n", None),
+            Detection::None
+        );
         assert_eq!(found("", None), Detection::None);
     }
 

@@ -55,7 +55,7 @@ pub(super) struct Tally {
     /// Bit N is set if a fraction has N digits.
     fraction_lengths: u8,
     /// Whether a value cannot be a version or section number.
-    has_measurements: bool,
+    pub has_measurements: bool,
 }
 
 impl Tally {

@@ -65,6 +65,7 @@ pub(super) async fn load(client: &Client, input: &Input, job: &Job) -> Result<St
         batch: InsertBatch::default(),
         omissions: Omissions::new(&job.args.without),
         postponed: Vec::new(),
+        conversions: Vec::new(),
     };
     let warnings = run.all(input, job).await.map_err(|error| Error::Pointed {
         source: Box::new(error),
@@ -94,6 +95,33 @@ fn drop_statements(entries: &[Entry]) -> Vec<String> {
     virtual_tables.chain(others).map(statement).collect()
 }
 
+/// Returns the warnings that the import of an SQLite file gives for a table with this definition.
+fn conversions(sql: &str) -> Vec<String> {
+    let mut words = Scanner::new(sql);
+    if !["create", "table"]
+        .iter()
+        .all(|it| words.next().is_some_and(|word| word.is(it)))
+    {
+        return Vec::new();
+    }
+    let Some(name) = words.by_ref().take_while(|it| !it.is("(")).last() else {
+        return Vec::new();
+    };
+    let words: Vec<_> = words.collect();
+    let has = |a, b| {
+        words
+            .windows(2)
+            .any(|pair| matches!(pair, [x, y] if x.is(a) && y.is(b)))
+    };
+    let found = [
+        has(")", "stored").then_some("its STORED columns are now computed on read"),
+        has("without", "rowid")
+            .then_some("WITHOUT ROWID is emulated with an index on its primary key"),
+    ];
+    let warning = |what| format!("converted table {}: {what}", name.value());
+    found.into_iter().flatten().map(warning).collect()
+}
+
 /// Runs a statement and discards its rows.
 async fn execute(transaction: &mut Transaction<'_>, sql: &str) -> ferrolite_client::Result<()> {
     if !classify(sql).returns_rows {
@@ -112,6 +140,7 @@ struct Run<'r, 't> {
     omissions: Omissions,
     /// Writes to `sqlite_sequence` that precede the first AUTOINCREMENT table, as in Python's dumps.
     postponed: Vec<Statement>,
+    conversions: Vec<String>,
 }
 
 impl Run<'_, '_> {
@@ -152,7 +181,7 @@ impl Run<'_, '_> {
         let omitted = self
             .omissions
             .finish(self.name, job.further.skip_unsupported)?;
-        Ok([omitted, script.warnings].concat())
+        Ok([omitted, self.conversions, script.warnings].concat())
     }
 
     async fn add(&mut self, statement: Statement) -> Result<()> {
@@ -203,6 +232,7 @@ impl Run<'_, '_> {
 
     async fn send(&mut self, statement: Statement) -> Result<()> {
         let Err(error) = execute(self.transaction, &statement.text).await else {
+            self.conversions.extend(conversions(&statement.text));
             return Ok(());
         };
         let line = statement.line;

@@ -152,6 +152,11 @@ pub(crate) async fn run(mut args: RestoreArgs) -> Result<()> {
 
 async fn list(args: &RestoreArgs) -> Result<()> {
     let backup = args.selector.open(&args.source).await?;
+    if args.database.is_some() {
+        eprintln!(
+            "warning: --list ignores --database, and shows the time ranges of the whole cluster"
+        );
+    }
     let archives = match backup.catalogue().archives().is_empty() {
         true => Vec::new(),
         false => args.selector.matching(&backup)?,
@@ -296,6 +301,14 @@ impl<'a> Destination<'a> {
 
 async fn restore(args: RestoreArgs) -> Result<()> {
     let to = Destination::read(&args)?;
+    if let Destination::File(file) = to
+        && ferrolite_cli::transfer::export::implies_other_format(file)
+    {
+        eprintln!(
+            "warning: {} is written as an uncompressed SQLite file; for other formats, restore with --into and then export",
+            file.display()
+        );
+    }
     let backup = args.selector.open(&args.source).await?;
     let archive = choose(&backup, &args)?;
     let target = args.target(archive);

@@ -35,6 +35,17 @@ fn values_keep_their_types() {
             "value TEXT | '12' | 'NA'",
             "value is a text column",
         ),
+        (
+            r#"{"a": NaN, "b": "\"NaN"} {"a": -Infinity, "b": [NaN]}"#,
+            r#"a REAL, b TEXT | NULL '"NaN' | -9.0e+999 '[null]'"#,
+            "",
+        ),
+        (
+            r#"{"a": {"$base64": true, "encoded": "AP8="}}"#,
+            "a BLOB | X'00FF'",
+            "",
+        ),
+        (r#"{"a": {"0": 1}}"#, r#"a TEXT | '{"0":1}'"#, "orient"),
         (r#"[1, "x"]"#, "value ANY | 1 | 'x'", "mixed types"),
         (
             "[18446744073709551615]",
@@ -81,7 +92,7 @@ fn errors_name_the_line() {
 /// The early syntax check of a long row accepts a valid row wherever the buffer ends.
 #[test]
 fn long_rows_are_accepted() {
-    let element = r#"-1.5e+3,"\u00e4ä",true,"#;
+    let element = r#"-1.5e+3,"\u00e4ä",true,NaN,"#;
     for shift in 0..element.len() {
         let text = format!("{{\"a\":[{}{}0]}}", " ".repeat(shift), element.repeat(6000));
         assert_eq!(read("f.json", text.as_bytes(), "", &[]).unwrap().0.rows, 1);

@@ -24,6 +24,30 @@ fn new_columns_are_converted_to_their_types() {
             "",
         ),
         (
+            "unit_price\n9.5\n10.50\n",
+            "",
+            "unit_price REAL | 9.5 | 10.5",
+            "",
+        ),
+        (
+            "Preis\n1,5\n10,25\n",
+            "--decimal ,",
+            "Preis REAL | 1.5 | 10.25",
+            "",
+        ),
+        (
+            "#TYPE Process\r\n\"Id\"\r\n\"9\"\r\n",
+            "",
+            "Id INTEGER | 9",
+            "",
+        ),
+        (
+            "\"a\"\t\"b\"\n\"r\"\t\"x\"\t\"y\"\n\"s\"\t\"z\"\t\"w\"\n",
+            "",
+            "row_name TEXT, a TEXT, b TEXT | 'r' 'x' 'y' | 's' 'z' 'w'",
+            "lacks one name",
+        ),
+        (
             "version\n3.10\n3.11\n",
             "",
             "version TEXT | '3.10' | '3.11'",
@@ -117,6 +141,12 @@ fn existing_columns_keep_their_types() {
             "1.50\n\nNA\n",
             "a NUMERIC | 1.5 | NULL | 'NA'",
             "--null \"NA\"",
+        ),
+        (
+            "a TEXT",
+            "Town\nGraz\n",
+            "a TEXT | 'Town' | 'Graz'",
+            "--skip 1",
         ),
         ("a date", "2024-01-15\n", "a ANY | '2024-01-15'", ""),
     ] {
