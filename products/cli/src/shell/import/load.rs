@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ferrolite_client::{Session, Transaction};
+use ferrolite_client::{IntoParams, Session, Transaction};
 use ferrolite_wire::Value;
 
 use super::batches::{Batch, Batches};
@@ -277,6 +277,15 @@ async fn statement_params(connection: &mut ReconnectingSession, plan: &Plan) -> 
     }
 }
 
+/// Parameters that are passed as they are. The client would convert a `Vec` value by value, while the server waits.
+struct Converted(Vec<Value>);
+
+impl IntoParams for Converted {
+    fn into_params(self) -> Vec<Value> {
+        self.0
+    }
+}
+
 /// The INSERT statements of an import.
 struct Insert {
     prefix: String,
@@ -317,6 +326,7 @@ impl Insert {
         values: Vec<Value>,
         batch: &Batch,
     ) -> Result<(), Failure> {
+        let values = Converted(values);
         let ran = match batch.lines.len() {
             rows if rows == self.rows_per_statement => {
                 transaction.execute_prepared(&self.full, values).await

@@ -52,8 +52,9 @@ use staging::{Destination, Staging};
 /// The size up to which a file is loaded in one transaction. That blocks other writers, but leaves nothing behind even
 /// if the client is killed.
 const SINGLE_TRANSACTION_BYTES: u64 = 128 << 20;
-/// The size of each transaction if there are several.
-const TRANSACTION_BYTES: usize = 8 << 20;
+/// The size of each transaction if there are several. Larger ones double the leader's memory, because its allocator
+/// retains a commit's buffers for each thread.
+const TRANSACTION_BYTES: usize = 2 << 20;
 
 /// The result of an import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

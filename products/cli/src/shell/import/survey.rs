@@ -4,6 +4,7 @@ use super::columns::ColumnStats;
 use super::fields::FieldType;
 use super::json::Key;
 use super::plan::Rows;
+use super::reader::SAMPLE_BYTES;
 use super::source::Source;
 use crate::error::{Error, Result};
 use crate::progress;
@@ -33,7 +34,9 @@ impl Survey {
             columns: vec![ColumnStats::default(); width],
             ..Self::default()
         };
-        let bar = progress::bytes_bar(source.bytes, "checking");
+        // For a small file, a bar would only flicker.
+        let bar =
+            (source.bytes > SAMPLE_BYTES).then(|| progress::bytes_bar(source.bytes, "checking"));
         let (mut first_short, mut first_trimmed) = (None, None);
         let (mut last_line, mut last_may_be_sums) = (0, false);
         while let Some((record, text)) = rows.next_record()? {
@@ -41,7 +44,9 @@ impl Survey {
                 if !is_awaited() {
                     return Err(Error::Interrupted);
                 }
-                bar.set_position(source.position());
+                if let Some(bar) = &bar {
+                    bar.set_position(source.position());
+                }
             }
             survey.rows += 1;
             if width == 0 && record.count() > survey.columns.len() {
