@@ -167,6 +167,8 @@ impl Replica {
             .leader_changed(leader.is_some(), Instant::now());
         if state == State::Leader {
             log::info!(term; "this node is now the leader");
+            // Peers redirect clients here as soon as they receive the first message of this term.
+            self.publish();
         } else {
             if let Some(leader) = leader {
                 log::info!(term, leader; "this node is now a follower");

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_backup::Bucket;
-use ferrolite_consensus::{Change, Configuration, Member, NodeId, Role};
+use ferrolite_consensus::{Body, Change, Configuration, Member, NodeId, Role};
 use ferrolite_wal::backend::FaultBackend;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -27,7 +27,7 @@ use crate::liveness::Redial;
 use crate::messages::{PeerMessage, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_USERS};
 use crate::node::core::{self, NodeCore};
 use crate::options::Options;
-use crate::replica::event::{Claim, Connection, Event};
+use crate::replica::event::{Claim, Connection, Event, Status as PublishedStatus};
 use crate::replica::handle::Handle;
 use crate::replica::transport::Transport;
 use crate::replica::work_queue::WorkQueue;
@@ -221,9 +221,10 @@ impl SimNode {
         // Short, because few simulations run longer.
         handle.driver.rest_after(Duration::from_millis(300));
         handle.driver.attend(Arc::clone(&wakers.replica));
+        let status = handle.status.clone();
         handle
             .driver
-            .start(replica, Box::new(SimTransport(network)));
+            .start(replica, Box::new(SimTransport { network, status }));
         Ok(Self {
             id,
             address,
@@ -618,18 +619,41 @@ async fn run_until_idle(mut step: impl FnMut() -> Next) -> bool {
 }
 
 /// Adapts the simulated network to the replica's transport.
-struct SimTransport(Box<dyn Network>);
+struct SimTransport {
+    network: Box<dyn Network>,
+    status: watch::Receiver<PublishedStatus>,
+}
+
+impl SimTransport {
+    /// Checks that no peer learns of this node's leadership before its clients can. A simulation has one thread, so its
+    /// clients cannot observe that race.
+    fn check_leadership_is_published(&self, message: &PeerMessage) {
+        let PeerMessage::Consensus(message) = message else {
+            return;
+        };
+        let status = self.status.borrow();
+        let is_superseded = status.term > message.term || status.halted.is_some();
+        if matches!(message.body, Body::Append { .. } | Body::Heartbeat { .. }) && !is_superseded {
+            assert_eq!(
+                (status.term, status.leader.as_ref().map(|(id, _)| *id)),
+                (message.term, Some(message.from)),
+                "a leader sent a message before it published its leadership"
+            );
+        }
+    }
+}
 
 impl Transport for SimTransport {
     fn send(&mut self, to: NodeId, message: &PeerMessage) {
+        self.check_leadership_is_published(message);
         let (head, data) = message.encode();
         let mut frame = BytesMut::from(&head[..]);
         frame.extend_from_slice(&data);
-        self.0.send(to, frame.freeze());
+        self.network.send(to, frame.freeze());
     }
 
     fn redial(&mut self, to: NodeId, cause: Redial) {
-        self.0.redial(to, cause);
+        self.network.redial(to, cause);
     }
 
     fn flush(&mut self) {}
