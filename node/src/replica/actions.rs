@@ -45,6 +45,7 @@ impl Replica {
         self.continue_phase();
         self.verify_files();
         self.publish();
+        self.requests.send_responses();
         self.end_drain(now);
         self.answer_transfers();
     }

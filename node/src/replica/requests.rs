@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use ferrolite_consensus::{Error as Refusal, Event as Input, Index, NodeId};
+use tokio::sync::oneshot;
 
 use super::membership::changes::PendingChange;
 use super::membership::leader_transfer::QueuedTransfer;
@@ -21,6 +22,9 @@ pub(super) struct Requests {
     pub(super) awaited_commits: BTreeMap<NodeId, Index>,
     /// Membership changes.
     pub(super) changes: VecDeque<PendingChange>,
+    /// Responses that wait for the next status, because their receivers expect it to show the outcome.
+    pub(super) ended_changes: Vec<(Answer, Result<(), Error>)>,
+    pub(super) ended_bootstraps: Vec<(oneshot::Sender<bool>, bool)>,
     /// Leadership transfers that have not begun, and those that have.
     pub(super) queued_transfers: Vec<QueuedTransfer>,
     pub(super) transfers: Vec<(NodeId, Answer)>,
@@ -33,6 +37,16 @@ impl Requests {
     pub(super) fn token(&mut self) -> u64 {
         self.last_token += 1;
         self.last_token
+    }
+
+    /// Sends the responses that have waited for the status to be published.
+    pub(super) fn send_responses(&mut self) {
+        for (answer, result) in self.ended_changes.drain(..) {
+            reply(answer, result);
+        }
+        for (answer, has_tried) in self.ended_bootstraps.drain(..) {
+            let _ = answer.send(has_tried);
+        }
     }
 
     /// Fails all pending confirmations. Peers will query `leader` themselves.

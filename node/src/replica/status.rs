@@ -25,6 +25,7 @@ impl Replica {
         self.lose_leadership();
         self.end_following();
         self.publish();
+        self.requests.send_responses();
     }
 
     pub(super) fn publish(&self) {

@@ -36,7 +36,8 @@ impl Replica {
             Event::Unreachable(peer) => self.disconnected(now, peer),
             Event::Connection(peer, change) => self.connection_changed(now, peer, change),
             Event::Bootstrap(answer) => {
-                let _ = answer.send(self.bootstrap(now));
+                let has_tried = self.bootstrap(now);
+                self.requests.ended_bootstraps.push((answer, has_tried));
             }
             Event::Claimed(claim) => self.claimed(now, &claim),
             Event::Submit(submission) => self.submit(now, submission),
@@ -200,6 +201,7 @@ impl Replica {
     pub(in crate::replica) fn close(mut self) {
         self.lose_leadership();
         self.end_following();
+        self.requests.send_responses();
         if self.halted.is_none() {
             self.send_job(Job::Redo {
                 to: self.applied_in_log(),

@@ -15,7 +15,8 @@ use ferrolite_consensus::{
 };
 
 use crate::error::Error;
-use crate::replica::{Answer, Replica, reply};
+use crate::replica::requests::Requests;
+use crate::replica::{Answer, Replica};
 
 /// Timeout for a change. A node that has to catch up may need most of it.
 const CHANGE_TIMEOUT_MS: u64 = 600_000;
@@ -37,9 +38,9 @@ pub(in crate::replica) struct PendingChange {
 }
 
 impl PendingChange {
-    fn end(self, result: Result<(), Error>) {
+    fn end(self, requests: &mut Requests, result: Result<(), Error>) {
         match (self.answer, result) {
-            (Some(answer), result) => reply(answer, result),
+            (Some(answer), result) => requests.ended_changes.push((answer, result)),
             (None, Ok(())) => {}
             (None, Err(error)) => {
                 log::warn!(change:? = self.goal, error:%; "a membership change requested by a node failed")
@@ -102,13 +103,13 @@ impl Replica {
         for known in std::mem::take(&mut self.requests.changes) {
             if known.is_superseded_by(&change.goal) {
                 let why = "the node was removed, or a later request superseded this one";
-                known.end(Err(Refusal::InvalidChange(why).into()));
+                known.end(&mut self.requests, Err(Refusal::InvalidChange(why).into()));
             } else {
                 self.requests.changes.push_back(known);
             }
         }
         if self.requests.changes.len() >= MAX_CHANGES {
-            change.end(Err(Refusal::ChangeInProgress.into()));
+            change.end(&mut self.requests, Err(Refusal::ChangeInProgress.into()));
             return;
         }
         self.requests.changes.push_back(change);
@@ -193,7 +194,7 @@ impl Replica {
                 if let (Change::SetRole { id, .. }, Ok(())) = (&change.goal, &result) {
                     self.roles.note_assigned(*id);
                 }
-                change.end(result);
+                change.end(&mut self.requests, result);
             }
         }
     }
@@ -267,7 +268,7 @@ impl Replica {
                 None => Err(Refusal::NotLeader { leader: None }.into()),
             };
             if change.answer.is_some() {
-                change.end(result);
+                change.end(&mut self.requests, result);
             }
         }
         self.forget_roles();
