@@ -249,6 +249,21 @@ impl Joining {
         })
     }
 
+    /// Waits until this node has left the joint configuration that promotes it. The leader already lists it as a voter
+    /// then, but an election still needs a quorum of the former voters.
+    async fn wait_for_promotion(&self, deadline: Instant) {
+        let mut status = self.handle.status.clone();
+        let is_promoted = status.wait_for(|status| {
+            let members = status.configuration.as_ref();
+            members.is_some_and(|it| !it.is_joint() && it.is_voter(self.id))
+                || status.halted.is_some()
+        });
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        if tokio::time::timeout(timeout, is_promoted).await.is_err() {
+            log::info!("joined the cluster; this node's promotion is not complete yet");
+        }
+    }
+
     /// Waits until the leader has assigned this node the role that the cluster needs.
     async fn wait_for_role(
         &self,
@@ -257,7 +272,14 @@ impl Joining {
     ) -> Result<(), ferrolite_client::Error> {
         let deadline = Instant::now() + ROLE_TIMEOUT;
         loop {
-            if has_final_role(&client.cluster().await?, self.id, targets) {
+            let members = client.cluster().await?;
+            if has_final_role(&members, self.id, targets) {
+                if members
+                    .iter()
+                    .any(|it| it.id == self.id && it.role == Role::Voter)
+                {
+                    self.wait_for_promotion(deadline).await;
+                }
                 return Ok(());
             }
             if Instant::now() > deadline {

@@ -249,3 +249,15 @@ async fn all_under_other_addresses() {
     })
     .await;
 }
+
+/// A joining node is ready only after the joint configuration, in which an election would need the first node.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_may_die_as_soon_as_the_third_node_is_ready() {
+    for _ in 0..5 {
+        let mut cluster = Cluster::start(2).await;
+        let servers = cluster.addresses().join(",");
+        cluster.add(3).start(&["--join", &servers]).await;
+        cluster.node(1).kill();
+        assert_ne!(cluster.leader().await, 1);
+    }
+}
