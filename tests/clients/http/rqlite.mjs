@@ -44,7 +44,8 @@ const checks = {
     for (const server of servers) {
       const alone = new DataApiClient(server);
       await done(alone.execute("UPDATE foo SET x = x + 1"));
-      for (const level of ["none", "weak", "linearizable", "strong"]) {
+      // A linearizable read waits until this node has the rows that `none` reads.
+      for (const level of ["linearizable", "none", "weak", "strong"]) {
         assert.equal((await done(alone.query("SELECT id FROM foo", { level }))).getResults().length, 2);
       }
     }

@@ -42,7 +42,8 @@ def any_node():
         with connect(server).cursor() as cursor:
             cursor.execute("UPDATE py SET name = 'x' WHERE id > ?", (1,))
             assert cursor.rowcount == 2, cursor.rowcount
-            for level in ("none", "weak", "strong"):
+            # A linearizable read waits until this node has the rows that `none` reads.
+            for level in ("linearizable", "none", "weak", "strong"):
                 cursor.execute("SELECT id, name FROM py ORDER BY id", consistency=level)
                 assert len(cursor.fetchall()) == 3
 
