@@ -104,7 +104,16 @@ impl Positional {
 
 impl<T: IntoValue> FromIterator<T> for Positional {
     fn from_iter<I: IntoIterator<Item = T>>(values: I) -> Self {
-        values.into_iter().fold(Self::default(), Self::with)
+        let mut error = None;
+        let convert = |(index, value): (usize, T)| {
+            value.into_value().unwrap_or_else(|cause| {
+                error.get_or_insert((index + 1, cause));
+                Value::Null
+            })
+        };
+        // A `Vec<Value>` keeps its allocation.
+        let values = values.into_iter().enumerate().map(convert).collect();
+        Self { values, error }
     }
 }
 
