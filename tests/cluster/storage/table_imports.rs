@@ -1,4 +1,4 @@
-//! Imports of tables that exceed the transaction limit, and therefore use a staging table.
+//! Table imports that depend on the server: staging tables, defaults and generated columns.
 
 use crate::harness::{Cluster, finished, program, text};
 
@@ -56,4 +56,35 @@ async fn a_table_above_the_transaction_limit_is_imported_atomically() {
 
     shell(".import t.csv t").await.unwrap();
     assert_eq!(shell(state).await.unwrap(), "t\nu\nv\n1201\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_table_computes_defaults_and_generated_columns() {
+    let cluster = Cluster::start(1).await;
+    let run = async |arguments: &[&str]| {
+        let mut command = program();
+        command.current_dir(cluster.root()).args(arguments);
+        let output = finished(command.args(["--servers", &cluster.addresses().join(",")])).await;
+        assert!(output.status.success(), "{}", text(&output.stderr));
+        text(&output.stdout)
+    };
+    let shell =
+        async |sql: &str| run(&["shell", "--mode", "list", "--no-headers", "app", sql]).await;
+    shell("CREATE TABLE t(a INT, g AS (a * 2), b TEXT NOT NULL DEFAULT \"x y\", c INT DEFAULT (3 + 4))").await;
+    let objects =
+        r#"{"a":1} {"a":2,"b":"q","c":null} {"a":3,"c":5,"g":0}"#.replace(' ', "\n") + "\n";
+    std::fs::write(cluster.root().join("t.jsonl"), objects.repeat(1000)).unwrap();
+    run(&["import", "t.jsonl", "app"]).await;
+    std::fs::write(cluster.root().join("t.csv"), "4,z,9\n").unwrap();
+    run(&["import", "t.csv", "app"]).await;
+
+    let contents = "SELECT *, count(*) FROM t GROUP BY 1, 2, 3, 4 ORDER BY 1";
+    let expected = "1|2|x y|7|1000\n2|4|q||1000\n3|6|x y|5|1000\n4|8|z|9|1\n";
+    assert_eq!(shell(contents).await, expected);
+    for file in ["copy.csv", "copy.jsonl", "copy.xlsx"] {
+        run(&["export", "app", file]).await;
+        shell("DELETE FROM t").await;
+        run(&["import", file, "app", "--table", "t"]).await;
+        assert_eq!(shell(contents).await, expected, "{file}");
+    }
 }

@@ -9,10 +9,14 @@ use crate::transfer::file_type::shell_word;
 
 /// Words in the names of columns in which `9.5` and `10.50` are not versions.
 const QUANTITIES: &str = "amount balance cost height lat latitude lng lon longitude price rate score temperature total weight";
+/// Words in the names of columns in which `3.10` and `3.1` differ.
+const CODES: &str = "chapter code fax icd phone release section sku tel ver version";
 
 /// Statistics of the values seen in a column.
 #[derive(Debug, Clone, Default)]
 pub struct ColumnStats {
+    /// The number of rows that have this field, even if it is NULL.
+    pub(super) present: u64,
     /// The number of values that are neither empty nor missing-value markers.
     values: u64,
     /// The numbers as written, with a decimal comma, and with a decimal point and thousands separators.
@@ -26,6 +30,8 @@ pub struct ColumnStats {
     /// The values with a point that may be a thousands separator.
     grouped: Seen,
     markers: Seen,
+    /// The markers that are unlikely to be values even in a text column.
+    unquoted_nulls: Seen,
     /// The first value that an existing numeric or boolean column cannot convert.
     non_numbers: Seen,
     non_booleans: Seen,
@@ -57,6 +63,10 @@ impl ColumnStats {
     pub(super) fn add_field(&mut self, field_type: FieldType, text: &str, line: u64) {
         match field_type {
             FieldType::Plain if text.is_empty() => self.add_empty(line),
+            FieldType::Plain if matches!(text, "\\N" | "NULL" | "NA") => {
+                self.unquoted_nulls.add(text, line);
+                self.add(text, line);
+            }
             FieldType::Quoted if text.is_empty() => {
                 self.quoted_empty = self.quoted_empty.or(Some(line))
             }
@@ -164,17 +174,18 @@ impl ColumnStats {
         }
     }
 
-    /// Keeps `3.10` as text in a column of versions, and `2.000` where it may mean two thousand.
+    /// Keeps `3.10` as text in a column of versions or codes, and `2.000` where it may mean two thousand.
     pub(super) fn set_context(&mut self, name: &str, file_has_commas: bool) {
         let name = name.to_ascii_lowercase();
         let mut words = name.split(|c: char| !c.is_alphabetic());
-        let is_version = words
+        let is_code = words
             .clone()
-            .any(|word| matches!(word, "version" | "ver" | "release"));
-        self.plain.has_measurements |= words.any(|word| QUANTITIES.split(' ').any(|it| it == word));
+            .any(|word| CODES.split(' ').any(|it| it == word));
+        let is_quantity = words.any(|word| QUANTITIES.split(' ').any(|it| it == word));
+        self.plain.has_measurements |= is_quantity;
         let may_be_grouped =
             self.with_comma.count == self.values && (file_has_commas || self.plain.integers > 0);
-        self.keeps_padding = is_version || may_be_grouped;
+        self.keeps_padding = (is_code && !is_quantity) || may_be_grouped;
     }
 
     /// Forgets the unquoted empty values, because they are stored as NULL.
@@ -314,6 +325,25 @@ impl ColumnStats {
             "{name}: NULL is stored for {}, first for {markers}",
             counted(markers.count, "missing value")
         ))
+    }
+
+    /// Returns a note if a text column contains what databases and R write for NULL.
+    pub(super) fn note_text_markers(&self, name: &str) -> Option<String> {
+        let marker = self.unquoted_nulls.any()?;
+        Some(format!(
+            "{name}: {marker} is stored as text; if that marks a missing value, use --null {}",
+            shell_word(&marker.text)
+        ))
+    }
+
+    /// Returns a note if a column without a declared type stores numeric strings as text, as it does in SQLite.
+    pub(super) fn note_untyped(&self, name: &str) -> Option<String> {
+        (self.typed == 0 && self.plain.count > 0 && self.plain.count * 2 >= self.values).then(|| {
+            format!(
+                "{name} has no declared type, so its numbers are stored as text; to import numbers, use --types {}",
+                shell_word(&format!("{name}=NUMERIC"))
+            )
+        })
     }
 
     /// Returns a note if a numeric column loses digits.

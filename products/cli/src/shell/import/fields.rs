@@ -18,10 +18,10 @@ pub(super) struct Field {
     pub field_type: FieldType,
 }
 
-const NULL: Field = Field {
+const ABSENT: Field = Field {
     start: 0,
     end: 0,
-    field_type: FieldType::Null,
+    field_type: FieldType::Absent,
 };
 
 /// What the file's syntax reveals about a value.
@@ -37,6 +37,14 @@ pub(super) enum FieldType {
     /// A blob, written as `X'00FF'`.
     Blob,
     Null,
+    /// A missing JSON key or cell.
+    Absent,
+}
+
+impl FieldType {
+    pub fn is_null(self) -> bool {
+        matches!(self, Self::Null | Self::Absent)
+    }
 }
 
 impl Record {
@@ -47,7 +55,7 @@ impl Record {
         self.line = line;
     }
 
-    /// Sets a field. Missing fields before it become NULL.
+    /// Sets a field. Missing fields before it are absent.
     pub(super) fn set(&mut self, index: usize, field_type: FieldType, text: &str) {
         let start = self.text.len();
         self.text.extend_from_slice(text.as_bytes());
@@ -59,7 +67,7 @@ impl Record {
         match self.fields.get_mut(index) {
             Some(slot) => *slot = field,
             None => {
-                self.fields.resize(index, NULL);
+                self.fields.resize(index, ABSENT);
                 self.fields.push(field);
             }
         }
@@ -68,12 +76,12 @@ impl Record {
     pub(super) fn has_value(&self, index: usize) -> bool {
         self.fields
             .get(index)
-            .is_some_and(|field| field.field_type != FieldType::Null)
+            .is_some_and(|field| !field.field_type.is_null())
     }
 
     /// Keeps exactly `width` fields after the first `margin`.
     pub(super) fn crop(&mut self, margin: usize, width: usize) {
-        self.fields.resize(margin + width, NULL);
+        self.fields.resize(margin + width, ABSENT);
         self.fields.drain(..margin);
     }
 
@@ -142,7 +150,7 @@ impl Record {
         let mut fields = self.fields.iter();
         fields.all(|field| {
             field.end == field.start
-                && matches!(field.field_type, FieldType::Plain | FieldType::Null)
+                && (field.field_type == FieldType::Plain || field.field_type.is_null())
         })
     }
 }

@@ -147,7 +147,13 @@ fn find_header(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecord> {
             if is_complete(next) && !next.has_numbers() && !data.is_empty() && data.iter().take(5).all(SampleRecord::has_numbers));
         let is_mostly_named =
             record.fields.len() >= usual && record.filled() > 1 && record.filled() * 2 >= usual;
-        if is_complete(record) || is_index || (is_mostly_named && !is_detached && !is_grouping) {
+        // An index with several levels leaves several leading names empty.
+        let unnamed = record.used().iter().take_while(|name| name.is_empty());
+        let has_levels = record.width >= usual && record.filled() + unnamed.count() == record.width;
+        if is_complete(record)
+            || is_index
+            || ((is_mostly_named || has_levels) && !is_detached && !is_grouping)
+        {
             // Below a title, numbers are names only if they are years.
             let is_year = |name: &String| {
                 name.parse()
@@ -414,12 +420,14 @@ pub fn existing_head(
     let widths: Vec<usize> = sample.iter().map(|record| record.width).collect();
     let usual = separator::most_frequent(&widths);
     for record in sample.iter().take(most) {
-        let columns: Option<Vec<String>> = record
-            .used()
-            .iter()
-            .map(|name| column(name).cloned())
-            .collect();
-        let Some(columns) = columns.filter(|_| record.width >= usual) else {
+        // Match the names that a table created from this file would have.
+        let count = record.width.max(usual.min(record.fields.len()));
+        if count < usual || count > existing.len() || record.filled() == 0 {
+            continue;
+        }
+        let names = column_names(record.used(), count, &mut Vec::new());
+        let columns: Option<Vec<String>> = names.iter().map(|name| column(name).cloned()).collect();
+        let Some(columns) = columns else {
             continue;
         };
         let mut once = columns.clone();

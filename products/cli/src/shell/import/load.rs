@@ -6,11 +6,11 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use ferrolite_client::{IntoParams, Session, Transaction};
+use ferrolite_client::{Session, Transaction};
 use ferrolite_wire::Value;
 
 use super::batches::{Batch, Batches};
-use super::plan::Plan;
+use super::plan::{Binding, Plan};
 use super::source::Source;
 use crate::error::{Error, Result};
 use crate::progress::Bar;
@@ -130,7 +130,12 @@ impl Job<'_> {
         progress: &mut ImportProgress,
     ) -> Result<(), Failure> {
         let params = statement_params(connection, &prepared.plan).await;
-        let insert = Insert::new(self.table, &prepared.plan.columns, params);
+        let insert = Insert::new(
+            self.table,
+            &prepared.plan.columns,
+            &prepared.plan.bindings,
+            params,
+        );
         let (mut attempts, mut sent) = (0, progress.rows);
         loop {
             let before = progress.rows;
@@ -277,38 +282,41 @@ async fn statement_params(connection: &mut ReconnectingSession, plan: &Plan) -> 
     }
 }
 
-/// Parameters that are passed as they are. The client would convert a `Vec` value by value, while the server waits.
-struct Converted(Vec<Value>);
-
-impl IntoParams for Converted {
-    fn into_params(self) -> Vec<Value> {
-        self.0
-    }
-}
-
 /// The INSERT statements of an import.
 struct Insert {
     prefix: String,
-    columns: usize,
+    /// The expressions of one row, and their number of parameters.
+    row: String,
+    row_params: usize,
     rows_per_statement: usize,
     /// The statement for a full batch.
     full: String,
 }
 
 impl Insert {
-    fn new(table: &str, columns: &[String], params: usize) -> Self {
-        let names: Vec<String> = columns
-            .iter()
-            .map(|name| literal::identifier(name))
-            .collect();
+    fn new(table: &str, columns: &[String], bindings: &[Binding], params: usize) -> Self {
+        let (mut names, mut row, mut row_params) = (Vec::new(), Vec::new(), 0);
+        for (name, binding) in columns.iter().zip(bindings) {
+            let (expression, count) = match binding {
+                Binding::Value => ("?".to_owned(), 1),
+                Binding::ValueOrDefault(default) => {
+                    (format!("CASE WHEN ? THEN ({default}\n) ELSE ? END"), 2)
+                }
+                Binding::Omitted => continue,
+            };
+            names.push(literal::identifier(name));
+            row.push(expression);
+            row_params += count;
+        }
         let mut insert = Self {
             prefix: format!(
                 "INSERT INTO {} ({}) VALUES ",
                 literal::identifier(table),
                 names.join(",")
             ),
-            columns: columns.len(),
-            rows_per_statement: (params / columns.len().max(1)).max(1),
+            row: format!("({})", row.join(",")),
+            row_params,
+            rows_per_statement: (params / row_params.max(1)).max(1),
             full: String::new(),
         };
         insert.full = insert.sql(insert.rows_per_statement);
@@ -316,8 +324,7 @@ impl Insert {
     }
 
     fn sql(&self, rows: usize) -> String {
-        let row = format!("({})", vec!["?"; self.columns].join(","));
-        format!("{}{}", self.prefix, vec![row; rows].join(","))
+        format!("{}{}", self.prefix, vec![self.row.as_str(); rows].join(","))
     }
 
     async fn run(
@@ -326,7 +333,6 @@ impl Insert {
         values: Vec<Value>,
         batch: &Batch,
     ) -> Result<(), Failure> {
-        let values = Converted(values);
         let ran = match batch.lines.len() {
             rows if rows == self.rows_per_statement => {
                 transaction.execute_prepared(&self.full, values).await
@@ -361,7 +367,7 @@ impl Insert {
         for (&line, row) in batch
             .lines
             .iter()
-            .zip(batch.values().chunks(self.columns.max(1)))
+            .zip(batch.values().chunks(self.row_params.max(1)))
         {
             match transaction.execute_prepared(&single, row).await {
                 Ok(_) => {}
@@ -427,12 +433,18 @@ mod tests {
     fn statements_stay_within_the_protocols_parameters() {
         let columns = |n: usize| (0..n).map(|i| format!("c{i}")).collect::<Vec<_>>();
         for n in [1, 3, 255, 300] {
-            let insert = Insert::new("t", &columns(n), PORTABLE_PARAMS);
+            let insert = Insert::new("t", &columns(n), &vec![Binding::Value; n], PORTABLE_PARAMS);
             let params = insert.sql(insert.rows_per_statement).matches('?').count();
             assert!(params <= PORTABLE_PARAMS.max(n), "{n} columns: {params}");
         }
         assert_eq!(
-            Insert::new("a\"b", &columns(2), PORTABLE_PARAMS).sql(2),
+            Insert::new(
+                "a\"b",
+                &columns(2),
+                &[Binding::Value, Binding::Value],
+                PORTABLE_PARAMS
+            )
+            .sql(2),
             "INSERT INTO \"a\"\"b\" (\"c0\",\"c1\") VALUES (?,?),(?,?)"
         );
     }

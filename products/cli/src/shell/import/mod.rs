@@ -28,6 +28,7 @@ mod survey;
 mod tally;
 #[cfg(test)]
 mod tests;
+mod tsv;
 mod types;
 mod workbook;
 

@@ -25,6 +25,7 @@ The separator, the encoding and title lines above the header row are detected. O
   --null TEXT      store NULL for fields equal to TEXT; by default, for unquoted empty fields
   --keep-blanks    keep spaces around unquoted values
   --no-quotes      treat quotes as ordinary characters
+  --escapes        decode backslash escapes, as PostgreSQL and MySQL write; implies --no-quotes
   --keep-empty-rows  import CSV rows without values as rows of NULLs
   --no-atomic      commit in batches; a failed import keeps the committed rows";
 
@@ -65,6 +66,9 @@ pub(crate) struct ExtraOptions {
     /// Import the array under this key of a JSON object
     #[arg(long, value_name = "KEY", help_heading = HEADING)]
     pub(super) array: Option<String>,
+    /// Decode backslash escapes, as PostgreSQL and MySQL write them; implies --no-quotes
+    #[arg(long, help_heading = HEADING)]
+    pub(super) escapes: bool,
     /// Import CSV rows without values as rows of NULLs
     #[arg(long, help_heading = HEADING)]
     pub(super) keep_empty_rows: bool,
@@ -121,6 +125,7 @@ pub(super) fn parse_all(arguments: &[String]) -> Result<(ImportOptions, ExtraOpt
             Some("sheet") => extra.sheet = Some(value()?.clone()),
             Some("array") => extra.array = Some(value()?.clone()),
             Some("keep-empty-rows") => extra.keep_empty_rows = true,
+            Some("escapes") => extra.escapes = true,
             Some("no-atomic") => extra.no_atomic = true,
             Some("replace" | "force") => extra.replace = true,
             Some("keep-blanks") => options.keep_blanks = true,

@@ -6,10 +6,13 @@
 //! Title and grouping rows are skipped if the header is clearly below them. Automatic decisions are recorded in
 //! [`Plan::notes`].
 
+mod conversions;
+
 use ferrolite_wire::Value;
 
+use self::conversions::{check_types_apply, existing_conversion, new_conversion, requested_types};
 use super::columns::ColumnStats;
-use super::header_row::{self, ExistingColumn};
+use super::header_row::{self, ExistingColumn, HeaderRow, SampleRecord};
 use super::options::{ExtraOptions, ImportOptions};
 use super::reader::{Reader, SAMPLE_BYTES, Syntax};
 use super::records::Records;
@@ -18,6 +21,7 @@ use super::schema::Column;
 use super::separator;
 use super::source::Source;
 use super::survey::Survey;
+use super::tsv;
 use super::types::{ColumnType, Conversion};
 use crate::error::{Error, Result};
 use crate::sql::literal;
@@ -44,8 +48,25 @@ pub struct Plan {
     first_position: u64,
     pub(super) null_text: Option<String>,
     pub(super) keep_empty_rows: bool,
+    /// Whether backslash escapes are decoded.
+    pub(super) escapes: bool,
+    /// Whether a quoted `null_text` in a text column is a value, because the file writes NULL without quotes.
+    pub(super) quotes_null_text: bool,
     /// The conversion for each column.
     pub(super) conversions: Vec<Conversion>,
+    /// The binding for each column.
+    pub(super) bindings: Vec<Binding>,
+}
+
+/// How a column of the file is passed to the INSERT statement.
+#[derive(Debug, Clone)]
+pub(super) enum Binding {
+    /// As one parameter.
+    Value,
+    /// As two parameters: whether the row lacks the JSON key, which selects this expression, and the value.
+    ValueOrDefault(String),
+    /// Not at all, because the column is generated.
+    Omitted,
 }
 
 /// A row of the table.
@@ -87,34 +108,46 @@ impl Plan {
         existing: &[Column],
         is_awaited: &dyn Fn() -> bool,
     ) -> Result<Self> {
-        if !existing.is_empty() && !extra.types.is_empty() {
-            return Err(Error::Input {
-                message: format!(
-                    "--types does not apply, because the table {} exists",
-                    options.table
-                ),
-                advice: Some(
-                    "omit --types to append to the table, or replace it with --replace".to_owned(),
-                ),
-            });
+        check_types_apply(extra, existing, &options.table)?;
+        let scan = |options| Self::scan(source, options, extra, existing, is_awaited);
+        let unquoted = ImportOptions {
+            no_quotes: true,
+            ..options.clone()
+        };
+        match scan(if extra.escapes { &unquoted } else { options }) {
+            Err(error) if tsv::may_have_literal_quotes(&error, source, &unquoted) => {
+                let plan = scan(&unquoted).ok().filter(|plan| plan.short_rows == 0);
+                let Some(mut plan) = plan else {
+                    return Err(error);
+                };
+                plan.notes.push(format!(
+                    "warning: {error}, so all quotes are read as ordinary characters"
+                ));
+                Ok(plan)
+            }
+            result => result,
         }
-        let names: Vec<ExistingColumn> = existing.iter().map(ExistingColumn::from).collect();
-        let (mut plan, unnamed) = Self::detect(source, options, &names)?;
+    }
+
+    fn scan(
+        source: &Source,
+        options: &ImportOptions,
+        extra: &ExtraOptions,
+        existing: &[Column],
+        is_awaited: &dyn Fn() -> bool,
+    ) -> Result<Self> {
+        let (mut plan, unnamed) = Self::detect(source, options, existing)?;
         plan.keep_empty_rows |= extra.keep_empty_rows;
-        let null_text = options.null_text.as_deref();
-        let mut survey = Survey::of(
-            plan.rows(source)?,
-            source,
-            plan.columns.len(),
-            null_text,
-            is_awaited,
-        )?;
+        plan.escapes = extra.escapes;
+        let mut survey = Survey::of(&plan, source, is_awaited)?;
+        plan.quotes_null_text = survey.has_unquoted_null;
         (plan.rows, plan.short_rows) = (survey.rows, survey.short_rows);
         plan.notes.append(&mut survey.notes);
         if let Some(keys) = &survey.keys {
             if keys.is_empty() && (existing.is_empty() || plan.rows > 0) {
                 return Err(Error::input(format!("{} has no columns", source.name)));
             }
+            let names = Vec::from_iter(existing.iter().map(ExistingColumn::from));
             plan.columns = header_row::key_columns(keys, options, source, &names, &mut plan.notes)?;
             let nested = keys
                 .iter()
@@ -140,11 +173,25 @@ impl Plan {
             plan.columns.iter().zip(&mut survey.columns).zip(requested)
         {
             stats.set_context(name, has_commas);
-            let (conversion, mut warnings) =
-                match existing.iter().find(|column| column.name == *name) {
-                    Some(column) => existing_conversion(column, stats, options),
-                    None => new_conversion(name, requested, stats, options),
-                };
+            let column = existing.iter().find(|column| column.name == *name);
+            let (conversion, mut warnings) = match column {
+                Some(column) if requested.is_none() => existing_conversion(column, stats, options),
+                _ => new_conversion(name, requested, stats, options),
+            };
+            let lacks_keys = survey.keys.is_some() && stats.present < plan.rows;
+            plan.bindings.push(match column {
+                Some(column) if column.is_generated => {
+                    warnings = vec![format!(
+                        "{name} is a generated column, so its values in the file are ignored"
+                    )];
+                    Binding::Omitted
+                }
+                Some(Column {
+                    default: Some(default),
+                    ..
+                }) if lacks_keys => Binding::ValueOrDefault(default.clone()),
+                _ => Binding::Value,
+            });
             if conversion.column_type.is_numeric() {
                 if let Some(line) = unnamed.filter(|line| stats.begin_with_name(*line)) {
                     return Err(Error::Input {
@@ -169,6 +216,17 @@ impl Plan {
                 .extend(warnings.iter().map(|text| format!("warning: {text}")));
             plan.conversions.push(conversion);
         }
+        if plan.rows > 0
+            && plan
+                .bindings
+                .iter()
+                .all(|it| matches!(it, Binding::Omitted))
+        {
+            return Err(Error::input(format!(
+                "{} has only generated columns of {}",
+                source.name, options.table
+            )));
+        }
         if existing.is_empty() {
             let definitions = plan.describe(|name, column_type| match column_type {
                 ColumnType::Any => literal::identifier(name),
@@ -186,11 +244,12 @@ impl Plan {
     fn detect(
         source: &Source,
         options: &ImportOptions,
-        existing: &[ExistingColumn],
+        existing: &[Column],
     ) -> Result<(Self, Option<u64>)> {
         let start = source.start(SAMPLE_BYTES)?;
         let mut notes = source.notes.clone();
-        let width = (!existing.is_empty()).then_some(existing.len());
+        let writable = existing.iter().filter(|column| !column.is_generated);
+        let width = (!existing.is_empty()).then_some(writable.count());
         let syntax = Syntax::detect(source, &start, options, width, &mut notes)?;
         // Excel and PowerShell may write a line of metadata first.
         let has_preamble = separator::said(&start).is_some() || start.starts_with(b"#TYPE ");
@@ -213,7 +272,7 @@ impl Plan {
         if let Some(sample) = sample {
             let head = match existing {
                 [] => header_row::new_head(&sample, options, source)?,
-                _ => header_row::existing_head(&sample, options, source, existing)?,
+                _ => existing_head(&sample, options, source, existing)?,
             };
             first_position = first_position.max(head.first_line);
             notes.extend(head.notes);
@@ -232,7 +291,10 @@ impl Plan {
             syntax,
             first_position,
             null_text: options.null_text.clone(),
+            escapes: false,
+            quotes_null_text: false,
             conversions: Vec::new(),
+            bindings: Vec::new(),
         };
         Ok((plan, unnamed))
     }
@@ -258,86 +320,20 @@ impl Plan {
     }
 }
 
-/// Returns the type that `--types` requests for each column.
-fn requested_types(
-    extra: &ExtraOptions,
-    columns: &[String],
+/// Maps a file to an existing table. A header row may name generated columns, but values by position skip them.
+fn existing_head(
+    sample: &[SampleRecord],
+    options: &ImportOptions,
     source: &Source,
-) -> Result<Vec<Option<ColumnType>>> {
-    let pairs = || extra.types.iter().flat_map(|list| &list.0);
-    let is_known = |name: &str| {
-        name == "*"
-            || columns
-                .iter()
-                .any(|column| column.eq_ignore_ascii_case(name))
-    };
-    if let Some((name, _)) = pairs().find(|(name, _)| !is_known(name)) {
-        return Err(Error::Input {
-            message: format!("--types: {} has no column {name:?}", source.name),
-            advice: Some(format!("its columns are {}", columns.join(", "))),
-        });
+    existing: &[Column],
+) -> Result<HeaderRow> {
+    let names = Vec::from_iter(existing.iter().map(ExistingColumn::from));
+    let mut head = header_row::existing_head(sample, options, source, &names)?;
+    if head.unnamed.is_some() {
+        let writable = existing.iter().filter(|column| !column.is_generated);
+        head.columns = writable.map(|column| column.name.clone()).collect();
     }
-    let find = |column: &str| {
-        pairs()
-            .rfind(|(name, _)| name.eq_ignore_ascii_case(column))
-            .map(|pair| pair.1)
-    };
-    Ok(columns
-        .iter()
-        .map(|column| find(column).or(find("*")))
-        .collect())
-}
-
-/// Returns the conversion and the warnings for a new column.
-fn new_conversion(
-    name: &str,
-    requested: Option<ColumnType>,
-    stats: &ColumnStats,
-    options: &ImportOptions,
-) -> (Conversion, Vec<String>) {
-    let column_type = requested.unwrap_or(stats.column_type(options.decimal));
-    let warning = match column_type {
-        ColumnType::Text | ColumnType::Any => stats.note_new(name).filter(|_| requested.is_none()),
-        _ => stats.note_markers(name),
-    };
-    let conversion = Conversion {
-        column_type,
-        decimal: options.decimal,
-        is_new: true,
-        empty_is_null: options.null_text.is_none(),
-    };
-    (conversion, Vec::from_iter(warning))
-}
-
-/// Returns the conversion and the warnings for an existing column.
-fn existing_conversion(
-    column: &Column,
-    stats: &mut ColumnStats,
-    options: &ImportOptions,
-) -> (Conversion, Vec<String>) {
-    let Column {
-        name,
-        column_type,
-        not_null,
-    } = column;
-    let conversion = Conversion {
-        column_type: *column_type,
-        decimal: options
-            .decimal
-            .filter(|_| stats.are_numbers(options.decimal)),
-        is_new: false,
-        empty_is_null: !not_null && (options.null_text.is_none() || column_type.is_numeric()),
-    };
-    if conversion.empty_is_null {
-        stats.ignore_empty();
-    }
-    let warning = match column_type {
-        ColumnType::Boolean => stats.note_boolean(name),
-        ColumnType::Text | ColumnType::Blob | ColumnType::Any => None,
-        _ if conversion.decimal.is_some() => stats.note_missing(name, "numeric"),
-        _ => stats.note_existing(name),
-    };
-    (conversion, Vec::from_iter(warning))
+    Ok(head)
 }
 
 // Former names, kept for compatibility.

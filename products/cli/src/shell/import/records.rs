@@ -16,6 +16,8 @@ pub(super) const MAX_RECORD_BYTES: usize = 256 << 20;
 pub(super) const MAX_COLUMNS: usize = 2_000;
 /// The maximum number of fields in a record. Spreadsheets pad rows with up to 16,384 empty fields.
 const MAX_FIELDS: usize = 100_000;
+/// The end of the error message for a field such as `"a"b`.
+pub(super) const TEXT_AFTER_QUOTE: &str = "has unexpected text after its closing quote";
 
 /// A CSV dialect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -156,11 +158,7 @@ impl<R: BufRead> Records<R> {
                     (State::Closed | State::AfterQuoted, b' ' | b'\t') => State::AfterQuoted,
                     (State::Closed | State::AfterQuoted, _) => {
                         let field = record.fields.len().saturating_add(1);
-                        return Err(self.quote_error(
-                            self.line,
-                            field,
-                            "has unexpected text after its closing quote",
-                        ));
+                        return Err(self.quote_error(self.line, field, TEXT_AFTER_QUOTE));
                     }
                     (State::Start, b' ' | b'\t') => {
                         record.text.push(byte);

@@ -2,11 +2,12 @@
 
 use super::fields::{FieldType, Record};
 use super::json::Key;
-use super::plan::{Plan, Row};
+use super::plan::{Binding, Plan, Row};
 use super::reader::Reader;
 use super::separator;
 use super::source::Source;
-use super::types::Cell;
+use super::tsv;
+use super::types::{Cell, ColumnType};
 use crate::error::{Error, Result};
 use crate::render::cell;
 use crate::shell::runner::counted;
@@ -19,6 +20,10 @@ pub struct Rows<'p> {
     record: Record,
     /// The first skipped line that may be a row of NULLs.
     pub(super) first_empty_row: Option<u64>,
+    /// The line of a skipped row count.
+    pub(super) footer: Option<u64>,
+    /// The number of rows read, including empty ones.
+    count: u64,
 }
 
 impl<'p> Rows<'p> {
@@ -29,6 +34,8 @@ impl<'p> Rows<'p> {
             reader,
             record: Record::default(),
             first_empty_row: None,
+            footer: None,
+            count: 0,
         }
     }
 
@@ -42,7 +49,7 @@ impl<'p> Rows<'p> {
         Ok(line.map(|line| Row { line, values }))
     }
 
-    /// Passes each value of the next row to `consume`, and returns the row's line.
+    /// Passes each [parameter](Binding) of the next row to `consume`, and returns the row's line.
     pub(super) fn next_cells(
         &mut self,
         mut consume: impl FnMut(Cell<&str>),
@@ -52,11 +59,26 @@ impl<'p> Rows<'p> {
             return Ok(None);
         };
         let mut fields = record.typed(text);
-        for (conversion, name) in plan.conversions.iter().zip(&plan.columns) {
-            let field = fields
-                .next()
-                .filter(|(_, text)| plan.null_text.as_deref() != Some(text));
-            let (field_type, text) = field.unwrap_or((FieldType::Null, ""));
+        for ((conversion, binding), name) in plan
+            .conversions
+            .iter()
+            .zip(&plan.bindings)
+            .zip(&plan.columns)
+        {
+            let (mut field_type, text) = fields.next().unwrap_or((FieldType::Absent, ""));
+            match binding {
+                Binding::Value => {}
+                Binding::ValueOrDefault(_) => {
+                    consume(Cell::Integer((field_type == FieldType::Absent).into()))
+                }
+                Binding::Omitted => continue,
+            }
+            let is_string = plan.quotes_null_text
+                && field_type == FieldType::Quoted
+                && conversion.column_type == ColumnType::Text;
+            if plan.null_text.as_deref() == Some(text) && !is_string {
+                field_type = FieldType::Null;
+            }
             consume(
                 conversion
                     .apply(field_type, text)
@@ -79,6 +101,16 @@ impl<'p> Rows<'p> {
         self.reader.keys()
     }
 
+    /// Whether the record is the row count with which psql ends a result.
+    fn is_footer(&self) -> bool {
+        self.record.count() == 1
+            && self.plan.columns.len() > 1
+            && self.record.fields().all(|field| {
+                let rows = if self.count == 1 { "row" } else { "rows" };
+                field == format!("({} {rows})", self.count).as_bytes()
+            })
+    }
+
     /// Returns the next record and its text, after checking its width and encoding.
     pub(super) fn next_record(&mut self) -> Result<Option<(&Record, &str)>> {
         let columns = &self.plan.columns;
@@ -86,6 +118,11 @@ impl<'p> Rows<'p> {
             if !self.reader.read(&mut self.record)? {
                 return Ok(None);
             }
+            if self.is_footer() {
+                self.footer = Some(self.record.line);
+                continue;
+            }
+            self.count += 1;
             if !self.record.is_blank() || self.keys().is_some() {
                 break;
             }
@@ -95,6 +132,9 @@ impl<'p> Rows<'p> {
                 }
                 self.first_empty_row.get_or_insert(self.record.line);
             }
+        }
+        if self.plan.escapes {
+            tsv::unescape(&mut self.record);
         }
         let record = &self.record;
         // The keys of JSON objects are unknown until the first pass ends.

@@ -7,15 +7,34 @@ use super::types::ColumnType;
 use crate::error::{Error, Result};
 use crate::render::cell;
 use crate::shell::reconnect::ReconnectingSession;
-use crate::sql::lexer::{TokenKind, tokens};
+use crate::sql::lexer::{Scanner, TokenKind, tokens};
 use crate::sql::literal;
 
-/// A writable column of an existing table.
+/// A column of an existing table.
 #[derive(Debug, Clone)]
 pub(super) struct Column {
     pub name: String,
     pub column_type: ColumnType,
     pub not_null: bool,
+    /// Whether the column stores every value with the type in which it is bound.
+    pub is_untyped: bool,
+    pub is_generated: bool,
+    /// The default value, as an expression.
+    pub default: Option<String>,
+}
+
+impl Column {
+    /// Returns a column without constraints.
+    pub fn new(name: &str, declared_type: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            column_type: ColumnType::of_declared(declared_type),
+            not_null: false,
+            is_untyped: declared_type.is_empty(),
+            is_generated: false,
+            default: None,
+        }
+    }
 }
 
 impl From<&ExistingColumn> for Column {
@@ -25,11 +44,7 @@ impl From<&ExistingColumn> for Column {
         } else {
             ColumnType::Text
         };
-        Self {
-            name: column.name.clone(),
-            column_type,
-            not_null: false,
-        }
+        Self::new(&column.name, column_type.name())
     }
 }
 
@@ -47,26 +62,58 @@ pub(super) fn text(row: &[Value], index: usize) -> String {
     cell::text(row.get(index).unwrap_or(&Value::Null), "").into_owned()
 }
 
-/// Returns the writable columns of a table in order, or none if the table does not exist.
+/// Returns the writable columns of a table in order, and then its generated columns. Returns none if the table does not
+/// exist.
 pub(super) async fn columns(
     connection: &mut ReconnectingSession,
     table: &str,
 ) -> Result<Vec<Column>> {
+    let table = literal::identifier(table);
     let rows = connection
-        .fetch(&format!(
-            "PRAGMA table_info({})",
-            literal::identifier(table)
-        ))
+        .fetch(&format!("PRAGMA table_info({table})"))
         .await?;
     let named = rows
         .iter()
         .filter(|row| matches!(row.get(1), Some(Value::Text(_))));
-    let column = |row: &Vec<Value>| Column {
-        name: text(row, 1),
-        column_type: ColumnType::of_declared(&text(row, 2)),
+    let mut columns = Vec::from_iter(named.map(|row| Column {
         not_null: text(row, 3) == "1",
-    };
-    Ok(named.map(column).collect())
+        default: default_expression(&text(row, 4)),
+        ..Column::new(&text(row, 1), &text(row, 2))
+    }));
+    if !columns.is_empty() {
+        let rows = connection
+            .fetch(&format!("PRAGMA table_xinfo({table})"))
+            .await?;
+        // The `hidden` field is 2 for a virtual and 3 for a stored generated column.
+        let generated = rows
+            .iter()
+            .filter(|row| matches!(row.get(6), Some(Value::Integer(2 | 3))));
+        columns.extend(generated.map(|row| Column {
+            is_generated: true,
+            ..Column::new(&text(row, 1), &text(row, 2))
+        }));
+    }
+    Ok(columns)
+}
+
+/// Converts the text of a DEFAULT clause, in which an identifier stands for a string.
+fn default_expression(default: &str) -> Option<String> {
+    const CONSTANTS: [&str; 6] = [
+        "null",
+        "true",
+        "false",
+        "current_date",
+        "current_time",
+        "current_timestamp",
+    ];
+    let is_name = default.starts_with(['"', '`', '['])
+        || (default.starts_with(|c: char| c.is_alphabetic() || c == '_')
+            && !default.ends_with('\''));
+    match Vec::from_iter(Scanner::new(default)).as_slice() {
+        [] => None,
+        [word] if is_name && !word.is_any(&CONSTANTS) => Some(literal::text(&word.value())),
+        _ => Some(default.to_owned()),
+    }
 }
 
 /// Fails if another table has a foreign key to `table`. Dropping it would run ON DELETE actions and break that key.

@@ -143,6 +143,13 @@ pub fn find(
         fits.retain(|fit| Some(fit.fields) == columns);
     }
     let Some(best) = fits.iter().min_by(|a, b| a.compare(b)) else {
+        // R separates quoted names by spaces.
+        if start.starts_with(b"\"")
+            && fit(b' ').is_some_and(|fit| !fit.broken && fit.first <= 1)
+            && has_spaced_quotes(start)
+        {
+            return Detection::Certain(b' ');
+        }
         // Assume one column, unless an unusual character splits all lines equally.
         let others = UNUSUAL.into_iter().filter_map(fit);
         let perfect: Vec<u8> = others
@@ -211,6 +218,12 @@ fn is_single_column(start: &[u8], fit: &Fit, columns: Option<usize>) -> bool {
     let is_uneven = fit.fitting * 4 <= (fit.records - fit.first) * 3;
     let is_name = first.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     is_name && matches!(fit.separator, b';' | b'|') && (is_uneven || !(has_header || fits_table))
+}
+
+/// Whether the first line has a space between two quotes.
+fn has_spaced_quotes(start: &[u8]) -> bool {
+    let mut line = start.windows(3).take_while(|three| !three.contains(&b'\n'));
+    line.any(|three| three == b"\" \"")
 }
 
 /// Whether every comma is between two digits.

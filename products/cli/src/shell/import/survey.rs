@@ -3,9 +3,10 @@
 use super::columns::ColumnStats;
 use super::fields::FieldType;
 use super::json::Key;
-use super::plan::Rows;
+use super::plan::Plan;
 use super::reader::SAMPLE_BYTES;
 use super::source::Source;
+use super::tsv::Ambiguities;
 use crate::error::{Error, Result};
 use crate::progress;
 use crate::shell::runner::counted;
@@ -18,18 +19,18 @@ pub(super) struct Survey {
     pub keys: Option<Vec<Key>>,
     pub rows: u64,
     pub short_rows: u64,
+    /// Whether the marker of `--null` occurs without quotes.
+    pub has_unquoted_null: bool,
     pub notes: Vec<String>,
 }
 
 impl Survey {
-    /// Reads all rows. `width` is the number of columns, or 0 if the rows are JSON objects.
-    pub fn of(
-        mut rows: Rows<'_>,
-        source: &Source,
-        width: usize,
-        null_text: Option<&str>,
-        is_awaited: &dyn Fn() -> bool,
-    ) -> Result<Self> {
+    /// Reads all rows. The plan has no columns yet if the rows are JSON objects.
+    pub fn of(plan: &Plan, source: &Source, is_awaited: &dyn Fn() -> bool) -> Result<Self> {
+        let (width, null_text) = (plan.columns.len(), plan.null_text.as_deref());
+        let mut rows = plan.rows(source)?;
+        let mut ambiguities =
+            (plan.syntax.separator() == Some(b'\t') && !plan.escapes).then(Ambiguities::default);
         let mut survey = Self {
             columns: vec![ColumnStats::default(); width],
             ..Self::default()
@@ -61,10 +62,16 @@ impl Survey {
             if record.trimmed {
                 first_trimmed.get_or_insert(record.line);
             }
+            if let Some(ambiguities) = &mut ambiguities {
+                ambiguities.add(record, text);
+            }
             let mut has_gaps = false;
             for (stats, (field_type, text)) in survey.columns.iter_mut().zip(record.typed(text)) {
                 has_gaps |= text.is_empty();
-                if field_type != FieldType::Null && null_text != Some(text) {
+                stats.present += u64::from(field_type != FieldType::Absent);
+                if null_text == Some(text) {
+                    survey.has_unquoted_null |= field_type == FieldType::Plain && !text.is_empty();
+                } else if !field_type.is_null() {
                     stats.add_field(field_type, text, record.line);
                 }
             }
@@ -80,6 +87,10 @@ impl Survey {
         }
 
         let notes = &mut survey.notes;
+        notes.extend(ambiguities.iter().flat_map(Ambiguities::warnings));
+        if let Some(line) = rows.footer {
+            notes.push(format!("line {line} is a row count and is skipped"));
+        }
         if let Some((line, fields)) = first_short {
             notes.push(format!(
                 "line {line} has {} for {width} columns",

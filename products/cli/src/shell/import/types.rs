@@ -152,7 +152,7 @@ impl Conversion {
     /// Converts a field. Returns `None` if it does not fit the type of a new column.
     pub fn apply(self, field_type: FieldType, text: &str) -> Option<Cell<&str>> {
         let is_empty = text.is_empty() && field_type == FieldType::Plain;
-        if field_type == FieldType::Null || (is_empty && self.empty_is_null) {
+        if field_type.is_null() || (is_empty && self.empty_is_null) {
             return Some(Cell::Null);
         }
         let converted = match (self.column_type, field_type) {

@@ -43,6 +43,7 @@ struct Workbook<'a> {
     xlsx: Xlsx<BufReader<Contents>>,
     file: &'a str,
     bytes: u64,
+    has_formulas: bool,
     is_awaited: &'a dyn Fn() -> bool,
 }
 
@@ -58,7 +59,8 @@ pub(super) fn extract(
     wanted: Option<&str>,
     is_awaited: &dyn Fn() -> bool,
 ) -> Result<Sheet> {
-    check_archive(contents.clone(), bytes).map_err(|error| invalid(file, error))?;
+    let has_formulas =
+        check_archive(contents.clone(), bytes).map_err(|error| invalid(file, error))?;
     let xlsx = Xlsx::new(BufReader::new(contents)).map_err(|error| invalid(file, error))?;
     let mut sheets = xlsx.sheets_metadata().to_vec();
     sheets.retain(|sheet| sheet.typ == SheetType::WorkSheet);
@@ -71,6 +73,7 @@ pub(super) fn extract(
         xlsx,
         file,
         bytes,
+        has_formulas,
         is_awaited,
     };
     if let Some(wanted) = wanted {
@@ -99,8 +102,9 @@ pub(super) fn extract(
     Err(Error::input(format!("{file} is empty")))
 }
 
-/// Rejects a decompression bomb, and verifies the declared sizes and checksums.
-fn check_archive(contents: Contents, bytes: u64) -> io::Result<()> {
+/// Rejects a decompression bomb, and verifies the declared sizes and checksums. Returns whether there may be formulas.
+fn check_archive(contents: Contents, bytes: u64) -> io::Result<bool> {
+    let mut formulas = FormulaDetector::default();
     let mut archive = zip::ZipArchive::new(BufReader::new(contents))?;
     let mut total = 0u64;
     for index in 0..archive.len() {
@@ -114,11 +118,33 @@ fn check_archive(contents: Contents, bytes: u64) -> io::Result<()> {
                 "its strings or styles exceed the limit of 1 GiB; save the sheet as CSV",
             ));
         }
-        if io::copy(&mut entry.take(size + 1), &mut io::sink())? > size {
+        if io::copy(&mut entry.take(size + 1), &mut formulas)? > size {
             return Err(io::Error::other("a part is larger than its declared size"));
         }
     }
-    Ok(())
+    Ok(formulas.found)
+}
+
+/// Searches XML for the end tag of a formula, which is much faster than parsing it.
+#[derive(Default)]
+struct FormulaDetector {
+    previous: [u8; 2],
+    found: bool,
+}
+
+impl Write for FormulaDetector {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        for &byte in bytes {
+            let [first, second] = self.previous;
+            self.found |= matches!([first, second, byte], [b'/' | b':', b'f', b'>']);
+            self.previous = [second, byte];
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 impl Workbook<'_> {
@@ -129,7 +155,7 @@ impl Workbook<'_> {
         let formats: Vec<String> = cells.styles().iter().map(cells::number_format).collect();
         let mut spool = Spool::new().map_err(temporary_file_error)?;
         let bar = progress::bytes_counter("reading");
-        let (mut has_empty_cells, mut first_error) = (false, None);
+        let (mut has_placeholders, mut first_error) = (false, None);
         while let Some((cell, style)) = cells.next_cell_with_style_id().map_err(unreadable)? {
             if !(self.is_awaited)() {
                 return Err(Error::Interrupted);
@@ -137,7 +163,7 @@ impl Workbook<'_> {
             let (row, column) = cell.get_position();
             let line = u64::from(row) + 1;
             match cell.get_value() {
-                DataRef::Empty => has_empty_cells = true,
+                DataRef::Empty | DataRef::Float(0.0) => has_placeholders = true,
                 DataRef::Error(error) if first_error.is_none() => {
                     first_error = Some(format!(
                         "warning: cells with errors are imported as NULL, first {error} in line {line}"
@@ -156,21 +182,27 @@ impl Workbook<'_> {
         }
         drop(cells);
         let mut notes = Vec::from_iter(first_error);
-        if has_empty_cells {
+        if has_placeholders && self.has_formulas {
             notes.extend(self.note_uncalculated(name)?);
         }
         spool.finish(notes).map_err(temporary_file_error)
     }
 
-    /// Returns a warning if a formula has no stored result, as in workbooks that a library has written.
+    /// Returns a warning if a formula has no stored result, or all results are 0, as in workbooks that a library has written.
     fn note_uncalculated(&mut self, name: &str) -> Result<Option<String>> {
         let unreadable = |error| invalid(self.file, error);
         let mut cells = self.xlsx.worksheet_cells_reader(name).map_err(unreadable)?;
+        let (mut first_formula, mut has_results) = (None, false);
         while let Some(cell) = cells
             .next_cell_with_formula_metadata()
             .map_err(unreadable)?
         {
-            if cell.formula.is_some() && cell.value == DataRef::Empty {
+            if cell.formula.is_none() {
+                continue;
+            }
+            first_formula.get_or_insert(u64::from(cell.pos.0) + 1);
+            has_results |= cell.value != DataRef::Float(0.0);
+            if cell.value == DataRef::Empty {
                 return Ok(Some(format!(
                     "warning: formulas without a stored result are imported as NULL, first in line {}; to calculate \
                      them, save the workbook in a spreadsheet program",
@@ -178,7 +210,12 @@ impl Workbook<'_> {
                 )));
             }
         }
-        Ok(None)
+        Ok(first_formula.filter(|_| !has_results).map(|line| {
+            format!(
+                "warning: the stored result of every formula is 0, first in line {line}; if they were never calculated, \
+                 recalculate and save the workbook in a spreadsheet program"
+            )
+        }))
     }
 }
 

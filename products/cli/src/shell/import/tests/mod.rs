@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
 mod delimited;
+mod dialects;
 mod json;
 mod round_trip;
 mod types;
@@ -13,7 +14,6 @@ use super::options;
 use super::plan::Plan;
 use super::schema::Column;
 use super::source::Source;
-use super::types::ColumnType;
 use crate::error::Result;
 use crate::input::Input;
 use crate::render::cell;
@@ -39,9 +39,8 @@ fn read(
     let column = |definition: &&str| {
         let (name, declared) = definition.split_once(' ').unwrap_or((definition, ""));
         Column {
-            name: name.to_owned(),
-            column_type: ColumnType::of_declared(declared),
             not_null: declared.ends_with("NOT NULL"),
+            ..Column::new(name, declared)
         }
     };
     let existing: Vec<Column> = existing.iter().map(column).collect();

@@ -166,5 +166,26 @@ fn requested_types_are_enforced() {
         "line 3, column a: \"1.5\" is not a valid INTEGER",
     );
     check_error(import("--types b=TEXT", &[]), "no column \"b\"");
-    check_error(import("--types a=TEXT", &["a"]), "the table t exists");
+    check_error(import("--types a=TEXT", &["a INT"]), "the table t exists");
+}
+
+#[test]
+fn untyped_columns_get_numbers_on_request() {
+    let import = |options| read("f.csv", b"a\n1\n1.5\n", options, &["a"]);
+    check(import(""), "a ANY | '1' | '1.5'", "--types 'a=NUMERIC'");
+    check(import("--types a=NUMERIC"), "a NUMERIC | 1 | 1.5", "");
+}
+
+#[test]
+fn names_distinguish_codes_from_quantities() {
+    check(
+        read(
+            "f.csv",
+            b"icd9,phone_price\n250.00,250.00\n250.0,9.50\n",
+            "",
+            &[],
+        ),
+        "icd9 TEXT, phone_price REAL | '250.00' 250.0 | '250.0' 9.5",
+        "icd9 is a text column",
+    );
 }

@@ -69,3 +69,36 @@ fn declared_sizes_are_limited_and_verified() {
         check_error(read("f", &file, "", &[]), message);
     }
 }
+
+#[test]
+fn masks_keep_the_leading_zeros_of_codes() {
+    for (mask, expected) in [
+        (r"00000\-0000", "a TEXT | '00123-4567'"),
+        ("000\"-\"00\"-\"0000", "a TEXT | '001-23-4567'"),
+        ("[$-407]00000000", "a TEXT | '01234567'"),
+        ("00 00", "a TEXT | '12345 67'"),
+        ("0", "a INTEGER | 1234567"),
+        ("00.00", "a INTEGER | 1234567"),
+    ] {
+        let format = Format::new().set_num_format(mask);
+        let file = workbook(|sheet| {
+            sheet
+                .write(0, 0, "a")?
+                .write_with_format(1, 0, 1_234_567, &format)
+        });
+        check(read("f", &file, "--sheet 2", &[]), expected, "header row");
+    }
+}
+
+#[test]
+fn placeholder_results_of_formulas_are_reported() {
+    for (result, note) in [("0", "every formula is 0, first in line 2"), ("4", "")] {
+        let formulas = [Formula::new("1-1"), Formula::new("2*2").set_result(result)];
+        let file = workbook(|sheet| sheet.write(0, 0, "a")?.write_column(1, 0, formulas));
+        check(
+            read("f", &file, "--sheet 2", &[]),
+            &format!("a INTEGER | 0 | {result}"),
+            note,
+        );
+    }
+}
