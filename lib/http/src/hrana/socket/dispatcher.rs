@@ -116,8 +116,10 @@ impl<N: Node> Dispatcher<N> {
     }
 
     async fn handle(&mut self, text: &str, mut ticket: Ticket) -> Result<(), CloseFrame> {
-        let message = serde_json::from_str(text)
-            .map_err(|error| close(CloseCode::Invalid, format!("invalid message: {error}")))?;
+        let message = match serde_json::from_str(text) {
+            Ok(message) => message,
+            Err(error) => return self.reject(text, &error, ticket),
+        };
         let (request_id, request) = match message {
             ClientMessage::Hello { jwt } => return self.hello(jwt, ticket).await,
             ClientMessage::Request {
@@ -152,6 +154,25 @@ impl<N: Node> Dispatcher<N> {
         };
         self.outbox
             .send(protocol::response(request_id, outcome).json, ticket);
+        Ok(())
+    }
+
+    /// Rejects a message that cannot be decoded. If only a value is at fault, such as a JavaScript string that ends in half
+    /// a surrogate pair, the request fails and the other streams continue.
+    fn reject(
+        &self,
+        text: &str,
+        error: &serde_json::Error,
+        ticket: Ticket,
+    ) -> Result<(), CloseFrame> {
+        let message = format!("invalid message: {error}");
+        let is_recoverable = error.is_syntax() && self.login.is_some();
+        let Some(request_id) = protocol::request_id(text).filter(|_| is_recoverable) else {
+            return Err(close(CloseCode::Invalid, message));
+        };
+        let error = StreamError::from(Refusal::bad_request(message));
+        self.outbox
+            .send(protocol::response(request_id, Err(error)).json, ticket);
         Ok(())
     }
 

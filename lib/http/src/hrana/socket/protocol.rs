@@ -18,6 +18,17 @@ pub(super) enum ClientMessage {
     },
 }
 
+/// Returns the ID of a request without decoding its other values.
+pub(super) fn request_id(message: &str) -> Option<i32> {
+    #[derive(Deserialize)]
+    struct Envelope {
+        request_id: i32,
+    }
+    serde_json::from_str::<Envelope>(message)
+        .ok()
+        .map(|it| it.request_id)
+}
+
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum SocketRequest {

@@ -247,3 +247,24 @@ async fn authentication() {
     follower.users.lock().remove("guest@default");
     assert_eq!(socket.error(execute(1, "SELECT")).await, "SQLITE_AUTH");
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_undecodable_value_fails_only_its_request() {
+    let server = server(&node(1, Leader::Here));
+    let mut socket = Socket::of(&server).await;
+    for statement in [
+        r#"{"sql": "SELECT '\ud83d'"}"#,
+        r#"{"sql": "SELECT ?", "args": [{"type": "text", "value": "\ude00a"}]}"#,
+        r#"{"sql": "SELECT ?", "args": [{"type": "float", "value": 1e999}]}"#,
+    ] {
+        let request = format!(r#"{{"type": "execute", "stream_id": 1, "stmt": {statement}}}"#);
+        let message = format!(r#"{{"type": "request", "request": {request}, "request_id": 77}}"#);
+        socket.0.send(Message::text(message)).await.unwrap();
+        let response = socket.next().await.unwrap();
+        assert_eq!(response["type"], "response_error");
+        assert_eq!(response["request_id"], 77);
+        socket
+            .ok(json!({"type": "get_autocommit", "stream_id": 1}))
+            .await;
+    }
+}
