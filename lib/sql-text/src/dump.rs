@@ -239,7 +239,7 @@ impl<'v> Cell<'v> {
         match self {
             Self::Null => "NULL".to_owned(),
             Self::Integer(integer) => integer.to_string(),
-            Self::Real(real) => literal::real(real),
+            Self::Real(real) => literal::real_in_script(real),
             Self::Text(bytes) => match std::str::from_utf8(bytes) {
                 Ok(text) => literal::text_in_script(text),
                 Err(_) => format!("CAST({} AS TEXT)", literal::blob(bytes)),

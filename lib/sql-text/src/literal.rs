@@ -19,6 +19,9 @@ const TINY: f64 = 1e-280;
 /// Between these magnitudes every version of SQLite parses a decimal to within a hundredth of a unit in the last place.
 const EVERYDAY: std::ops::Range<f64> = 1e-20..1e20;
 
+/// Between these magnitudes Ferrolite's engine parses 18 digits exactly.
+const EXACT_IN_ENGINE: std::ops::Range<f64> = 1e-80..1e110;
+
 /// 2²⁰⁰ in a form that SQLite parses exactly.
 const TWO_TO_200: &str = "1.60693804425899028e+60";
 
@@ -102,6 +105,27 @@ pub fn real(value: f64) -> String {
     let scale = 2f64.powi(200);
     let scaled = real(value * scale * scale);
     format!("({scaled}/{TWO_TO_200}/{TWO_TO_200})")
+}
+
+/// Like [`real`], but also exact in Ferrolite, whose engine can miss the last bit of a decimal with an extreme exponent.
+/// Such a value is written as a moderate one, multiplied or divided by powers of two.
+pub fn real_in_script(value: f64) -> String {
+    let scale = 2f64.powi(200);
+    let (mut scaled, mut factors) = (value, String::new());
+    while scaled.is_finite() && scaled != 0.0 && !EXACT_IN_ENGINE.contains(&scaled.abs()) {
+        let is_large = scaled.abs() > 1.0;
+        scaled = if is_large {
+            scaled / scale
+        } else {
+            scaled * scale
+        };
+        factors.push(if is_large { '*' } else { '/' });
+        factors.push_str(TWO_TO_200);
+    }
+    match factors.is_empty() {
+        true => real(value),
+        false => format!("({}{factors})", real(scaled)),
+    }
 }
 
 /// Returns whether the shortest decimal of this double is at least a fortieth of a unit in the last place away from the

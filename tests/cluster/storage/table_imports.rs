@@ -1,4 +1,4 @@
-//! Table imports that depend on the server: staging tables, defaults and generated columns.
+//! Table imports that depend on the server: staging tables, defaults, generated columns and parsed literals.
 
 use crate::harness::{Cluster, finished, program, text};
 
@@ -61,13 +61,7 @@ async fn a_table_above_the_transaction_limit_is_imported_atomically() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_table_computes_defaults_and_generated_columns() {
     let cluster = Cluster::start(1).await;
-    let run = async |arguments: &[&str]| {
-        let mut command = program();
-        command.current_dir(cluster.root()).args(arguments);
-        let output = finished(command.args(["--servers", &cluster.addresses().join(",")])).await;
-        assert!(output.status.success(), "{}", text(&output.stderr));
-        text(&output.stdout)
-    };
+    let run = async |arguments: &[&str]| succeed(&cluster, arguments).await;
     let shell =
         async |sql: &str| run(&["shell", "--mode", "list", "--no-headers", "app", sql]).await;
     shell("CREATE TABLE t(a INT, g AS (a * 2), b TEXT NOT NULL DEFAULT \"x y\", c INT DEFAULT (3 + 4))").await;
@@ -87,4 +81,36 @@ async fn the_table_computes_defaults_and_generated_columns() {
         run(&["import", file, "app", "--table", "t"]).await;
         assert_eq!(shell(contents).await, expected, "{file}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn doubles_of_every_magnitude_survive_a_dump() {
+    let cluster = Cluster::start(1).await;
+    let doubles = Vec::from_iter(
+        (1..5000u64)
+            .map(|n| f64::from_bits(n.wrapping_mul(0x9e37_79b9_7f4a_7c15)))
+            .filter(|x| x.is_finite()),
+    );
+    let rows: String = doubles
+        .iter()
+        .map(|x| format!("{{\"x\":{x:e}}}\n"))
+        .collect();
+    std::fs::write(cluster.root().join("t.jsonl"), rows).unwrap();
+    succeed(&cluster, &["import", "t.jsonl", "app"]).await;
+    succeed(&cluster, &["export", "app", "app.sql"]).await;
+    succeed(&cluster, &["import", "app.sql", "copy"]).await;
+    let copy = cluster.client().await.with_database("copy");
+    assert_eq!(
+        copy.query::<f64>("SELECT x FROM t", ()).await.unwrap(),
+        doubles
+    );
+}
+
+/// Runs a command that must succeed, and returns its output.
+async fn succeed(cluster: &Cluster, arguments: &[&str]) -> String {
+    let mut command = program();
+    command.current_dir(cluster.root()).args(arguments);
+    let output = finished(command.args(["--servers", &cluster.addresses().join(",")])).await;
+    assert!(output.status.success(), "{}", text(&output.stderr));
+    text(&output.stdout)
 }

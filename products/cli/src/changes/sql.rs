@@ -9,7 +9,7 @@ use ferrolite_client::changes::{Change, ChangedRow, ChangedTable, RowChange};
 
 use crate::render::cell;
 use crate::sql::lexer::closed;
-use crate::sql::literal::{identifier, text_in_script};
+use crate::sql::literal::{identifier, real_in_script, text_in_script};
 
 /// Returns the statements that apply a change to a copy of the database, without a trailing semicolon.
 #[must_use]
@@ -61,6 +61,7 @@ fn key(table: &ChangedTable, row: &ChangedRow) -> String {
 fn written(value: &Value) -> String {
     match value {
         Value::Text(text) | Value::Iso8601(text) => text_in_script(text),
+        Value::Float(real) => real_in_script(*real),
         other => cell::sql(other),
     }
 }
