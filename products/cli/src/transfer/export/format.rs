@@ -8,7 +8,7 @@ use super::writer::TableFormat;
 use crate::error::{Error, Result};
 
 /// Extensions of formats that cannot be written. An SQLite file with such a name would mislead its reader.
-const UNSUPPORTED: &str = "7z arrow avro bz2 htm html lz4 md numbers ods parquet pdf tar tgz txt xls xlsb xlsm xml xz yaml yml zip zst";
+const UNSUPPORTED: &str = "7z arrow avro br bz2 bzip2 gzip htm html lz4 md numbers ods parquet pdf tar tgz txt xls xlsb xlsm xml xz yaml yml zip zst zstd";
 
 /// The format of an export. The names and aliases are also the file extensions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -82,6 +82,7 @@ mod tests {
             ("a.gz", Some(None)),
             ("a.xls", None),
             ("a.sql.zst", None),
+            ("a.sql.gzip", None),
             ("a.tar.gz", None),
         ] {
             assert_eq!(Format::of(Path::new(name)).ok(), format, "{name}");
