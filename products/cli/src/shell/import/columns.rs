@@ -9,8 +9,8 @@ use crate::transfer::file_type::shell_word;
 
 /// Words in the names of columns in which `9.5` and `10.50` are not versions.
 const QUANTITIES: &str = "amount balance cost height lat latitude lng lon longitude price rate score temperature total weight";
-/// Words in the names of columns in which `3.10` and `3.1` differ.
-const CODES: &str = "chapter code fax icd phone release section sku tel ver version";
+/// Last words in the names of columns in which `3.10` and `3.1` differ.
+const CODES: &str = "chapter code fax icd phone sku tel";
 
 /// Statistics of the values seen in a column.
 #[derive(Debug, Clone, Default)]
@@ -178,14 +178,15 @@ impl ColumnStats {
     pub(super) fn set_context(&mut self, name: &str, file_has_commas: bool) {
         let name = name.to_ascii_lowercase();
         let mut words = name.split(|c: char| !c.is_alphabetic());
-        let is_code = words
+        let is_version = words
             .clone()
-            .any(|word| CODES.split(' ').any(|it| it == word));
-        let is_quantity = words.any(|word| QUANTITIES.split(' ').any(|it| it == word));
-        self.plain.has_measurements |= is_quantity;
+            .any(|word| matches!(word, "version" | "ver" | "release"));
+        let last_word = words.clone().rfind(|word| !word.is_empty());
+        let is_code = CODES.split(' ').any(|it| Some(it) == last_word);
+        self.plain.has_measurements |= words.any(|word| QUANTITIES.split(' ').any(|it| it == word));
         let may_be_grouped =
             self.with_comma.count == self.values && (file_has_commas || self.plain.integers > 0);
-        self.keeps_padding = (is_code && !is_quantity) || may_be_grouped;
+        self.keeps_padding = is_version || is_code || may_be_grouped;
     }
 
     /// Forgets the unquoted empty values, because they are stored as NULL.

@@ -1,5 +1,7 @@
 //! Header row detection: finds the column names below any title or grouping rows, and maps them to the table's columns.
 
+use std::collections::BTreeSet;
+
 use super::fields::FieldType;
 use super::json::Key;
 use super::numbers;
@@ -17,6 +19,8 @@ use crate::sql::literal;
 const MAX_LINES_ABOVE: usize = 20;
 /// The maximum number of records in the sample.
 const MAX_RECORDS: usize = 1_000;
+/// The name of the column for R's row names.
+const ROW_NAME: &str = "row_name";
 
 /// A column of an existing table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -147,9 +151,12 @@ fn find_header(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecord> {
             if is_complete(next) && !next.has_numbers() && !data.is_empty() && data.iter().take(5).all(SampleRecord::has_numbers));
         let is_mostly_named =
             record.fields.len() >= usual && record.filled() > 1 && record.filled() * 2 >= usual;
-        // An index with several levels leaves several leading names empty.
+        // An index with several levels leaves several leading names empty. So does a title on the right, but it has spaces.
         let unnamed = record.used().iter().take_while(|name| name.is_empty());
-        let has_levels = record.width >= usual && record.filled() + unnamed.count() == record.width;
+        let has_levels = above.is_empty()
+            && !record.used().iter().any(|name| name.contains(' '))
+            && record.width >= usual
+            && record.filled() + unnamed.count() == record.width;
         if is_complete(record)
             || is_index
             || ((is_mostly_named || has_levels) && !is_detached && !is_grouping)
@@ -206,7 +213,7 @@ pub fn new_head(
             "warning: line {0} lacks one name, so the first column is named row_name; if that line is a title, use --skip {0}",
             first.line
         )];
-        let names = [&["row_name".to_owned()], first.used()].concat();
+        let names = [&[ROW_NAME.to_owned()], first.used()].concat();
         return Ok(HeaderRow {
             columns: column_names(&names, names.len(), &mut notes),
             first_line: first.next_position,
@@ -420,20 +427,25 @@ pub fn existing_head(
     let widths: Vec<usize> = sample.iter().map(|record| record.width).collect();
     let usual = separator::most_frequent(&widths);
     for record in sample.iter().take(most) {
-        // Match the names that a table created from this file would have.
-        let count = record.width.max(usual.min(record.fields.len()));
-        if count < usual || count > existing.len() || record.filled() == 0 {
-            continue;
-        }
-        let names = column_names(record.used(), count, &mut Vec::new());
-        let columns: Option<Vec<String>> = names.iter().map(|name| column(name).cloned()).collect();
-        let Some(columns) = columns else {
-            continue;
+        let find_all = |names: &[String]| {
+            let columns = names
+                .iter()
+                .map(|name| column(name).cloned())
+                .collect::<Option<Vec<_>>>()?;
+            let is_unique = BTreeSet::from_iter(&columns).len() == columns.len();
+            (is_unique && columns.len() >= usual).then_some(columns)
         };
-        let mut once = columns.clone();
-        once.sort_unstable();
-        once.dedup();
-        if once.len() == columns.len() {
+        // A table that was created from such a file has generated names.
+        let find_generated = || {
+            let is_first = by_order.first_line == record.position;
+            let mut names =
+                Vec::from_iter((is_first && has_row_names(sample)).then(|| ROW_NAME.to_owned()));
+            names.extend_from_slice(record.used());
+            let count = names.len().max(usual.min(record.fields.len()));
+            let may_fit = count <= existing.len() && record.filled() > 0;
+            may_fit.then(|| find_all(&column_names(&names, count, &mut Vec::new())))?
+        };
+        if let Some(columns) = find_all(record.used()).or_else(find_generated) {
             let how = match columns == in_order {
                 true => "is skipped".to_owned(),
                 false => format!("maps the values to the columns {}", columns.join(", ")),

@@ -174,10 +174,11 @@ impl Plan {
         {
             stats.set_context(name, has_commas);
             let column = existing.iter().find(|column| column.name == *name);
-            let (conversion, mut warnings) = match column {
+            let (mut conversion, mut warnings) = match column {
                 Some(column) if requested.is_none() => existing_conversion(column, stats, options),
                 _ => new_conversion(name, requested, stats, options),
             };
+            conversion.empty_is_null &= !column.is_some_and(|column| column.not_null);
             let lacks_keys = survey.keys.is_some() && stats.present < plan.rows;
             plan.bindings.push(match column {
                 Some(column) if column.is_generated => {
@@ -248,8 +249,9 @@ impl Plan {
     ) -> Result<(Self, Option<u64>)> {
         let start = source.start(SAMPLE_BYTES)?;
         let mut notes = source.notes.clone();
-        let writable = existing.iter().filter(|column| !column.is_generated);
-        let width = (!existing.is_empty()).then_some(writable.count());
+        // A file may or may not contain the generated columns.
+        let is_width_known = !existing.is_empty() && !existing.iter().any(|it| it.is_generated);
+        let width = is_width_known.then_some(existing.len());
         let syntax = Syntax::detect(source, &start, options, width, &mut notes)?;
         // Excel and PowerShell may write a line of metadata first.
         let has_preamble = separator::said(&start).is_some() || start.starts_with(b"#TYPE ");
@@ -327,13 +329,22 @@ fn existing_head(
     source: &Source,
     existing: &[Column],
 ) -> Result<HeaderRow> {
-    let names = Vec::from_iter(existing.iter().map(ExistingColumn::from));
-    let mut head = header_row::existing_head(sample, options, source, &names)?;
-    if head.unnamed.is_some() {
-        let writable = existing.iter().filter(|column| !column.is_generated);
-        head.columns = writable.map(|column| column.name.clone()).collect();
+    let find = |with_generated: bool| {
+        let columns = existing
+            .iter()
+            .filter(|it| with_generated || !it.is_generated);
+        header_row::existing_head(
+            sample,
+            options,
+            source,
+            &Vec::from_iter(columns.map(ExistingColumn::from)),
+        )
+    };
+    match find(true) {
+        Ok(head) if head.unnamed.is_none() => Ok(head),
+        Ok(_) => find(false),
+        Err(error) => find(false).or(Err(error)),
     }
-    Ok(head)
 }
 
 // Former names, kept for compatibility.

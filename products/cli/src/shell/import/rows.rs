@@ -75,7 +75,7 @@ impl<'p> Rows<'p> {
             }
             let is_string = plan.quotes_null_text
                 && field_type == FieldType::Quoted
-                && conversion.column_type == ColumnType::Text;
+                && matches!(conversion.column_type, ColumnType::Text | ColumnType::Any);
             if plan.null_text.as_deref() == Some(text) && !is_string {
                 field_type = FieldType::Null;
             }
@@ -103,11 +103,10 @@ impl<'p> Rows<'p> {
 
     /// Whether the record is the row count with which psql ends a result.
     fn is_footer(&self) -> bool {
-        self.record.count() == 1
-            && self.plan.columns.len() > 1
+        matches!(self.record.fields[..], [only] if only.field_type == FieldType::Plain)
             && self.record.fields().all(|field| {
                 let rows = if self.count == 1 { "row" } else { "rows" };
-                field == format!("({} {rows})", self.count).as_bytes()
+                field.starts_with(b"(") && field == format!("({} {rows})", self.count).as_bytes()
             })
     }
 
@@ -123,6 +122,9 @@ impl<'p> Rows<'p> {
                 continue;
             }
             self.count += 1;
+            if self.plan.escapes {
+                tsv::unescape(&mut self.record, &self.source.name)?;
+            }
             if !self.record.is_blank() || self.keys().is_some() {
                 break;
             }
@@ -132,9 +134,6 @@ impl<'p> Rows<'p> {
                 }
                 self.first_empty_row.get_or_insert(self.record.line);
             }
-        }
-        if self.plan.escapes {
-            tsv::unescape(&mut self.record);
         }
         let record = &self.record;
         // The keys of JSON objects are unknown until the first pass ends.

@@ -30,7 +30,7 @@ impl Column {
             name: name.to_owned(),
             column_type: ColumnType::of_declared(declared_type),
             not_null: false,
-            is_untyped: declared_type.is_empty(),
+            is_untyped: declared_type.is_empty() || declared_type.eq_ignore_ascii_case("any"),
             is_generated: false,
             default: None,
         }
@@ -75,9 +75,15 @@ pub(super) async fn columns(
     let named = rows
         .iter()
         .filter(|row| matches!(row.get(1), Some(Value::Text(_))));
+    // SQLite ignores the default of an INTEGER PRIMARY KEY.
+    let is_rowid = |row: &[Value]| {
+        text(row, 5) == "1"
+            && text(row, 2).eq_ignore_ascii_case("integer")
+            && rows.iter().all(|it| text(it, 5) != "2")
+    };
     let mut columns = Vec::from_iter(named.map(|row| Column {
         not_null: text(row, 3) == "1",
-        default: default_expression(&text(row, 4)),
+        default: default_expression(&text(row, 4)).filter(|_| !is_rowid(row)),
         ..Column::new(&text(row, 1), &text(row, 2))
     }));
     if !columns.is_empty() {

@@ -6,7 +6,7 @@ use super::options::ImportOptions;
 use super::reader::{SAMPLE_BYTES, Syntax};
 use super::records::TEXT_AFTER_QUOTE;
 use super::source::Source;
-use crate::error::Error;
+use crate::error::{Error, Result};
 
 /// Whether `error` comes from a value such as `"Al" Smith` in a TSV file that does not quote its first field.
 pub(super) fn may_have_literal_quotes(
@@ -25,6 +25,7 @@ pub(super) fn may_have_literal_quotes(
 fn escaped(letter: u8) -> Option<u8> {
     Some(match letter {
         b'\\' => b'\\',
+        b'0' => 0,
         b'b' => 0x08,
         b'f' => 0x0c,
         b'n' => b'\n',
@@ -35,10 +36,14 @@ fn escaped(letter: u8) -> Option<u8> {
     })
 }
 
-/// Decodes the escapes of all fields. `\N` is NULL, and unknown escapes are kept.
-pub(super) fn unescape(record: &mut Record) {
+/// Decodes the escapes of all fields. Only `\N` is NULL, and unknown escapes are kept.
+pub(super) fn unescape(record: &mut Record, file: &str) -> Result<()> {
+    let has_separators = record.count() > 1;
     for field in &mut record.fields {
         let text = record.text.get(field.start..field.end).unwrap_or_default();
+        if field.field_type == FieldType::Plain && text.is_empty() && has_separators {
+            field.field_type = FieldType::Quoted;
+        }
         if field.field_type != FieldType::Plain || !text.contains(&b'\\') {
             continue;
         }
@@ -48,6 +53,12 @@ pub(super) fn unescape(record: &mut Record) {
         }
         let (mut decoded, mut rest) = (Vec::with_capacity(text.len()), text);
         while let [byte, after @ ..] = rest {
+            if rest == b"\\" {
+                return Err(Error::Input {
+                    message: format!("{file} line {}: a field ends with a backslash", record.line),
+                    advice: Some("write tabs as \\t and line breaks as \\n; in MySQL, use mysql --batch instead of INTO OUTFILE".to_owned()),
+                });
+            }
             let escape = after.split_first().filter(|_| *byte == b'\\');
             let escape = escape.and_then(|(letter, after)| Some((escaped(*letter)?, after)));
             let (byte, after) = escape.unwrap_or((*byte, after));
@@ -57,7 +68,9 @@ pub(super) fn unescape(record: &mut Record) {
         field.start = record.text.len();
         record.text.append(&mut decoded);
         field.end = record.text.len();
+        field.field_type = FieldType::String;
     }
+    Ok(())
 }
 
 /// The first lines that the other dialect would read differently.

@@ -7,6 +7,19 @@ use super::{check, check_error, read};
 #[test]
 fn output_of_other_programs_is_read() {
     for (text, options, expected, note) in [
+        ("a\n1\n(1 row)\n", "", "a INTEGER | 1", "row count"),
+        (
+            "a\tb\n1\t\n2\t\\N\n",
+            "--escapes",
+            "a INTEGER, b TEXT | 1 '' | 2 NULL",
+            "",
+        ),
+        (
+            ",,in EUR\nitem,2023,2024\na,1,2\n",
+            "",
+            "item TEXT, 2023 INTEGER, 2024 INTEGER | 'a' 1 2",
+            "line 2",
+        ),
         (
             "a|b\n1|x\n2|y\n(2 rows)\n",
             "",
@@ -68,7 +81,7 @@ fn output_of_other_programs_is_read() {
 
 #[test]
 fn escapes_are_decoded_on_request() {
-    let text = "a\tb\n\"ä\\t\\n\\\\n\\q\\\t\\N\n\\N\t\\\\N\n\\N\t\\N\n";
+    let text = "a\tb\n\"ä\\t\\n\\\\n\\q\\\\\t\\N\n\\N\t\\\\N\n\\N\t\\N\n";
     let (_, rows) = read("f.tsv", text.as_bytes(), "--escapes", &[]).unwrap();
     assert_eq!(
         rows,
@@ -100,6 +113,10 @@ fn quotes_never_merge_rows_silently() {
 
 #[test]
 fn damaged_quoting_is_rejected() {
+    check_error(
+        read("f", b"a\tb\n1\tx\\\ny\n", "--escapes", &[]),
+        "line 2: a field ends with a backslash",
+    );
     for text in [
         "a,b\n1,\"x\" y\n",
         "\"a\"\t\"b\"\n1\t\"x\" y\"\n",
@@ -114,6 +131,7 @@ fn a_file_fits_the_table_that_it_created() {
     for text in [
         ",a,b\n0,x,y\n",
         "a,a\nx,y\n",
+        "\"a\"\t\"b\"\n\"r\"\t\"x\"\t\"y\"\n",
         "a,,\n1,2,3\n",
         "a,,c\nx,y,z\n",
     ] {
@@ -123,6 +141,22 @@ fn a_file_fits_the_table_that_it_created() {
         assert_eq!(
             read("f.csv", text.as_bytes(), "", &existing).unwrap().1,
             rows,
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn generated_columns_may_be_present_or_absent() {
+    let existing = ["a TEXT", "b REAL", "g AS (b * 2)"];
+    for text in ["a;b;g\ng;1,5;3\ny;2,5;5\n", "g;1,5\ny;2,5\n"] {
+        let (_, rows) = read("f", text.as_bytes(), "--decimal ,", &existing).unwrap();
+        assert_eq!(
+            rows,
+            [
+                ["g".into(), Value::Float(1.5)],
+                ["y".into(), Value::Float(2.5)]
+            ],
             "{text}"
         );
     }

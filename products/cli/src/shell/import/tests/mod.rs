@@ -39,6 +39,7 @@ fn read(
     let column = |definition: &&str| {
         let (name, declared) = definition.split_once(' ').unwrap_or((definition, ""));
         Column {
+            is_generated: declared.contains("AS ("),
             not_null: declared.ends_with("NOT NULL"),
             ..Column::new(name, declared)
         }

@@ -181,11 +181,11 @@ fn names_distinguish_codes_from_quantities() {
     check(
         read(
             "f.csv",
-            b"icd9,phone_price\n250.00,250.00\n250.0,9.50\n",
+            b"icd9,phone_bill\n250.00,250.00\n250.0,9.50\n",
             "",
             &[],
         ),
-        "icd9 TEXT, phone_price REAL | '250.00' 250.0 | '250.0' 9.5",
+        "icd9 TEXT, phone_bill REAL | '250.00' 250.0 | '250.0' 9.5",
         "icd9 is a text column",
     );
 }

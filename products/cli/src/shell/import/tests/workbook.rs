@@ -73,10 +73,10 @@ fn declared_sizes_are_limited_and_verified() {
 #[test]
 fn masks_keep_the_leading_zeros_of_codes() {
     for (mask, expected) in [
-        (r"00000\-0000", "a TEXT | '00123-4567'"),
-        ("000\"-\"00\"-\"0000", "a TEXT | '001-23-4567'"),
+        (r"00000\-0000", "a TEXT | '001234567'"),
+        ("000\"-\"00\"-\"0000", "a TEXT | '001234567'"),
         ("[$-407]00000000", "a TEXT | '01234567'"),
-        ("00 00", "a TEXT | '12345 67'"),
+        ("00 00", "a TEXT | '1234567'"),
         ("0", "a INTEGER | 1234567"),
         ("00.00", "a INTEGER | 1234567"),
     ] {
@@ -87,6 +87,11 @@ fn masks_keep_the_leading_zeros_of_codes() {
                 .write_with_format(1, 0, 1_234_567, &format)
         });
         check(read("f", &file, "--sheet 2", &[]), expected, "header row");
+        check(
+            read("f", &file, "--sheet 2", &["a INT"]),
+            "a INTEGER | 1234567",
+            "",
+        );
     }
 }
 

@@ -16,7 +16,7 @@ pub(super) fn number_format(style: &Style) -> String {
 
 /// Returns `None` for a cell without a value.
 pub(super) fn to_json(cell: &DataRef<'_>, format: &str) -> Option<String> {
-    let value = match (value(cell, format), format) {
+    let value = match (value(cell, zero_padding(format)), format) {
         (Value::Null, EMPTY_STRING_FORMAT) => "".into(),
         (Value::Null, NULL_FORMAT) => Value::Null,
         (Value::Null, _) => return None,
@@ -38,30 +38,23 @@ fn literal_to_json(text: &str) -> String {
     }
 }
 
-/// Formats an integer as a code with leading zeros, if its number format is a mask such as `00000` or `000\-00\-0000`.
-fn code(integer: i64, format: &str) -> Option<String> {
+/// Returns the number of digits of a format such as `00000` or `000\-00\-0000`, which displays a code with leading zeros,
+/// or 0.
+fn zero_padding(format: &str) -> usize {
     let localized = format
         .strip_prefix("[$-")
         .and_then(|rest| rest.split_once(']'));
     let mask = localized.map_or(format, |(_, mask)| mask);
     let is_mask =
         mask.starts_with("00") && mask.len() <= 32 && mask.chars().all(|c| "0- \\\"".contains(c));
-    if !is_mask {
-        return None;
+    if is_mask {
+        mask.matches('0').count()
+    } else {
+        0
     }
-    let width = mask.matches('0').count();
-    let digits = format!("{integer:0width$}");
-    let (excess, digits) = digits.split_at(digits.len() - width);
-    let mut digits = digits.chars();
-    let masked = mask.chars().filter_map(|c| match c {
-        '0' => digits.next(),
-        '\\' | '"' => None,
-        other => Some(other),
-    });
-    Some(excess.chars().chain(masked).collect())
 }
 
-fn value(cell: &DataRef<'_>, format: &str) -> Value {
+fn value(cell: &DataRef<'_>, padding: usize) -> Value {
     let text = |text: &str| {
         if text.is_empty() {
             Value::Null
@@ -79,7 +72,10 @@ fn value(cell: &DataRef<'_>, format: &str) -> Value {
                 reason = "the number is an integer in range"
             )]
             let integer = *number as i64;
-            code(integer, format).map_or(integer.into(), Value::from)
+            match padding {
+                0 => integer.into(),
+                _ => format!("{integer:0padding$}").into(),
+            }
         }
         DataRef::Float(number) => (*number).into(),
         DataRef::Bool(truth) => (*truth).into(),
