@@ -135,12 +135,34 @@ impl Connections {
         response.map_err(|fault| fault.to_string())
     }
 
+    /// Like [`Self::exchange`], but returns the status as soon as it arrives. The body is discarded, even if it is large, truncated
+    /// or endless.
+    ///
+    /// # Errors
+    /// Returns the reason, without the server's name, if the connection fails or times out before the status arrives.
+    pub async fn status(&self, host: &str, request: Request<Body>) -> Result<StatusCode, String> {
+        match self.transmit(host, request, None).await {
+            Ok(response) => Ok(response.status),
+            Err(fault) => Err(fault.to_string()),
+        }
+    }
+
     /// [`Self::exchange`] with a typed error.
     pub(crate) async fn send(
         &self,
         host: &str,
-        mut request: Request<Body>,
+        request: Request<Body>,
         limit: usize,
+    ) -> Result<Response, Fault> {
+        self.transmit(host, request, Some(limit)).await
+    }
+
+    /// Without a `limit`, the response's body is discarded.
+    async fn transmit(
+        &self,
+        host: &str,
+        mut request: Request<Body>,
+        limit: Option<usize>,
     ) -> Result<Response, Fault> {
         let tls = self.credentials.as_ref();
         let address = with_port(host, if tls.is_some() { 443 } else { 80 });
@@ -174,7 +196,7 @@ impl Connections {
         mut connection: Connection,
         host: &str,
         request: Request<Body>,
-        limit: usize,
+        limit: Option<usize>,
     ) -> Result<Response, Fault> {
         let timeout = *self.response_timeout.lock();
         let (response, latency) = connection.send(request, timeout, limit).await?;

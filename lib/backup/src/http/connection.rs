@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use ferrolite_socket::Socket;
-use http_body_util::BodyExt;
+use http_body_util::{BodyExt, Limited};
 use hyper::Request;
-use hyper::body::Body as _;
+use hyper::body::{Body as _, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
@@ -24,6 +24,8 @@ use super::{Body, Fault, INACTIVITY_TIMEOUT, Response};
 /// extended by the time needed to send up to `BUFFERED_BYTES` at `SLOW_BYTES_PER_SECOND`.
 const BUFFERED_BYTES: u64 = 256 << 10;
 const SLOW_BYTES_PER_SECOND: u64 = 32 << 10;
+/// The connection is closed if a discarded body is larger.
+const MAX_DISCARDED_BYTES: usize = 1 << 20;
 
 /// An HTTP connection. Dropping it closes the socket, even if a write is blocked.
 #[derive(Debug)]
@@ -77,12 +79,13 @@ impl Connection {
         self.last_activity().elapsed()
     }
 
-    /// Returns the response, and the time from the end of the request to the response's headers.
+    /// Returns the response, and the time from the end of the request to the response's headers. Without a `limit`,
+    /// the body is discarded.
     pub(super) async fn send(
         &mut self,
         request: Request<Body>,
         response_timeout: Duration,
-        limit: usize,
+        limit: Option<usize>,
     ) -> Result<(Response, Duration), Fault> {
         let buffered = request.body().size_hint().lower().min(BUFFERED_BYTES);
         let timeout = response_timeout + Duration::from_secs(buffered / SLOW_BYTES_PER_SECOND);
@@ -92,6 +95,15 @@ impl Connection {
         let response = response.ok_or(Fault::NoResponse(timeout))?;
         let (head, mut incoming) = response.map_err(failed)?.into_parts();
         let latency = self.activity.lock().written.elapsed();
+        let mut response = Response {
+            status: head.status,
+            headers: head.headers,
+            body: Bytes::new(),
+        };
+        let Some(limit) = limit else {
+            tokio::spawn(discard(incoming));
+            return Ok((response, latency));
+        };
 
         let stalled = || {
             let seconds = INACTIVITY_TIMEOUT.as_secs();
@@ -111,11 +123,7 @@ impl Connection {
             }
             body.extend_from_slice(&bytes);
         }
-        let response = Response {
-            status: head.status,
-            headers: head.headers,
-            body: body.freeze(),
-        };
+        response.body = body.freeze();
         Ok((response, latency))
     }
 
@@ -146,6 +154,13 @@ impl Drop for Connection {
     fn drop(&mut self) {
         self.task.abort();
     }
+}
+
+/// Reads a body to its end, so that its connection can be reused. Giving up closes the connection.
+async fn discard(body: Incoming) {
+    let mut body = Limited::new(body, MAX_DISCARDED_BYTES);
+    let deadline = Instant::now() + INACTIVITY_TIMEOUT;
+    while let Ok(Some(Ok(_))) = timeout_at(deadline, body.frame()).await {}
 }
 
 fn failed(error: hyper::Error) -> Fault {
