@@ -4,6 +4,9 @@
 //! change, whichever node it reaches. A stream ends when the reader's access is revoked, and at the latest after
 //! [`MAX_DURATION`].
 
+pub(crate) mod event_source;
+
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,8 +14,8 @@ use bytes::Bytes;
 use ferrolite_wire::ChangesFrom;
 use ferrolite_wire::changes::json::Line;
 use ferrolite_wire::changes::{Changes, FullPosition, History};
-use hyper::header::{CACHE_CONTROL, HeaderName, HeaderValue};
-use hyper::{Method, Response, StatusCode};
+use hyper::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue};
+use hyper::{HeaderMap, Method, Response, StatusCode};
 
 use crate::access::Rights;
 use crate::body::{self, Body, Output};
@@ -20,16 +23,18 @@ use crate::json;
 use crate::node::{ChangeSink, Chunks, Failure, Node, Subscription};
 use crate::permit::Permit;
 use crate::refusal::Refusal;
-use crate::reply::reply;
 use crate::service::{Call, Service};
 
+const ROUTE: &str = "/db/changes";
 const EVENTS: &str = "text/event-stream";
 /// The ID of the last event that a reconnecting client has received.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 /// Stops proxies from buffering events.
 const UNBUFFERED: HeaderName = HeaderName::from_static("x-accel-buffering");
 /// Sets the client's reconnection delay, in milliseconds.
-const RETRY: &str = "retry: 500\n\n";
+const RETRY: &str = "retry: 500\n";
+/// An event that only reports the position. Its data is empty.
+const POSITION_EVENT: &str = "event: position\ndata\n";
 /// Maximum duration of a stream.
 const MAX_DURATION: Duration = Duration::from_secs(600);
 
@@ -40,10 +45,11 @@ pub(crate) async fn answer<N: Node>(
     if call.method != Method::GET {
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""));
     }
-    let last = call.headers.get(LAST_EVENT_ID);
-    let last = last.map(|last| String::from_utf8_lossy(last.as_bytes()));
-    let last = last.as_deref().filter(|last| !last.is_empty());
-    let (from, history) = from(last.or(call.parameters.get("from")))?;
+    let last = last_event_id(&call.headers);
+    let (from, history) = from(last.as_deref().or(call.parameters.get("from")))?;
+    let reconnects =
+        event_source::reconnects(call.route, &call.method, &call.headers, &call.parameters);
+    let names_positions = event_source::ignores_named_events(&call.headers);
     let names = |name: &str| -> Vec<String> {
         let lists = call.parameters.all(name);
         let names = lists.flat_map(|list| list.split(','));
@@ -63,13 +69,25 @@ pub(crate) async fn answer<N: Node>(
         let mut events = Events {
             permit,
             out,
-            text: RETRY.to_owned(),
+            text: format!("{RETRY}\n"),
             history,
+            last: match from {
+                ChangesFrom::After(position) => Some(FullPosition { position, history }),
+                ChangesFrom::Now | ChangesFrom::First => None,
+            },
+            names_positions,
         };
         let until_now = subscription.until_now;
         let streaming = node.changes(&database, subscription, &mut events);
         match tokio::time::timeout(MAX_DURATION, streaming).await {
-            Ok(ended) => ended?,
+            Ok(Ok(())) => {}
+            Ok(Err(failure)) => {
+                let refusal = Refusal::from(failure);
+                let has_begun = events.out.position() > 0;
+                if !(reconnects && has_begun && event_source::is_transient(refusal.status)) {
+                    return Err(refusal);
+                }
+            }
             // A regular end would claim that the client has all changes.
             Err(_) if until_now => {
                 let message = "the stream timed out before its end; resume from the last event id";
@@ -79,11 +97,23 @@ pub(crate) async fn answer<N: Node>(
         }
         Ok(events.out)
     });
-    let mut response = reply(StatusCode::OK, EVENTS, body.await?);
+    let mut response = Response::new(body.await?);
+    make_stream(&mut response);
+    Ok(response)
+}
+
+/// Sets the headers of an event stream.
+fn make_stream(response: &mut Response<Body>) {
     let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(EVENTS));
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(UNBUFFERED, HeaderValue::from_static("no"));
-    Ok(response)
+}
+
+/// The position from which a reconnecting client resumes.
+pub(crate) fn last_event_id(headers: &HeaderMap) -> Option<Cow<'_, str>> {
+    let last = headers.get(LAST_EVENT_ID).filter(|last| !last.is_empty())?;
+    Some(String::from_utf8_lossy(last.as_bytes()))
 }
 
 /// Parses the start position and its history.
@@ -109,6 +139,11 @@ struct Events {
     text: String,
     /// At first the history of the requested position, then that of the next changes.
     history: Option<History>,
+    /// The position up to which the client has the changes.
+    last: Option<FullPosition>,
+    /// Whether progress without changes is also sent as a named event. Some implementations of `EventSource` ignore an ID without data,
+    /// and would skip the changes that are committed while they reconnect.
+    names_positions: bool,
 }
 
 impl ChangeSink for Events {
@@ -143,13 +178,22 @@ impl ChangeSink for Events {
             self.text.push_str(&line_text);
             self.text.push_str("\n\n");
         }
+        let reached = match self.last {
+            // Within a transaction, the feed reports the end of the previous one. Resuming there would repeat changes.
+            Some(last) if last.position > changes.position() => FullPosition {
+                history: history.and(last.history),
+                ..last
+            },
+            _ => id(changes.position()),
+        };
         if changes.changes.is_empty() {
+            if self.names_positions && self.last != Some(reached) {
+                self.text.push_str(POSITION_EVENT);
+            }
             // An ID without data dispatches no event, but updates the position from which the client resumes.
-            json::number(
-                &mut self.text,
-                format_args!("id: {}\n\n", id(changes.position())),
-            );
+            json::number(&mut self.text, format_args!("id: {reached}\n\n"));
         }
+        self.last = Some(reached);
         self.out
             .take(Bytes::from(std::mem::take(&mut self.text)))
             .await

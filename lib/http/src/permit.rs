@@ -37,6 +37,8 @@ pub struct Permit {
     /// None if the rights never change.
     authority: Option<Arc<dyn Authority>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
+    /// The node could not determine the sender's rights, so a later request may get more.
+    is_provisional: bool,
 }
 
 impl fmt::Debug for Permit {
@@ -70,7 +72,22 @@ impl Permit {
             token,
             authority: None,
             extension: None,
+            is_provisional: false,
         }
+    }
+
+    /// The same permit, marked if the node could not determine the sender's rights at the moment: it has not loaded the users, or
+    /// logins are throttled.
+    #[must_use]
+    pub fn provisional(self, is_provisional: bool) -> Self {
+        Self {
+            is_provisional,
+            ..self
+        }
+    }
+
+    pub(crate) fn is_provisional(&self) -> bool {
+        self.is_provisional
     }
 
     /// The same permit, which `authority` can revoke.

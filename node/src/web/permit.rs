@@ -40,7 +40,7 @@ pub(super) async fn issue(
     database: &str,
 ) -> Permit {
     caller.begin_check();
-    let mut subject =
+    let (mut subject, is_unchecked) =
         Subject::of_request(Arc::clone(users), &caller.caller, &claim(credentials)).await;
     // A node has all rights, so it is the client behind it whose rights have to be watched. A client without a name is anonymous,
     // unless it has more rights than that: then it is local to the forwarding node, or a node itself.
@@ -54,9 +54,11 @@ pub(super) async fn issue(
             subject = client;
         }
     }
-    let granted = rights(subject.rights(database).await);
+    let (granted, is_provisional) = subject.provisional_rights(database).await;
+    let granted = rights(granted);
     caller.end_check(granted != Rights::default());
     let permit = Permit::new(credentials, subject.name().await, forwarded.limit(granted));
+    let permit = permit.provisional(is_unchecked || is_provisional);
     let database = database.to_owned();
     // The forwarded rights concern one database. On others, only an administrator has the rights of the node.
     let is_limited = forwarded.rights.is_some_and(|granted| !granted.cluster);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use ferrolite_wire::ErrorCode;
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
 use hyper::http::request;
@@ -22,25 +23,31 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 impl<N: Node> Service<N> {
     /// Returns `answer`, unless it is 410 Gone. Then the request, which has no body, is forwarded, because the leader
-    /// may still have the data.
+    /// may still have the data. A client that `reconnects` retries until the leader has been asked.
     pub(super) async fn or_leader(
         &self,
         answer: Result<Response<Body>, Refusal>,
         head: request::Parts,
         sender: &Sender,
+        reconnects: bool,
     ) -> Result<Response<Body>, Refusal> {
-        let is_gone = matches!(&answer, Err(refusal) if refusal.status == StatusCode::GONE);
-        if !is_gone || head.headers.contains_key(FORWARDED) {
-            return answer;
-        }
+        let is_foreign = match &answer {
+            Err(refusal) if refusal.status == StatusCode::GONE => {
+                refusal.code == ErrorCode::RANGE_HISTORY.name()
+            }
+            _ => return answer,
+        };
         match self.node.leader(|_| true).await {
-            Leader::At(leader) => {
+            Leader::At(leader) if !head.headers.contains_key(FORWARDED) => {
                 let request = Request::from_parts(head, Body::Whole(Bytes::new()));
                 self.forwarder
                     .forward(&*self.node, leader, sender, request)
                     .await
             }
-            Leader::Here | Leader::Unknown => answer,
+            Leader::At(_) | Leader::Unknown if reconnects && !is_foreign => {
+                Err(Refusal::no_leader())
+            }
+            Leader::Here | Leader::At(_) | Leader::Unknown => answer,
         }
     }
 

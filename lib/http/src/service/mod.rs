@@ -18,6 +18,7 @@ pub(crate) use self::relay::Client;
 use crate::access::{Credentials, Forwarded, Rights};
 use crate::body::Body;
 use crate::body_budget::BodyBudget;
+use crate::changes::event_source;
 use crate::compatibility::Compatibility;
 use crate::cross_origin::Browsers;
 use crate::cross_origin::OriginGuard;
@@ -157,6 +158,9 @@ impl<N: Node> Service<N> {
         let scope = foreign_keys.apply(&target, &mut request);
         let parameters = QueryString::new(request.uri().query());
         let is_pretty = parameters.has("pretty");
+        let reconnects = target.route.is_some_and(|route| {
+            event_source::reconnects(route, request.method(), request.headers(), &parameters)
+        });
         let cors = self.guard.cors(request.method(), request.headers());
         let answered = if request.method() == Method::OPTIONS {
             Ok(reply::empty(StatusCode::OK))
@@ -186,6 +190,9 @@ impl<N: Node> Service<N> {
             }
             response
         });
+        if reconnects {
+            event_source::retry_if_transient(&mut response);
+        }
         if is_pretty {
             indent(&mut response);
         }
@@ -224,7 +231,14 @@ impl<N: Node> Service<N> {
             .authorize(caller, &credentials, forwarded, &target.database);
         let permit = permit.await;
         let (rights, user) = (permit.rights(), permit.user().cloned());
-        let needed = self.check_access(route, request.method(), &permit)?;
+        let reconnects =
+            event_source::reconnects(route, request.method(), request.headers(), &parameters);
+        let needed = match self.check_access(route, request.method(), &permit) {
+            Err(_) if reconnects && permit.is_provisional() => {
+                return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, ""));
+            }
+            checked => checked?,
+        };
         // Retries are automatic, so the parameter is only validated.
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();
@@ -277,12 +291,20 @@ impl<N: Node> Service<N> {
     ) -> Result<Response<Body>, Refusal> {
         let route = authorized.route;
         let pace = self.options.limits.patience;
-        if !forward::needs_leader(route, &head.method, &authorized.parameters) {
+        let reconnects =
+            event_source::reconnects(route, &head.method, &head.headers, &authorized.parameters);
+        // This node may have changes that a new leader lacks.
+        let resumes =
+            reconnects && !changes::needs_leader(changes::last_event_id(&head.headers).as_deref());
+        if resumes || !forward::needs_leader(route, &head.method, &authorized.parameters) {
             let again = (route == "/db/changes").then(|| head.clone());
             let call = authorized.call(head, Upload::new(body, pace));
             let answer = self.answer_here(call).await;
             return match again {
-                Some(head) => self.or_leader(answer, head, &authorized.sender).await,
+                Some(head) => {
+                    self.or_leader(answer, head, &authorized.sender, reconnects)
+                        .await
+                }
                 None => answer,
             };
         }

@@ -11,6 +11,7 @@ use ferrolite_users::schema::DATABASE;
 use ferrolite_users::{Credentials, Level, Principal, Rights};
 
 use crate::sessions::client_session::attachments::ReadRights;
+use crate::users::authenticate::Refused;
 use crate::users::{Caller, LoadedUsers, Users, name_in, now};
 
 /// How long a connection may remain unauthenticated on a cluster that requires authentication.
@@ -38,17 +39,23 @@ impl Subject {
         Self { users, person }
     }
 
-    /// The sender of a request. With wrong credentials it is anonymous.
+    /// The sender of a request. With wrong credentials it is anonymous. Also returns whether they could not be checked at the moment.
     pub(crate) async fn of_request(
         users: Arc<Users>,
         caller: &Caller,
         credentials: &Credentials,
-    ) -> Self {
-        let person = users
-            .identify(caller, credentials)
-            .await
-            .unwrap_or_default();
-        Self { users, person }
+    ) -> (Self, bool) {
+        let identified = users.identify(caller, credentials).await;
+        let is_unchecked = matches!(identified, Err(Refused::Throttled | Refused::Unavailable));
+        let person = identified.unwrap_or_default();
+        (Self { users, person }, is_unchecked)
+    }
+
+    /// The [rights](Self::rights) on a database, and whether they are provisional because the users are not loaded.
+    pub(crate) async fn provisional_rights(&self, database: &str) -> (Rights, bool) {
+        let known = self.users.known().await;
+        let rights = self.users.rights_in(&known, &self.person, database);
+        (rights, known.directory.is_none())
     }
 
     /// If this is a node, the client for which it forwards a request: `user`, or an anonymous one.
