@@ -158,7 +158,7 @@ pub use ferrolite_client::{self as client, Client};
 pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};
 pub use metrics::warnings::WarningRecorder;
 pub use node::{Listener, Node, NodeBuilder};
-pub use options::Options;
+pub use options::{ChangePositions, Options};
 pub use storage::{inspection, recovery};
 pub use sys::descriptors::raise_descriptor_limit;
 

@@ -5,7 +5,7 @@
 //! skipped, but changes in flight when the connection failed may be delivered twice.
 //!
 //! Positions carry their [`History`], so a stream that reaches a restored or cloned cluster fails instead of skipping
-//! changes.
+//! changes. A stream that starts at a bare position reports bare positions, but still uses the history when it reconnects.
 
 use std::collections::{HashSet, VecDeque};
 use std::pin::Pin;
@@ -46,7 +46,8 @@ const LEADER_WAIT: Duration = Duration::from_secs(3);
 pub struct ChangesOptions {
     /// The start position. The default is the next transaction.
     pub from: ChangesFrom,
-    /// The history of the position in `from`. Without it, a position of another cluster may go undetected.
+    /// The history of the position in `from`. Without it, a position of another cluster may go undetected, and the stream
+    /// reports bare positions.
     pub history: Option<History>,
     /// Whether the stream ends after the changes that were committed when it started. By default it never ends.
     pub until_now: bool,
@@ -88,7 +89,8 @@ impl ChangesOptions {
 pub struct ChangeEvent {
     /// The position in the feed. Store the [`full_position`](Self::full_position) to resume after this change.
     pub position: Position,
-    /// The history of the position, or `None` if the server is of an earlier release.
+    /// The history of the position, or `None` if the stream reports bare positions: it started at one, or the server runs with
+    /// `--change-positions index` or is of an earlier release.
     pub history: Option<History>,
     /// The commit time on the leader's clock, in microseconds since the Unix epoch.
     pub time: u64,
@@ -138,6 +140,10 @@ pub struct ChangeStream {
     connection: Option<Connection>,
     /// Whether messages on this connection are prefixed with their history.
     has_history: bool,
+    /// Whether the histories are hidden from the caller, because the stream began without one.
+    is_bare: bool,
+    /// Whether the server of the last message is configured to report no histories.
+    is_index_only: bool,
     /// Changes that were received but not yet returned.
     ready: VecDeque<ChangeEvent>,
     has_ended: bool,
@@ -171,6 +177,8 @@ impl Client {
     pub async fn changes(&self, options: ChangesOptions) -> Result<ChangeStream> {
         let mut stream = ChangeStream {
             pool: Arc::clone(&self.pool),
+            is_bare: matches!(options.from, ChangesFrom::After(_)) && options.history.is_none(),
+            is_index_only: false,
             options,
             position: None,
             connection: None,
@@ -204,7 +212,16 @@ impl ChangeStream {
     /// The position to [resume](ChangesOptions::after) from after all changes that the stream has returned.
     #[must_use]
     pub fn full_position(&self) -> Option<FullPosition> {
-        self.position
+        self.position.map(|full| match self.is_bare {
+            true => full.position.into(),
+            false => full,
+        })
+    }
+
+    /// Whether the server runs with `--change-positions index`.
+    #[must_use]
+    pub fn is_index_only(&self) -> bool {
+        self.is_index_only
     }
 
     /// Returns the next change, or `None` if the stream has [ended](ChangesOptions::until_now). This method is cancel
@@ -227,8 +244,9 @@ impl ChangeStream {
     }
 
     fn buffered_change(&mut self) -> Option<ChangeEvent> {
-        let event = self.ready.pop_front()?;
+        let mut event = self.ready.pop_front()?;
         self.position = Some(event.full_position());
+        event.history.take_if(|_| self.is_bare);
         Some(event)
     }
 
@@ -284,6 +302,8 @@ impl ChangeStream {
             false => None,
         };
         let some = Changes::decode(&changes).map_err(Error::Encode)?;
+        self.is_bare |= self.position.is_none() && history.is_none();
+        self.is_index_only = self.has_history && history.is_none();
         let position = some.position();
         if some.changes.is_empty() && self.position() < Some(position) {
             self.position = Some(FullPosition { position, history });
@@ -322,6 +342,8 @@ impl Stream for ChangeStream {
                     pending: None,
                     position: this.position,
                     has_history: this.has_history,
+                    is_bare: this.is_bare,
+                    is_index_only: this.is_index_only,
                     has_ended: false,
                     has_failed: false,
                 };

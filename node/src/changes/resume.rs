@@ -38,7 +38,13 @@ pub(super) async fn check(handle: &Handle, from: FullPosition) -> Result<(), Fai
         // `ferrolite recover` continues a history under a new cluster id.
         (ours, _) if ours != UNKNOWN && ours == theirs => return Ok(()),
         (UNKNOWN, false) if is_reached => return Ok(()),
-        (UNKNOWN, false) => return Err(not_reached(handle, from)),
+        (UNKNOWN, false) => {
+            // A deposed leader lacks the commits of its successor.
+            if leads {
+                handle.confirm().await?;
+            }
+            return Err(not_reached(handle, from));
+        }
         (_, true) => format!("another cluster (this one is {cluster:08x})"),
         (_, false) => {
             "another history of this cluster (a machine was cloned, or a disk image was restored)"
@@ -67,7 +73,7 @@ async fn fingerprint(handle: &Handle, index: Index) -> Result<u32, Failure> {
 }
 
 /// The position at the end of a committed entry.
-pub(crate) async fn position_after(handle: &Handle, index: Index) -> Result<FullPosition, Failure> {
+pub(super) async fn position_after(handle: &Handle, index: Index) -> Result<FullPosition, Failure> {
     let fingerprint = match reach(handle, index).await {
         true => fingerprint(handle, index).await?,
         false => UNKNOWN,
@@ -76,6 +82,16 @@ pub(crate) async fn position_after(handle: &Handle, index: Index) -> Result<Full
         position: Position::after(index),
         history: Some(handle.journal.history(fingerprint)),
     })
+}
+
+/// The position that a client gets with an export that ends at this entry.
+pub(crate) async fn export_position(
+    handle: &Handle,
+    index: Index,
+) -> Result<FullPosition, Failure> {
+    Ok(handle
+        .journal
+        .reported(position_after(handle, index).await?))
 }
 
 fn not_reached(handle: &Handle, from: FullPosition) -> Failure {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use ferrolite_wire::{DatabaseFile, DatabaseInfo, Response};
 
 use super::Connection;
-use crate::changes::resume::position_after;
+use crate::changes::resume::export_position;
 use crate::sessions::export::run_blocking;
 use crate::sessions::export::{Export, PageSink, Pages};
 use crate::sessions::failure::Failure;
@@ -62,7 +62,7 @@ impl Connection {
         let (name, staleness) = self.read_name(&name).await?;
         self.positions.exported = None;
         let copied = self.copy(name, staleness).await?;
-        let position = position_after(&self.context.handle, copied.index).await?;
+        let position = export_position(&self.context.handle, copied.index).await?;
         copied.send(&mut ExportSink { connection: self }).await?;
         self.positions.exported = Some(position);
         Ok(())

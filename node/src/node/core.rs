@@ -77,7 +77,7 @@ impl NodeCore {
             bytes: options.changes_bytes,
             age: options.changes_age,
         };
-        let journal = Journal::open(&store, limits)?;
+        let journal = Journal::open(&store, limits, options.change_positions)?;
         let witness = Arc::clone(&journal);
         let _ = store.witness.set(witness);
         let registry = Arc::default();

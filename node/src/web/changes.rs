@@ -1,6 +1,7 @@
 //! The change feed over HTTP.
 
 use ferrolite_http::{ChangeSink, Failure, Subscription};
+use ferrolite_wire::ChangesFrom;
 use ferrolite_wire::changes::Changes;
 
 use super::session::http_failure;
@@ -16,6 +17,8 @@ pub(super) async fn stream(
     subscription: Subscription,
     sink: &mut impl ChangeSink,
 ) -> Result<(), Failure> {
+    // A consumer that resumes from a bare position may be unable to parse a full one.
+    let is_bare = matches!(subscription.from, ChangesFrom::After(_)) && sink.history().is_none();
     let request = changes::Subscription {
         name: name.to_owned(),
         from: subscription.from,
@@ -27,11 +30,12 @@ pub(super) async fn stream(
     let mut feed = Feed::begin(handle, request).await.map_err(http_failure)?;
     loop {
         let next = feed.next().await.map_err(http_failure)?;
-        let is_upgrading = is_upgrading(handle);
+        let is_bare = is_bare || is_upgrading(handle);
         for some in next.changes {
             let changes = Changes::decode(&some.changes);
             let changes = changes.map_err(|error| http_failure(failure::Failure::from(error)))?;
-            sink.set_history(some.history.filter(|_| !is_upgrading));
+            let history = handle.journal.reported_history(some.history);
+            sink.set_history(history.filter(|_| !is_bare));
             sink.take(&changes).await?;
         }
         if next.is_last {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ferrolite_http::{Chunks, Failure, ReadConsistency, Refusal, Upload};
 
 use super::session::{http_failure, staleness};
-use crate::changes::resume::position_after;
+use crate::changes::resume::export_position;
 use crate::context::Context;
 use crate::sessions::export::{Export, PageSink, Pages};
 use crate::sessions::failure;
@@ -35,7 +35,7 @@ pub(super) async fn export(
     };
     let copied = copied.map_err(http_failure)?;
     file.set_position(
-        position_after(handle, copied.index)
+        export_position(handle, copied.index)
             .await
             .map_err(http_failure)?,
     );

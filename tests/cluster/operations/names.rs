@@ -77,12 +77,17 @@ async fn misspelled_names_are_errors() {
             0,
             "",
         ),
-        ("changes shop --tables itme", 2, "did you mean item?"),
         (
-            "changes shop --columns nmae --from first",
+            "changes shop --tables itme --until-now",
+            2,
+            "did you mean item?",
+        ),
+        (
+            "changes shop --columns nmae --from first --until-now",
             2,
             "did you mean name?",
         ),
+        ("changes nowhere --tables item", 2, "no database nowhere"),
         ("changes nowhere --off", 2, "no database nowhere"),
         ("shell shop | DROP TABLE gone | .backup ~/copy.db", 0, ""),
         (

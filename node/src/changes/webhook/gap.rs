@@ -29,10 +29,7 @@ pub(super) struct Gap {
     pub(super) through: FullPosition,
 }
 
-pub(super) fn as_text<S: Serializer>(
-    position: &FullPosition,
-    serializer: S,
-) -> Result<S::Ok, S::Error> {
+fn as_text<S: Serializer>(position: &FullPosition, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_str(position)
 }
 

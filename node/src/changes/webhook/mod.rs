@@ -248,6 +248,7 @@ impl Deliverer<'_> {
 
     fn advance(&mut self, position: FullPosition) {
         self.position = position;
+        let position = self.handle.journal.reported(position);
         self.handle.journal.webhook.update(|state| {
             state.position = Some(position.to_string());
             state.through = position.position.whole();
@@ -255,7 +256,9 @@ impl Deliverer<'_> {
     }
 
     /// Logs and counts a gap, and queues it for the receiver.
-    fn report(&mut self, gap: Gap) {
+    fn report(&mut self, mut gap: Gap) {
+        let journal = &self.handle.journal;
+        (gap.after, gap.through) = (journal.reported(gap.after), journal.reported(gap.through));
         log::error!(database = self.config.database; "webhook delivery {gap}; resynchronize the receiver from an export");
         self.handle.journal.webhook.update(|state| {
             state.gaps += 1;
@@ -314,7 +317,7 @@ impl Deliverer<'_> {
                     through: replaced.position,
                 });
             }
-            if let Some(body) = payload::envelope(self.config, self.handle.id, batch, &self.gaps) {
+            if let Some(body) = self.envelope(batch) {
                 let committed = Duration::from_micros(oldest.time);
                 let age = self.handle.store.wall_clock().saturating_sub(committed);
                 self.handle.journal.webhook.set_behind(Some(age));
@@ -334,10 +337,16 @@ impl Deliverer<'_> {
         Ok(())
     }
 
+    /// The request body for these messages and the queued gaps.
+    fn envelope(&self, messages: &[Message]) -> Option<String> {
+        let (node, positions) = (self.handle.id, self.handle.journal.positions);
+        payload::envelope(self.config, node, positions, messages, &self.gaps)
+    }
+
     /// Makes one attempt to report the queued gaps. A receiver that rejects a request without changes gets them with the next changes.
     async fn post_gaps(&mut self) {
         if Instant::now() >= self.gaps_due
-            && let Some(body) = payload::envelope(self.config, self.handle.id, &[], &self.gaps)
+            && let Some(body) = self.envelope(&[])
         {
             self.attempt(&body).await;
             self.gaps_due = Instant::now() + PAUSE;

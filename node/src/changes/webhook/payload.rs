@@ -14,10 +14,8 @@ use hyper::{Request, Uri};
 use serde::{Serialize, Serializer};
 
 use super::WebhookConfig;
-use super::gap::{Gap, as_text};
-
-/// Maximum size of the receiver's response.
-const MAX_RESPONSE_BYTES: usize = 1 << 20;
+use super::gap::Gap;
+use crate::options::ChangePositions;
 
 /// All changes of a transaction.
 #[derive(Debug)]
@@ -80,8 +78,8 @@ struct Envelope<'a> {
 #[derive(Serialize)]
 struct Group<'a> {
     index: u64,
-    #[serde(serialize_with = "as_text")]
-    position: FullPosition,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    position: Option<String>,
     commit_timestamp: u64,
     events: Vec<Event<'a>>,
 }
@@ -134,6 +132,7 @@ fn values<'a>(
 pub(super) fn envelope(
     config: &WebhookConfig,
     node: u64,
+    positions: ChangePositions,
     messages: &[Message],
     gaps: &[Gap],
 ) -> Option<String> {
@@ -157,7 +156,7 @@ pub(super) fn envelope(
         });
         Group {
             index: message.index,
-            position: message.position,
+            position: (positions == ChangePositions::Full).then(|| message.position.to_string()),
             commit_timestamp: message.time,
             events: events.collect(),
         }
@@ -233,12 +232,11 @@ impl Sender {
             .header("content-type", "application/json")
             .body(Body::new(Bytes::copy_from_slice(body.as_bytes())))
             .map_err(|error| error.to_string())?;
-        let exchange = connections.exchange(&host, request, MAX_RESPONSE_BYTES);
+        let exchange = connections.status(&host, request);
         let answered = tokio::time::timeout(self.timeout, exchange).await;
-        let response =
-            answered.map_err(|_| "the receiver did not respond in time".to_owned())??;
-        match response.status.as_u16() {
-            200 | 202 => Ok(()),
+        let status = answered.map_err(|_| "the receiver did not respond in time".to_owned())??;
+        match status.as_u16() {
+            200..300 => Ok(()),
             status => Err(format!("the receiver responded with status {status}")),
         }
     }
@@ -299,7 +297,7 @@ mod tests {
         let mut config = WebhookConfig::read("stdout").unwrap();
         config.service = "s".to_owned();
         let body = |config: &WebhookConfig| {
-            let body = envelope(config, 1, &messages, &[])?;
+            let body = envelope(config, 1, ChangePositions::Full, &messages, &[])?;
             Some(serde_json::from_str::<serde_json::Value>(&body).unwrap())
         };
         let mut expected = json!({

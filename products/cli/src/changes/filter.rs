@@ -4,16 +4,17 @@ use ferrolite_client::changes::Change;
 use ferrolite_client::{ChangesFrom, ChangesOptions, Client};
 
 use crate::error::{Error, Result};
-use crate::{deletion, spelling};
+use crate::spelling;
 
-/// Fails unless each name is in the schema or, like that of a dropped table, in the requested part of the feed.
-pub(super) async fn check(client: &Client, options: &ChangesOptions) -> Result<()> {
+/// Describes each name that is neither in the schema nor, like that of a dropped table, in the requested part of the feed.
+pub(super) async fn missing(client: &Client, options: &ChangesOptions) -> Result<Vec<Error>> {
+    let mut missing = Vec::new();
     if options.tables.is_empty() && options.columns.is_empty() {
-        return Ok(());
+        return Ok(missing);
     }
     let database = client.database();
     // Reading the schema would create the database.
-    deletion::find(client, database).await?;
+    super::require_database(client).await?;
     let names = async |sql: &str, params: Vec<ferrolite_client::Value>| {
         let names = client.query::<String>(sql, params).await;
         names.map_err(Error::client(format!(
@@ -29,11 +30,11 @@ pub(super) async fn check(client: &Client, options: &ChangesOptions) -> Result<(
         let mut only = options.clone();
         (only.tables, only.columns) = (vec![table.clone()], Vec::new());
         if !contains(&tables, table) && !selects_past_change(client, only).await? {
-            return Err(spelling::missing(database, "table", table, &tables));
+            missing.push(spelling::missing(database, "table", table, &tables));
         }
     }
     if options.columns.is_empty() {
-        return Ok(());
+        return Ok(missing);
     }
     tables.retain(|table| options.tables.is_empty() || contains(&options.tables, table));
     let mut columns = Vec::new();
@@ -55,10 +56,10 @@ pub(super) async fn check(client: &Client, options: &ChangesOptions) -> Result<(
             if let (Error::Input { message, .. }, [_, ..]) = (&mut error, &options.tables[..]) {
                 message.push_str(" in the selected tables");
             }
-            return Err(error);
+            missing.push(error);
         }
     }
-    Ok(())
+    Ok(missing)
 }
 
 fn contains(names: &[String], name: &str) -> bool {

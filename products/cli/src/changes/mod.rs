@@ -30,7 +30,7 @@ Examples:
 
 Change data capture is enabled for a database by the first request for its changes. Each change has a position. To \
 resume without a gap, on any node, pass the position of the last processed change to --from. A position from \
-another cluster or history is rejected.")]
+another cluster or history is rejected. A feed that starts at a bare position, such as 1234, prints bare positions.")]
 pub struct ChangesArgs {
     /// Database name; also accepted as --database NAME
     #[arg(value_name = "NAME")]
@@ -41,7 +41,7 @@ pub struct ChangesArgs {
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub format: ChangesFormat,
-    /// Include only these tables
+    /// Include only these tables. A table that does not exist yet is a warning, or with --until-now an error
     #[arg(long, alias = "table", value_name = "TABLE,…", value_delimiter = ',')]
     pub tables: Vec<String>,
     /// Include only these columns, and only changes that affect them; accepts TABLE.COLUMN
@@ -119,15 +119,25 @@ async fn end(client: &Client) -> Result<()> {
     client.end_changes().await.map_err(Error::client(format!(
         "cannot disable change data capture for {name}"
     )))?;
-    // A database that has never been written to is not listed, but can have a feed.
-    if let Err(unlisted) = crate::deletion::find(client, name).await {
-        let opened = client.stale(Staleness::Unlimited).session().await;
-        if opened.is_err_and(|error| error.server_code() == Some(ErrorCode::DQLITE_NOTFOUND)) {
-            return Err(unlisted);
-        }
-    }
+    require_database(client).await?;
     println!("change data capture is disabled for {name}");
     Ok(())
+}
+
+/// Fails if the client's database does not exist.
+async fn require_database(client: &Client) -> Result<()> {
+    match crate::deletion::find(client, client.database()).await {
+        // A database that has never been written to is not listed, but can have a feed.
+        Err(unlisted @ Error::Input { .. }) => {
+            match client.stale(Staleness::Unlimited).session().await {
+                Err(error) if error.server_code() == Some(ErrorCode::DQLITE_NOTFOUND) => {
+                    Err(unlisted)
+                }
+                _ => Ok(()),
+            }
+        }
+        found => found.map(drop),
+    }
 }
 
 async fn follow(client: &Client, args: &ChangesArgs, history: Option<History>) -> Result<()> {
@@ -137,11 +147,26 @@ async fn follow(client: &Client, args: &ChangesArgs, history: Option<History>) -
     options.until_now = args.until_now;
     options.tables.clone_from(&args.tables);
     options.columns.clone_from(&args.columns);
-    filter::check(client, &options).await?;
+    let mut missing = filter::missing(client, &options).await?.into_iter();
+    // A name that does not exist yet cannot occur in the changes that are already committed.
+    if args.until_now
+        && let Some(error) = missing.next()
+    {
+        return Err(error);
+    }
     let doing = || format!("cannot read the changes of {}", args.database);
     let changes = client.changes(options).await;
     let mut changes = changes.map_err(Error::client(doing()))?;
-    let mut script = Script::default();
+    // The feed is open, so it includes whatever is created in response to a warning.
+    for name in missing {
+        let hint = name.advice().map(|advice| format!(" ({advice})"));
+        let warning = format!(
+            "warning: {name}{}; its changes will be reported once it exists",
+            hint.unwrap_or_default()
+        );
+        eprintln!("{}", cell::escape_controls(warning.into(), false));
+    }
+    let mut script = Script::new(changes.is_index_only());
     loop {
         let event = match changes.next().await {
             Ok(Some(event)) => event,
