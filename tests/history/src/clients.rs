@@ -88,6 +88,11 @@ impl Client {
         self == Self::Pyrqlite
     }
 
+    /// Whether calls continue on the next leader while the previous one is paused.
+    pub(crate) fn leaves_paused_leader(self) -> bool {
+        self != Self::GoDqlite
+    }
+
     /// Returns the command that starts the worker. `installed` is the directory that `tests/clients/install` fills.
     pub(crate) fn command(self, rust_worker: &Path, installed: &Path) -> Command {
         let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("workers");

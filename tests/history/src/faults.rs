@@ -54,7 +54,16 @@ impl Fault {
             Self::KillLeader => kill(cluster, load, &[leader]).await?,
             Self::KillFollower => kill(cluster, load, &[follower]).await?,
             Self::KillAll => return kill(cluster, load, &all).await,
-            Self::PauseLeader => cluster.node(leader)?.suspend().await?,
+            Self::PauseLeader => {
+                cluster.node(leader)?.suspend().await?;
+                if !load
+                    .clients()
+                    .iter()
+                    .any(|client| client.leaves_paused_leader())
+                {
+                    return cluster.leader_among(&except(leader)).await.map(drop);
+                }
+            }
             Self::PauseFollower => cluster.node(follower)?.suspend().await?,
             Self::LoseQuorum => {
                 for id in except(leader) {
