@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use crate::backup::progress::Progress;
+use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
 use crate::replica::handle::Handle;
+use crate::settings_record::SettingsRecord;
 use crate::users::Users;
 
 /// The node's handle, limits and services, as a connection needs them.
@@ -32,4 +34,6 @@ pub(crate) struct Context {
     pub(crate) users: Arc<Users>,
     /// The backup status, if a backup is configured.
     pub(crate) backup: Option<Arc<Progress>>,
+    pub(crate) backup_health: Arc<BackupHealth>,
+    pub(crate) settings: Arc<SettingsRecord>,
 }

@@ -24,11 +24,13 @@
 //! | `users` | authentication and authorization |
 //! | `sessions` | SQL execution for clients: the write lock, group commit, waiting for commits |
 //! | `peers` | connections to the other nodes |
+//! | `backup_health` | whether the backup runs; prefers a leader that has one |
 //! | `backup` | continuous backup and point-in-time recovery |
 //! | `replica` | runs the consensus core; decides when databases may be open |
 //! | `databases` | open SQL engines, on the leader and for follower reads; checkpoints |
 //! | `journal` | the row changes of databases that have change data capture enabled |
 //! | `storage` | the data directory: log writer, database files, snapshots, repair, inspection |
+//! | `settings_record` | detects a restart without the TLS or backup that the node had |
 //! | `certificates` | this node's TLS certificates |
 //! | `metrics` | counters, histograms and recent warnings |
 //! | `environment` | disk, clock, random numbers and threads, which the simulator replaces |
@@ -68,7 +70,7 @@
 //! | `tls` | certificates | TLS handshakes are refused |
 //! | `http` | the HTTP APIs, health checks, metrics and the status page | HTTP requests get status 501 |
 //! | `users` | passwords and tokens | permissions are still enforced, but logins are refused if the cluster has users |
-//! | `backup` | continuous backup and restore | nothing is uploaded while this node is the leader |
+//! | `backup` | continuous backup and restore | as the leader, this node uploads nothing, and transfers leadership to a voter that has a backup |
 //! | `webhook` | delivery of changes to a URL | nothing is delivered while this node is the leader |
 //! | `dqlite-import` | migration of a dqlite server's data | the node refuses to bootstrap on such a directory |
 //!
@@ -112,6 +114,8 @@ mod metrics;
 #[cfg_attr(not(feature = "tls"), path = "certificates/disabled.rs")]
 mod certificates;
 
+mod settings_record;
+
 mod storage;
 
 mod journal;
@@ -123,6 +127,8 @@ mod replica;
 #[cfg_attr(not(feature = "backup"), path = "backup/disabled.rs")]
 #[cfg_attr(not(feature = "backup"), doc(hidden))]
 pub mod backup;
+
+mod backup_health;
 
 mod peers;
 

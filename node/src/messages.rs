@@ -51,6 +51,9 @@ pub(crate) const IS_RESPONSE: u16 = 16;
 pub(crate) const SUPPORTS_HISTORY_CHECK: u16 = 32;
 /// Capability: the node opens databases with virtual tables, and understands [`upgraded`] messages.
 pub(crate) const SUPPORTS_VIRTUAL_TABLES: u16 = 64;
+/// The node uploads a backup while it is the leader, or it does not. Earlier releases announce neither.
+pub(crate) const HAS_BACKUP: u16 = 1 << 14;
+pub(crate) const LACKS_BACKUP: u16 = 1 << 15;
 
 const PAGE: u8 = b'P';
 const PAGE_VERSION: u8 = 1;

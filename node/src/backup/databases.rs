@@ -9,6 +9,7 @@ use ferrolite_consensus::Index;
 use tokio::sync::oneshot;
 
 use super::batch::PIECE_BYTES;
+use super::progress::Step;
 use super::shipper::{LeaderState, Shipper};
 use crate::error::Error;
 use crate::replica::event::Event;
@@ -122,6 +123,7 @@ impl Shipper {
             doing.last_snapshot = Some(now);
             doing.is_whole = is_whole;
         });
+        self.progress.succeeded(Step::ReadSnapshot);
         Some(())
     }
 
@@ -192,7 +194,7 @@ impl Shipper {
     }
 
     fn abandon<T>(&self, error: &dyn Display) -> Option<T> {
-        self.progress.failed(error);
+        self.progress.failed(Step::ReadSnapshot, error);
         None
     }
 }

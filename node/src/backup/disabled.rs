@@ -25,6 +25,22 @@ pub(crate) mod progress {
             match *self {}
         }
 
+        pub(crate) fn has_ended(&self) -> bool {
+            match *self {}
+        }
+
+        pub(crate) fn is_failing(&self) -> bool {
+            match *self {}
+        }
+
+        pub(crate) fn is_stalled(&self, _: &Handle) -> bool {
+            match *self {}
+        }
+
+        pub(crate) fn behind(&self, _: &Handle) -> std::time::Duration {
+            match *self {}
+        }
+
         pub(crate) fn to_json(&self, _: &Handle) -> serde_json::Value {
             match *self {}
         }

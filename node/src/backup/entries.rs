@@ -9,6 +9,7 @@ use ferrolite_consensus::Index;
 use tokio::time::Instant;
 
 use super::batch::{PIECE_BYTES, Request, Times, Timestamp};
+use super::progress::Step;
 use super::shipper::{Interruption, LeaderState, Shipper};
 use super::tail::Upload;
 use super::upload_record::Uploaded;
@@ -181,12 +182,15 @@ impl Shipper {
             self.check_tail(leading).await?;
         }
         let batch = match self.compute(move || request.read()).await {
-            Ok(Some(batch)) => batch,
-            Ok(None) => return Ok(false),
+            Ok(batch) => batch,
             Err(reason) => {
-                self.progress.failed(&reason);
+                self.progress.failed(Step::ReadLog, &reason);
                 return Ok(false);
             }
+        };
+        self.progress.succeeded(Step::ReadLog);
+        let Some(batch) = batch else {
+            return Ok(false);
         };
         let (name, end) = (batch.name, batch.end);
         let bytes = batch.piece.bytes.len() as u64;

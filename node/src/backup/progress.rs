@@ -1,8 +1,8 @@
 //! Backup progress, for status reports and for callers that wait for the backup to catch up.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use ferrolite_backup::{History, Time};
@@ -15,6 +15,30 @@ use crate::replica::handle::Handle;
 
 /// Maximum number of distinct failure reasons that are remembered so that each is logged only once.
 const MAX_REASONS: usize = 32;
+/// The backup has stalled when it has work and makes no progress for its upload delay and this much longer.
+const STALL_MARGIN: Duration = Duration::from_secs(5);
+
+/// A part of the uploader's work. Its failure lasts until the same part succeeds: a store may allow listings and refuse uploads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Step {
+    /// One request and its retries.
+    Request(u64),
+    ReadLog,
+    ReadSnapshot,
+}
+
+/// A request that is retried. Dropping it forgets its failure.
+pub(super) struct Request<'a> {
+    progress: &'a Progress,
+    pub(super) step: Step,
+}
+
+impl Drop for Request<'_> {
+    fn drop(&mut self) {
+        self.progress
+            .change(|doing| drop(doing.troubles.remove(&self.step)));
+    }
+}
 
 /// Backup state and statistics since this node started.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -25,25 +49,49 @@ pub(crate) struct BackupStatus {
     pub(crate) through: Index,
     /// Whether a snapshot exists, so that a restore is possible.
     pub(crate) is_whole: bool,
-    /// The time of the last successful request to the bucket.
-    pub(crate) last_success: Option<Time>,
+    /// When this node last stored an object.
+    pub(crate) last_upload: Option<Time>,
     /// When the last snapshot was completed.
     pub(crate) last_snapshot: Option<Time>,
     pub(crate) failures: u64,
     pub(crate) bytes: u64,
-    /// Why the backup is stalled, if it is.
-    pub(crate) trouble: Option<String>,
+    /// The steps that are failing, with their errors.
+    troubles: BTreeMap<Step, String>,
+    /// Uploaded objects were lost, and the backup is not whole up to this index yet.
+    repairs_through: Option<Index>,
+    /// The uploader has panicked.
+    has_ended: bool,
     /// The history that this node uploads to, or did when it was last the leader.
     pub(crate) history: Option<History>,
-    /// How many histories of this cluster the leader last saw in the location.
+    /// How many histories of this cluster the leader last saw in the location; 0 on a follower.
     pub(crate) histories: usize,
     /// How often this node has started a separate history, and the reason for the last one.
     pub(crate) forks: u64,
     pub(crate) fork: Option<String>,
     /// Since when this leader's latest state cannot be restored for lack of a snapshot.
     incomplete_since: Option<Instant>,
+    /// When this leader began or last advanced `through`, and when it last brought a snapshot closer to completion.
+    log_advanced: Option<Instant>,
+    snapshot_advanced: Option<Instant>,
     /// The failure reasons logged since the last success.
     logged: BTreeSet<String>,
+}
+
+impl BackupStatus {
+    /// Why uploads are failing, if they are.
+    fn trouble(&self) -> Option<&str> {
+        let lost = "uploaded objects were deleted or corrupted";
+        let failure = self.troubles.values().next().map(String::as_str);
+        failure.or(self.repairs_through.map(|_| lost))
+    }
+
+    /// Whether the log or a needed snapshot has waited for longer than `limit`. `pending` is the age of the oldest entry to upload.
+    fn is_stalled(&self, pending: Option<Duration>, limit: Duration) -> bool {
+        let is_old = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() > limit);
+        let awaits_snapshot = self.incomplete_since.is_some();
+        (pending > Some(limit) && is_old(self.log_advanced))
+            || (awaits_snapshot && is_old(self.incomplete_since.max(self.snapshot_advanced)))
+    }
 }
 
 /// See the [module](self).
@@ -51,7 +99,10 @@ pub(crate) struct BackupStatus {
 pub(crate) struct Progress {
     /// The backup location.
     pub(crate) place: String,
+    /// The configured upload delay.
+    delay: Duration,
     doing: watch::Sender<BackupStatus>,
+    requests: AtomicU64,
     /// Whether entries are uploaded immediately instead of being batched.
     is_urgent: AtomicBool,
     /// Notified when immediate uploads begin.
@@ -59,10 +110,12 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    pub(crate) fn new(place: String) -> Self {
+    pub(crate) fn new(place: String, delay: Duration) -> Self {
         Self {
             place,
+            delay,
             doing: watch::Sender::default(),
+            requests: AtomicU64::new(0),
             is_urgent: AtomicBool::new(false),
             wake: Notify::new(),
         }
@@ -74,7 +127,15 @@ impl Progress {
 
     pub(super) fn change(&self, change: impl FnOnce(&mut BackupStatus)) {
         self.doing.send_modify(|doing| {
+            let before = (doing.ships, doing.through);
             change(doing);
+            if before != (doing.ships, doing.through) {
+                doing.log_advanced = Some(Instant::now());
+            }
+            let reached = doing.is_whole.then_some(doing.through);
+            doing
+                .repairs_through
+                .take_if(|index| reached >= Some(*index));
             let is_incomplete = doing.ships && !doing.is_whole;
             doing.incomplete_since =
                 is_incomplete.then(|| doing.incomplete_since.unwrap_or_else(Instant::now));
@@ -96,11 +157,18 @@ impl Progress {
         drop(self.doing.subscribe().wait_for(is_settled).await);
     }
 
-    /// Records a successful request to the bucket.
-    pub(super) fn succeeded(&self, now: Time) {
+    /// Begins a request that is retried until it succeeds.
+    pub(super) fn request(&self) -> Request<'_> {
+        Request {
+            progress: self,
+            step: Step::Request(self.requests.fetch_add(1, Ordering::Relaxed)),
+        }
+    }
+
+    /// Ends the failure of a step, if it has one.
+    pub(super) fn succeeded(&self, step: Step) {
         self.change(|doing| {
-            doing.last_success = Some(now);
-            if doing.trouble.take().is_some() {
+            if doing.troubles.remove(&step).is_some() && doing.trouble().is_none() {
                 doing.logged.clear();
                 log::info!(to:% = self.place; "the backup has resumed");
             }
@@ -108,15 +176,45 @@ impl Progress {
     }
 
     /// Records a failure that will be retried. Each distinct reason is logged once.
-    pub(super) fn failed(&self, reason: &dyn Display) {
+    pub(super) fn failed(&self, step: Step, reason: &dyn Display) {
         let reason = reason.to_string();
         self.change(|doing| {
             doing.failures += 1;
             if doing.logged.len() < MAX_REASONS && doing.logged.insert(reason.clone()) {
                 log::warn!(to:% = self.place, reason:%; "the backup failed; retrying");
             }
-            doing.trouble = Some(reason);
+            doing.troubles.insert(step, reason);
         });
+    }
+
+    /// Records a stored object.
+    pub(super) fn uploaded(&self, now: Time, bytes: u64, advances_snapshot: bool) {
+        self.change(|doing| {
+            doing.last_upload = Some(now);
+            doing.bytes += bytes;
+            if advances_snapshot {
+                doing.snapshot_advanced = Some(Instant::now());
+            }
+        });
+    }
+
+    /// Records that the uploader starts over from what the bucket holds, which counts as a failure until the entry `lost_through` is
+    /// restorable again.
+    pub(super) fn interrupted(&self, lost_through: Option<Index>) {
+        self.change(|doing| {
+            doing.is_whole = false;
+            doing.troubles.clear();
+            doing.repairs_through = lost_through;
+        });
+    }
+
+    /// Waits for the uploader's task, and records a panic.
+    pub(super) async fn supervise(&self, uploader: tokio::task::JoinHandle<()>) {
+        if uploader.await.is_err_and(|error| error.is_panic()) {
+            log::error!("the backup uploader has crashed; restart this node");
+            self.rest();
+            self.change(|doing| doing.has_ended = true);
+        }
     }
 
     /// Records that this node starts a separate history.
@@ -137,26 +235,45 @@ impl Progress {
     pub(super) fn rest(&self) {
         self.change(|doing| {
             doing.ships = false;
-            doing.trouble = None;
+            doing.histories = 0;
+            doing.troubles.clear();
+            doing.repairs_through = None;
             doing.logged.clear();
         });
     }
 
-    /// The age of the oldest commit that cannot be restored yet; zero if there is none.
-    pub(crate) fn behind(&self, handle: &Handle) -> Duration {
-        let (ships, next, incomplete_since) = {
+    pub(crate) fn has_ended(&self) -> bool {
+        self.doing.borrow().has_ended
+    }
+
+    pub(crate) fn is_failing(&self) -> bool {
+        self.doing.borrow().trouble().is_some()
+    }
+
+    /// Whether the uploader has work and makes no progress, for whatever reason.
+    pub(crate) fn is_stalled(&self, handle: &Handle) -> bool {
+        let pending = self.pending(handle);
+        self.doing
+            .borrow()
+            .is_stalled(pending, self.delay.saturating_add(STALL_MARGIN))
+    }
+
+    /// The age of the oldest commit that this leader has not uploaded.
+    fn pending(&self, handle: &Handle) -> Option<Duration> {
+        let (ships, next) = {
             let doing = self.doing.borrow();
-            (
-                doing.ships,
-                doing.through.saturating_add(1),
-                doing.incomplete_since,
-            )
+            (doing.ships, doing.through.saturating_add(1))
         };
         let times = handle.store.times.as_ref();
-        let times = times.filter(|_| ships && handle.committed() >= next);
-        let age = times.and_then(|times| times.age(next, handle.store.wall_clock()));
-        let incomplete = incomplete_since.map(|since| since.elapsed());
-        age.max(incomplete).unwrap_or_default()
+        let times = times.filter(|_| ships && handle.committed() >= next)?;
+        times.age(next, handle.store.wall_clock())
+    }
+
+    /// The age of the oldest commit that cannot be restored yet; zero if there is none.
+    pub(crate) fn behind(&self, handle: &Handle) -> Duration {
+        let incomplete = self.doing.borrow().incomplete_since;
+        let incomplete = incomplete.map(|since| since.elapsed());
+        self.pending(handle).max(incomplete).unwrap_or_default()
     }
 
     /// Returns the backup section of the node's status.
@@ -164,18 +281,86 @@ impl Progress {
         let doing = self.doing();
         json!({
             "place": self.place,
+            "delay_ms": u64::try_from(self.delay.as_millis()).unwrap_or(u64::MAX),
             "ships": doing.ships,
             "complete": doing.is_whole,
             "through": doing.through,
             "behind_seconds": self.behind(handle).as_secs(),
-            "last_success": doing.last_success.map(|time| time.to_string()),
+            "last_success": doing.last_upload.map(|time| time.to_string()),
             "last_snapshot": doing.last_snapshot.map(|time| time.to_string()),
             "failures": doing.failures,
             "bytes": doing.bytes,
-            "trouble": doing.trouble,
+            "trouble": doing.trouble(),
             "history": doing.history.map(|history| history.to_string()),
             "histories": doing.histories,
             "fork": doing.fork,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(10);
+
+    fn leading() -> Progress {
+        let progress = Progress::new("place".to_owned(), Duration::ZERO);
+        progress.change(|doing| (doing.ships, doing.is_whole) = (true, true));
+        progress
+    }
+
+    /// A successful listing neither hides a refused upload nor counts as an upload.
+    #[test]
+    fn a_failure_lasts_until_its_own_step_succeeds() {
+        let progress = leading();
+        let (upload, listing) = (progress.request(), progress.request());
+        progress.failed(upload.step, &"refused");
+        progress.succeeded(listing.step);
+        drop(listing);
+        let doing = progress.doing();
+        assert_eq!(
+            (doing.trouble(), doing.last_upload),
+            (Some("refused"), None)
+        );
+        progress.succeeded(upload.step);
+        assert!(!progress.is_failing());
+
+        progress.interrupted(Some(9));
+        for (through, is_whole, is_failing) in [(9, false, true), (8, true, true), (9, true, false)]
+        {
+            progress.change(|doing| (doing.through, doing.is_whole) = (through, is_whole));
+            assert_eq!(progress.is_failing(), is_failing);
+        }
+    }
+
+    /// Neither an idle backup nor a long upload that advances has stalled.
+    #[tokio::test(start_paused = true)]
+    async fn a_stall_is_work_without_progress() {
+        let progress = leading();
+        let is_stalled = |pending| progress.doing().is_stalled(pending, LIMIT);
+        assert!(!is_stalled(Some(LIMIT * 9)), "a new leader");
+        advance(LIMIT * 2).await;
+        assert!(!is_stalled(None) && !is_stalled(Some(LIMIT)) && is_stalled(Some(LIMIT * 2)));
+        progress.change(|doing| (doing.through, doing.is_whole) = (1, false));
+        assert!(!is_stalled(Some(LIMIT * 2)));
+        advance(LIMIT * 2).await;
+        progress.uploaded(Time::default(), 1, false);
+        assert!(is_stalled(None), "only the log advances");
+        progress.uploaded(Time::default(), 1, true);
+        assert!(!is_stalled(None));
+    }
+
+    #[tokio::test]
+    async fn a_panic_ends_the_backup() {
+        let progress = leading();
+        progress.supervise(tokio::spawn(async {})).await;
+        assert!(!progress.has_ended());
+        progress
+            .supervise(tokio::spawn(async { panic!("a bug") }))
+            .await;
+        assert!(progress.has_ended() && !progress.doing().ships);
     }
 }

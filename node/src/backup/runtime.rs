@@ -37,6 +37,8 @@ pub(crate) fn start(
     let _inside = runtime.enter();
     let shipper = Shipper::new(handle.clone(), config.clone(), config.open()?);
     let progress = shipper.progress();
-    runtime.spawn(shipper.run(cluster.clone()));
+    let uploader = runtime.spawn(shipper.run(cluster.clone()));
+    let supervisor = Arc::clone(&progress);
+    runtime.spawn(async move { supervisor.supervise(uploader).await });
     Ok(Some(progress))
 }

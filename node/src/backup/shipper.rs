@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_backup::{
-    Bucket, Cluster, Codec, Config, EncodedObject, Frontier, History, Link, Snapshot, Time,
+    Bucket, Cluster, Codec, Config, EncodedObject, Frontier, History, Link, Name, Snapshot, Time,
 };
 use ferrolite_consensus::{ClusterId, Index};
 use parking_lot::{Mutex, MutexGuard};
@@ -126,7 +126,7 @@ impl From<Frontier> for Chain {
 
 impl Shipper {
     pub(crate) fn new(handle: Handle, config: Config, bucket: Arc<dyn Bucket>) -> Self {
-        let progress = Arc::new(Progress::new(config.place.to_string()));
+        let progress = Arc::new(Progress::new(config.place.to_string(), config.delay));
         Self {
             handle,
             config,
@@ -218,9 +218,13 @@ impl Shipper {
                 Err(fork) => self.start_history(fork).await,
             };
             position = match self.ship_history(cluster, &codec, start).await {
-                Interruption::Fork(fork) => Err(fork),
+                Interruption::Fork(fork) => {
+                    self.progress.interrupted(None);
+                    Err(fork)
+                }
                 Interruption::ObjectsMissing => {
                     log::warn!(from:% = self.progress.place; "objects of the backup were deleted or corrupted; uploading their data again");
+                    self.progress.interrupted(Some(self.handle.committed()));
                     tokio::time::sleep(RESUME_DELAY).await;
                     resume().await
                 }
@@ -296,14 +300,17 @@ impl Shipper {
         mut attempt: impl FnMut() -> F,
     ) -> T {
         let (mut pause, longest) = BACKOFF_BOUNDS;
+        let request = self.progress.request();
         loop {
             match tokio::time::timeout(timeout, attempt()).await {
                 Ok(Ok(done)) => {
-                    self.progress.succeeded(self.now());
+                    self.progress.succeeded(request.step);
                     return done;
                 }
-                Ok(Err(error)) => self.progress.failed(&error),
-                Err(_) => self.progress.failed(&"the object store did not respond"),
+                Ok(Err(error)) => self.progress.failed(request.step, &error),
+                Err(_) => self
+                    .progress
+                    .failed(request.step, &"the object store did not respond"),
             }
             tokio::time::sleep(pause).await;
             pause = longest.min(pause * 2);
@@ -318,7 +325,9 @@ impl Shipper {
         // The HTTP client detects a stalled connection itself, so this limit must allow for a slow link: 8 KiB/s.
         let transfer = Duration::from_secs(len / (8 << 10));
         self.retry(REQUEST_TIMEOUT + transfer, put).await;
-        self.progress.change(|doing| doing.bytes += len);
+        let advances_snapshot =
+            !matches!(piece.name.parse(), Ok(Name::Log(_))) || leading.snapshot_waits();
+        self.progress.uploaded(self.now(), len, advances_snapshot);
     }
 
     /// The current time on this node's wall clock.

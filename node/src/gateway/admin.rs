@@ -184,6 +184,8 @@ impl Connection {
             "halted": status.halted,
             "disk": disk,
             "backup": self.context.backup.as_ref().map(|it| it.to_json(&self.context.handle)),
+            "backup_health": self.context.backup_health.assess().map(|it| it.to_json()),
+            "missing_settings": self.context.settings.missing_names(),
             "webhook": self.context.handle.journal.webhook.snapshot().map(|it| it.to_json()),
             "raft": super::raft_metrics::status(&status),
         });

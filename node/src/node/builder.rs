@@ -14,6 +14,7 @@ use crate::environment::Environment;
 use crate::error::Error;
 use crate::options::Options;
 use crate::peers::Dial;
+use crate::settings_record::Choice;
 use crate::storage::dqlite_migration::DqliteMigration;
 use crate::sys::listener::Listener;
 use crate::sys::stream::OwnedFd;
@@ -38,6 +39,8 @@ pub struct NodeBuilder {
     pub(crate) functions: Vec<ferrolite_sql::Function>,
     pub(super) certificates: Option<CertificateSource>,
     pub(super) tls_optional: bool,
+    pub(super) tls_choice: Choice,
+    pub(super) backup_choice: Choice,
     pub(super) web: Vec<Listener>,
     pub(super) serves_http: bool,
     pub(super) posts: Option<WebhookConfig>,
@@ -60,6 +63,8 @@ impl NodeBuilder {
             functions: Vec::new(),
             certificates: None,
             tls_optional: false,
+            tls_choice: Choice::default(),
+            backup_choice: Choice::default(),
             web: Vec::new(),
             serves_http: true,
             posts: None,
@@ -200,6 +205,29 @@ impl NodeBuilder {
         self
     }
 
+    /// Confirms that the node no longer uses [certificates](Self::certificates). Otherwise a node that had them reports their absence
+    /// at every start.
+    pub fn without_tls(mut self) -> Self {
+        self.tls_choice.is_removed = true;
+        self
+    }
+
+    /// Confirms that the node no longer has a backup. Otherwise a node that had one reports its absence at every start, and counts
+    /// the backup as stopped.
+    pub fn without_backup(mut self) -> Self {
+        self.backup_choice.is_removed = true;
+        self
+    }
+
+    /// Sets the options of `ferrolite serve` that the data directory [records](crate::recovery::recorded_settings). They must hold no
+    /// secret.
+    #[doc(hidden)]
+    pub fn recorded_arguments(mut self, tls: Vec<String>, backup: Vec<String>) -> Self {
+        self.tls_choice.arguments = tls;
+        self.backup_choice.arguments = backup;
+        self
+    }
+
     /// Adds listeners for HTTP. The main listeners also continue to serve HTTP.
     #[cfg(feature = "http")]
     pub fn http(mut self, on: impl IntoIterator<Item = Listener>) -> Self {
@@ -287,6 +315,16 @@ impl NodeBuilder {
         if self.tls_optional && self.certificates.is_none() {
             return Err(Error::Options(
                 "optional TLS requires a certificate".to_owned(),
+            ));
+        }
+        if self.tls_choice.is_removed && self.certificates.is_some() {
+            return Err(Error::Options(
+                "a node without TLS cannot have certificates".to_owned(),
+            ));
+        }
+        if self.backup_choice.is_removed && self.options.has_backup() {
+            return Err(Error::Options(
+                "a node without a backup cannot have a backup location".to_owned(),
             ));
         }
         if !self.serves_http && !self.web.is_empty() {

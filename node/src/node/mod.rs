@@ -179,6 +179,14 @@ impl Node {
         self.handle.status().halted
     }
 
+    /// A warning for each setting, TLS or the backup, that the node had at an earlier start and now lacks. They have been logged too.
+    /// [`NodeBuilder::without_tls`] and [`NodeBuilder::without_backup`] confirm such a change.
+    #[must_use]
+    pub fn missing_settings(&self) -> Vec<String> {
+        let endpoint = self.endpoint.get();
+        endpoint.map_or_else(Vec::new, |it| it.context.settings.warnings().to_vec())
+    }
+
     /// Waits until the node has halted, and returns the [reason](Self::failure).
     pub async fn failed(&self) -> String {
         let mut status = self.handle.status.clone();
@@ -323,6 +331,7 @@ impl Node {
         }
         if let Some(Endpoint { context, .. }) = self.endpoint.get() {
             context.is_shutting_down.store(hand_over, Ordering::Release);
+            context.backup_health.save();
         }
         self.calls.forbid();
         (self.endpoint, self.running) = Default::default();

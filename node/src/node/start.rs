@@ -13,6 +13,7 @@ use super::listener::{self, ConnectionLimits, Protocols, Services};
 use super::rediscovery::{self, Rediscovery};
 use super::{Network, Node, pending_promotions, spawn};
 use crate::backup;
+use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
 use crate::changes::{remote, webhook};
 use crate::context::Context;
@@ -24,6 +25,7 @@ use crate::error::Error;
 use crate::peers::{Addresses, Connector, Identity, Peers};
 use crate::replica::LogRunner;
 use crate::replica::work_queue::WorkQueue;
+use crate::settings_record::{Setting, SettingsRecord};
 use crate::storage::log_writer::LogWriter;
 use crate::storage::{dqlite_migration, recovered_members};
 use crate::sys::listener::Listener;
@@ -158,6 +160,15 @@ impl NodeBuilder {
             &mut node.shipping.0,
         )?;
         node.backup.clone_from(&backup);
+        let settings = [
+            (Setting::Tls, certificates.is_some(), &self.tls_choice),
+            (Setting::Backup, backup.is_some(), &self.backup_choice),
+        ];
+        let settings = Arc::new(SettingsRecord::open(handle.store.directory(), settings));
+        let backup_health =
+            BackupHealth::new(handle.clone(), backup.clone(), Arc::clone(&settings));
+        let backup_health = Arc::new(backup_health);
+        runtime.spawn(Arc::clone(&backup_health).watch(self.options.election_timeout().1));
         let users = Arc::new(Users::new(
             handle.clone(),
             Arc::clone(&node.calls),
@@ -181,6 +192,8 @@ impl NodeBuilder {
             certificates: certificates.clone(),
             users,
             backup,
+            backup_health,
+            settings,
         });
         node.endpoint.get_or_init(|| Endpoint {
             context: Arc::clone(&context),

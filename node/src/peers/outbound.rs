@@ -34,8 +34,9 @@ use crate::buffers::Buffers;
 use crate::certificates::{explain_tls_error, has_certificate};
 use crate::liveness::Redial;
 use crate::messages::{
-    AUTOMATIC_ROLE, IS_RESPONSE, SUPPORTS_FEED_HISTORY, SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK,
-    SUPPORTS_NAMES, SUPPORTS_USERS, SUPPORTS_VIRTUAL_TABLES,
+    AUTOMATIC_ROLE, HAS_BACKUP, IS_RESPONSE, LACKS_BACKUP, SUPPORTS_FEED_HISTORY,
+    SUPPORTS_FRESHNESS, SUPPORTS_HISTORY_CHECK, SUPPORTS_NAMES, SUPPORTS_USERS,
+    SUPPORTS_VIRTUAL_TABLES,
 };
 use crate::replica::event::{Connection, Event};
 use crate::replica::handle::Handle;
@@ -231,6 +232,10 @@ impl Outbound {
             0
         };
         let response = if responds { IS_RESPONSE } else { 0 };
+        let backup = match self.handle.store.has_backup() {
+            true => HAS_BACKUP,
+            false => LACKS_BACKUP,
+        };
         let hello = Hello {
             capabilities: SUPPORTS_FRESHNESS
                 | SUPPORTS_NAMES
@@ -239,6 +244,7 @@ impl Outbound {
                 | SUPPORTS_HISTORY_CHECK
                 | SUPPORTS_VIRTUAL_TABLES
                 | role
+                | backup
                 | response,
             cluster: *self.identity.cluster.borrow(),
             from: self.identity.id,

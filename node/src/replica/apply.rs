@@ -1,6 +1,7 @@
 //! Applies committed log entries, and tracks their effect on the databases.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::{Entry, EntryKind, Event as Input, Index};
 use ferrolite_wal::frames::PartHeader;
@@ -72,8 +73,11 @@ impl Replica {
                 if has_committed {
                     let pages = if is_deletion { 0 } else { part.db_size };
                     let bytes = u64::from(pages) * u64::from(part.page_size);
-                    let sizes = &self.node.store.counters.sizes;
-                    sizes.note(&part.database, entry.index, bytes);
+                    let counters = &self.node.store.counters;
+                    counters.sizes.note(&part.database, entry.index, bytes);
+                    counters
+                        .last_write_term
+                        .store(entry.term, Ordering::Relaxed);
                 }
                 if is_deletion {
                     self.node.store.counters.statements.forget(&part.database);

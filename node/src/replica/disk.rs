@@ -19,7 +19,7 @@ use crate::storage::disk_space::DiskState;
 use crate::storage::log_writer::{Stored, Work};
 
 /// An election weight greater than any that can be configured.
-const UNHEALTHY_WEIGHT: u32 = 1 << 30;
+pub(crate) const UNHEALTHY_WEIGHT: u32 = 1 << 30;
 /// The disk counts as hung when a log write has not completed after this many maximum election timeouts.
 const HANGS_AFTER_TIMEOUTS: u64 = 4;
 /// The disk counts as full after this many consecutive checks find it short of space. After the first, unneeded log is

@@ -79,6 +79,7 @@ use crate::storage::initial_state::InitialState;
 use crate::storage::log_writer::Work;
 use crate::storage::store::Store;
 
+pub(crate) use disk::UNHEALTHY_WEIGHT;
 pub(crate) use driver::Driver;
 pub(crate) use driver::log_runner::LogRunner;
 pub(crate) use membership::bootstrap::Bootstrap;

@@ -23,6 +23,7 @@ use ferrolite_wal::backend::DirBackend;
 use crate::environment::{Environment, SystemRandom};
 use crate::error::Error;
 use crate::options::Options;
+use crate::settings_record::Record as Settings;
 use crate::storage::{
     self, dqlite_migration, identity, initial_state, inspection, recovered_members,
 };
@@ -52,6 +53,34 @@ pub struct NewCluster {
     pub last: (Index, Term),
     /// The ids and addresses of the old members.
     pub old_members: Vec<(u64, String)>,
+}
+
+/// TLS or a backup, with which the node of a data directory has run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecordedSetting {
+    /// `tls` or `backup`.
+    pub name: &'static str,
+    /// The options of `ferrolite serve` that selected it, with their values. There are none if the node was embedded.
+    pub arguments: Vec<String>,
+}
+
+/// Returns the settings that the node of this data directory must keep. Earlier releases recorded none.
+///
+/// # Errors
+/// Returns an error if the directory is in use by a running process, or the record is corrupt or written by a newer version.
+pub fn recorded_settings(directory: &Path) -> Result<Vec<RecordedSetting>, Error> {
+    if !identity::is_data_directory(directory) {
+        return Ok(Vec::new());
+    }
+    let record = Settings::read(&DirBackend::open(directory)?)
+        .map_err(|error| Error::io("reading the recorded settings", error))?;
+    let settings = record.settings.into_iter();
+    let settings = settings.map(|(setting, arguments)| RecordedSetting {
+        name: setting.name(),
+        arguments,
+    });
+    Ok(settings.collect())
 }
 
 /// Returns the id of the node that owns this data directory, or `None` if it is not a data directory.

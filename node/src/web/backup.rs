@@ -5,24 +5,18 @@ use ferrolite_http::{Family, Kind};
 
 use super::metrics::float;
 use crate::backup::progress::Progress;
-use crate::replica::handle::Handle;
 
-/// All backup metrics. A follower reports no lag and no errors.
-pub(super) fn families(backup: &Progress, handle: &Handle) -> Vec<Family> {
+/// The metrics of this node's uploader. The lag is among those of [`protection`](super::protection).
+pub(super) fn families(backup: &Progress) -> Vec<Family> {
     let doing = backup.doing();
     let gauge = |name, help, value| Family::single(name, help, Kind::Gauge, value);
     let counter = |name, help, value| Family::single(name, help, Kind::Counter, float(value));
     let seconds = |time: Option<Time>| float(time.map_or(0, Time::micros) / 1000) / 1000.0;
     vec![
         gauge(
-            "ferrolite_backup_behind_seconds",
-            "Age of the oldest committed write that is not in the backup.",
-            backup.behind(handle).as_secs_f64(),
-        ),
-        gauge(
             "ferrolite_backup_last_upload_timestamp_seconds",
             "Unix time of this node's last upload to the backup; 0 if none.",
-            seconds(doing.last_success),
+            seconds(doing.last_upload),
         ),
         gauge(
             "ferrolite_backup_last_snapshot_timestamp_seconds",
@@ -33,11 +27,7 @@ pub(super) fn families(backup: &Progress, handle: &Handle) -> Vec<Family> {
             "ferrolite_backup_histories",
             "Histories of this cluster in the backup location, as seen by the leader; more than 1 after a clone or a \
              restored disk.",
-            float(if doing.ships {
-                doing.histories as u64
-            } else {
-                0
-            }),
+            float(doing.histories as u64),
         ),
         counter(
             "ferrolite_backup_forks_total",

@@ -90,6 +90,9 @@ pub enum Error {
         /// The total number of voters.
         voters: usize,
     },
+    /// Committed writes do not reach the continuous backup, for this reason.
+    #[error("the backup has stopped: {0}")]
+    BackupStopped(String),
     /// The nodes belong to different clusters.
     #[error("the nodes belong to different clusters: {0}")]
     SeveralClusters(String),

@@ -2,8 +2,9 @@
 //!
 //! All nodes are probed concurrently for their view of the leader, even if there is none (`probe.rs`). The table shows
 //! each node's state, followed by a summary. The exit status is 0 if a majority of the voters responds and agrees on a
-//! leader, and 1 otherwise.
+//! leader and the backup has not stopped, and 1 otherwise.
 
+mod backup;
 mod split;
 mod webhook;
 
@@ -40,7 +41,7 @@ applied, and \"free\" is its free disk space. Without a leader, the membership i
 know it.
 
 The exit status is 0 if a majority of the voters is reachable and agrees on the leader. It is 1 otherwise, and also \
-if there are two leaders or the nodes belong to different clusters.")]
+if there are two leaders, the nodes belong to different clusters, or the continuous backup has stopped.")]
 pub struct StatusArgs {
     /// Where the cluster is.
     #[command(flatten)]
@@ -53,7 +54,8 @@ pub struct StatusArgs {
 /// Runs `ferrolite status`.
 ///
 /// # Errors
-/// Fails if no majority responds and agrees on a leader, or if the nodes report several leaders or clusters.
+/// Fails if no majority responds and agrees on a leader, if the nodes report several leaders or clusters, or if the backup has
+/// stopped.
 pub async fn run(args: StatusArgs) -> Result<()> {
     Interrupts::listen().or_interrupt(status(args)).await
 }
@@ -97,14 +99,16 @@ impl Status {
             let left = TOTAL_TIMEOUT.saturating_sub(self.started.elapsed());
             lines.push(sizes(&self.servers, left.min(SIZES_TIMEOUT)).await);
         }
-        lines.extend(backup(probe));
+        lines.extend(backup_states(probe).lines());
         lines.extend(webhook::lines(states(probe)));
         lines
     }
 
     /// Fails if the cluster is unhealthy.
     pub(crate) fn check(&self) -> Result<()> {
-        check_health(&self.probe)
+        check_health(&self.probe)?;
+        let stop = backup_states(&self.probe).stop();
+        stop.map_or(Ok(()), |(reason, _)| Err(Error::BackupStopped(reason)))
     }
 }
 
@@ -287,43 +291,11 @@ fn states(probe: &ClusterProbe) -> impl Iterator<Item = &Json> + Clone {
     answers.filter_map(|answer| answer.result.as_ref().ok()?.state.as_ref())
 }
 
-/// Describes the backup state, as reported by the node that uploads the backup.
-fn backup(probe: &ClusterProbe) -> Option<String> {
-    let backups = states(probe).filter_map(|state| state.get("backup"));
-    let ships = |backup: &&Json| backup.get("ships").and_then(Json::as_bool) == Some(true);
-    let backup = backups.clone().find(ships);
-    let Some(backup) = backup else {
-        let is_wanted = backups.clone().any(Json::is_object);
-        return is_wanted
-            .then(|| "backup: waiting for a leader that has one configured".to_owned());
-    };
-    let text = |name| backup.get(name).and_then(Json::as_str);
-    let place = text("place").unwrap_or_default();
-    let replication_lag = backup.get("behind_seconds").and_then(Json::as_u64);
-    let replication_lag = replication_lag.unwrap_or_default();
-    let state = match (text("trouble"), text("last_success")) {
-        (Some(column), last) => format!(
-            "the backup to {place} is {replication_lag} s behind, retrying: {column}{}",
-            last.map(|last| format!("; last success at {last}"))
-                .unwrap_or_default()
-        ),
-        (None, Some(last)) => {
-            format!("backed up to {place}, {replication_lag} s behind; last success at {last}")
-        }
-        (None, None) => format!("the backup to {place} is starting"),
-    };
-    let histories = backup.get("histories").and_then(Json::as_u64);
-    let Some(histories) = histories.filter(|histories| *histories > 1) else {
-        return Some(state);
-    };
-    Some(format!(
-        "{state}\nwarning: the backup has {histories} histories, because the cluster was cloned or restored from a disk image{}; \
-         this cluster writes to history {}. See `ferrolite restore --list`",
-        text("fork")
-            .map(|reason| format!(" ({reason})"))
-            .unwrap_or_default(),
-        text("history").unwrap_or_default()
-    ))
+fn backup_states(probe: &ClusterProbe) -> backup::States<'_> {
+    backup::States {
+        leader: probe.leader.as_ref().map(|leader| leader.id),
+        all: states(probe).collect(),
+    }
 }
 
 fn to_json(answer: &NodeProbe, probe: &ClusterProbe) -> Json {

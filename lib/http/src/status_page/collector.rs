@@ -18,6 +18,7 @@ use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
+use super::protection::Protections;
 use super::report::Report;
 use super::statements::{ReportWithStatements, StatementStats};
 use crate::access::Rights;
@@ -35,11 +36,12 @@ const CACHE_TTL: Duration = Duration::from_secs(1);
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
 type Connection = SendRequest<Body>;
-/// This node's report, the other members' reports or the reasons why they are missing, and the statements of all.
+/// This node's report, the other members' reports or the reasons why they are missing, and the statements and protections of all.
 type Reports = (
     Report,
     BTreeMap<u64, Result<Report, String>>,
     Vec<StatementStats>,
+    Protections,
 );
 /// One round of requests to the other nodes, and when it ended.
 type Round = OnceCell<(Instant, Reports)>;
@@ -112,6 +114,7 @@ impl Collector {
             });
         }
         let (mut answers, mut statements) = (BTreeMap::new(), node.statements());
+        let mut protections = Protections::from([(own.id, node.protection())]);
         while let Some(asked) = asked.join_next().await {
             // A task that panicked has already reported that. Its node is omitted.
             let Ok((id, answer)) = asked else { continue };
@@ -119,11 +122,12 @@ impl Collector {
                 self.0.lock().connections.insert(id, connection);
                 let answer = read(status, &body)?;
                 statements.extend(answer.statements);
+                protections.extend(answer.protection.map(|protection| (id, protection)));
                 Ok(answer.report)
             });
             answers.insert(id, report);
         }
-        (own, answers, statements)
+        (own, answers, statements, protections)
     }
 }
 

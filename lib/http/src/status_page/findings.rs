@@ -67,7 +67,7 @@ pub(super) fn of(leader: Option<u64>, nodes: &[NodeView]) -> Vec<Finding> {
     findings
 }
 
-fn warning(text: impl Into<String>, advice: impl Into<String>) -> Finding {
+pub(super) fn warning(text: impl Into<String>, advice: impl Into<String>) -> Finding {
     Finding {
         level: Level::Warning,
         text: text.into(),

@@ -12,6 +12,7 @@ mod collector;
 mod disclosure;
 mod findings;
 mod overview;
+mod protection;
 mod report;
 mod statements;
 
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use self::collector::{Collector, Sender};
 pub(crate) use self::disclosure::Viewer;
 use self::overview::Overview;
+pub use self::protection::{BackupState, Protection};
 pub use self::report::{
     Database, Disk, Load, MemberInfo, Report, RoundTrip, Times, Transaction, Warning,
 };
@@ -103,16 +105,18 @@ pub(crate) async fn disclose<N: Node>(
         viewer.restrict_reports(vec![&mut own]).await;
         return json(&ReportWithStatements {
             report: own,
+            protection: Some(service.node.protection()),
             statements: viewer.top_statements(service.node.statements()).await,
         });
     }
     let sender = sender(&head.headers, viewer.rights);
-    let (mut own, mut others, statements) = service.page.0.reports(&service.node, sender).await;
+    let (mut own, mut others, statements, protections) =
+        service.page.0.reports(&service.node, sender).await;
     // Other nodes may have answered with this node's rights instead of the viewer's, or run a version that does not restrict.
     let reports = others.values_mut().flatten().chain([&mut own]).collect();
     viewer.restrict_reports(reports).await;
     json(&ViewerOverview {
-        overview: &Overview::new(own, others),
+        overview: &Overview::new(own, others, &protections),
         statements: viewer.top_statements(statements).await,
         may_end: viewer.rights.cluster,
     })

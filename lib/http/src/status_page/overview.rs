@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::findings::{self, Finding};
+use super::findings::{self, Finding, Level};
+use super::protection::{self, Backup, Protections};
 use super::report::{Database, Load, Report, Times};
 use crate::node::Role;
 
@@ -17,6 +18,7 @@ pub(super) struct Overview {
     pub(super) leader: Option<u64>,
     /// The findings, most severe first. Never empty.
     pub(super) findings: Vec<Finding>,
+    pub(super) backup: Backup,
     /// All members: the leader first, then by ID.
     pub(super) nodes: Vec<NodeView>,
     pub(super) databases: Vec<Database>,
@@ -46,7 +48,11 @@ pub(super) struct NodeView {
 
 impl Overview {
     /// Merges this node's report with the responses of the others.
-    pub(super) fn new(own: Report, mut answers: BTreeMap<u64, Result<Report, String>>) -> Self {
+    pub(super) fn new(
+        own: Report,
+        mut answers: BTreeMap<u64, Result<Report, String>>,
+        protections: &Protections,
+    ) -> Self {
         let (id, members, heard_of) = (own.id, own.members.clone(), own.leader);
         answers.insert(id, Ok(own));
         let reports = || answers.values().filter_map(|answer| answer.as_ref().ok());
@@ -94,10 +100,16 @@ impl Overview {
             })
             .collect();
         nodes.sort_by_key(|node| (leader != Some(node.id), node.id));
+        let backup = Backup::of(leader, protections);
+        let mut findings = findings::of(leader, &nodes);
+        // They come first among the warnings, because nothing else reveals them.
+        let at = findings.partition_point(|finding| finding.level == Level::Bad);
+        findings.splice(at..at, protection::findings(&backup, protections));
         Self {
             id,
             leader,
-            findings: findings::of(leader, &nodes),
+            findings,
+            backup,
             nodes,
             databases,
             database_count,
@@ -170,7 +182,11 @@ mod tests {
             (1, Ok(report(1, Some(1), 4, 70))),
             (3, Ok(report(3, Some(3), 5, 90))),
         ];
-        let overview = Overview::new(report(2, Some(1), 4, 80), answers.into());
+        let overview = Overview::new(
+            report(2, Some(1), 4, 80),
+            answers.into(),
+            &Protections::new(),
+        );
         assert_eq!(overview.leader, Some(3));
         let order: Vec<_> = overview
             .nodes

@@ -238,9 +238,12 @@ function care() {
   const certificates = reports.filter(node => node.report.certificate_seconds != null).sort((a, b) => a.report.certificate_seconds - b.report.certificate_seconds);
   const sum = name => reports.reduce((all, node) => all + node.report[name], 0), damaged = sum("damaged_pages");
   const first = certificates[0]?.report.certificate_seconds;
+  const lag = told.backup.behind_seconds > 0 ? `${span(told.backup.behind_seconds)} behind` : null;
+  const continuous = { unknown: "Not reported by a leader", none: "Not configured", running: lag ?? "Up to date", stopped: lag ? `Stopped, ${lag}` : "Stopped" };
   const line = (name, text, level) => make("tr", {}, make("th", { scope: "row" }, name), make("td", { class: level }, text));
   fill("care", make("h2", {}, "Backups, certificates and integrity"), make("table", {}, make("tbody", {},
-    line("Last backup", backups.length === 0 ? "None since the nodes started" : `${span(Math.min(...backups))} ago`),
+    line("Continuous backup", continuous[told.backup.state], told.backup.state === "stopped" && "warning"),
+    line("Last full copy", backups.length === 0 ? "None since the nodes started" : `${span(Math.min(...backups))} ago`),
     line("Certificates", first == null ? "None: connections are not encrypted" : first <= 0 ? `Expired on node ${certificates[0].id}`
       : `${span(first)} left, on node ${certificates[0].id}`, first == null ? null : first <= 0 ? "bad" : first < 14 * 86400 && "warning"),
     line("Corrupt pages", damaged === 0 ? "None found" : `${count(damaged)} found, ${count(sum("repaired_pages"))} repaired`, damaged > sum("repaired_pages") && "bad"))));

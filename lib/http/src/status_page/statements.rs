@@ -6,6 +6,7 @@ use std::collections::btree_map::Entry;
 
 use serde::{Deserialize, Serialize};
 
+use super::protection::Protection;
 use super::report::Report;
 use crate::metrics::{Family, Kind, Sample, float};
 
@@ -38,13 +39,15 @@ impl StatementStats {
     pub const LISTED: usize = 50;
 }
 
-/// A node's response to `/overview?own`. Older versions send no statements, and ignore them.
+/// A node's response to `/overview?own`. Older versions send only the report, and ignore the rest.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ReportWithStatements {
     #[serde(flatten)]
     pub(super) report: Report,
     #[serde(default)]
     pub(super) statements: Vec<StatementStats>,
+    #[serde(default)]
+    pub(super) protection: Option<Protection>,
 }
 
 /// Adds up what several nodes report on the same statement, and returns the statements with the most total time.

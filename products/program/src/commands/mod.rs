@@ -15,6 +15,7 @@ pub(crate) mod manual;
 mod notify;
 #[cfg(feature = "shell")]
 pub(crate) mod playground;
+mod recorded;
 pub(crate) mod recover;
 pub(crate) mod serve;
 mod temporary;

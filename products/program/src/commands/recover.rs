@@ -8,7 +8,9 @@ use std::process::ExitCode;
 use anstream::println;
 use clap::Args;
 use ferrolite_node::Error;
-use ferrolite_node::recovery::{self, Member, Role};
+use ferrolite_node::recovery::{self, Member, RecordedSetting, Role};
+
+use super::recorded::quoted;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -24,6 +26,8 @@ Examples:
 Use this command only after a permanent loss of quorum: writes that only the lost nodes held are lost. The node \
 must be stopped. If several nodes survive, recover the one with the most recent log (highest term, then highest \
 index), and empty the data directories of the others before they join.
+
+The printed commands include the TLS and backup options with which the node last ran.
 
 With --copies, copy the recovered directory to every voter and start each voter on its copy.")]
 pub(crate) struct RecoverArgs {
@@ -86,8 +90,9 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
     {
         return Err(Error::Options("--voters lists a node twice".to_owned()));
     }
+    let kept = Kept::read(&args.directory);
     if args.copies {
-        return leave(args, id, &others);
+        return leave(args, id, &others, &kept);
     }
     let Some(at) = others.iter().position(|(voter, _)| *voter == id) else {
         return Err(Error::Options(format!(
@@ -105,24 +110,36 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
         new.cluster
     );
     println!("Start it:");
-    println!("  ferrolite serve --id {id} --address {address} --data-dir {directory}");
+    let (directory, options) = (quoted(&directory.to_string()), kept.options());
+    let address = quoted(&address);
+    println!("  ferrolite serve --id {id} --address {address} --data-dir {directory}{options}");
     if !others.is_empty() {
         println!("Then start the other nodes, each with an empty directory:");
     }
     for (other, its_address) in &others {
         println!(
-            "  ferrolite serve --id {other} --address {its_address} --data-dir DIR --join {address}"
+            "  ferrolite serve --id {other} --address {} --data-dir DIR --join {address}{options}",
+            quoted(its_address)
         );
     }
     // Joining nodes are promoted automatically only while there are fewer than three voters.
     for (other, _) in others.iter().skip(2) {
-        println!("  ferrolite cluster assign {other} voter --servers {address}");
+        println!(
+            "  ferrolite cluster assign {other} voter --servers {address}{}",
+            kept.client_options()
+        );
     }
+    kept.print_notes(!others.is_empty());
     Ok(true)
 }
 
 /// Reconfigures the directory of node `id` so that these voters can start on copies of it.
-fn leave(args: &RecoverArgs, id: u64, voters: &[(u64, String)]) -> Result<bool, Error> {
+fn leave(
+    args: &RecoverArgs,
+    id: u64,
+    voters: &[(u64, String)],
+    kept: &Kept,
+) -> Result<bool, Error> {
     if !args.yes && !confirmed(&args.directory, id)? {
         return Ok(false);
     }
@@ -139,9 +156,78 @@ fn leave(args: &RecoverArgs, id: u64, voters: &[(u64, String)]) -> Result<bool, 
         args.directory.display()
     );
     for (id, address) in voters {
-        println!("  ferrolite serve --id {id} --address {address} --data-dir DIR");
+        let (address, options) = (quoted(address), kept.options());
+        println!("  ferrolite serve --id {id} --address {address} --data-dir DIR{options}");
     }
+    kept.print_notes(true);
     Ok(true)
+}
+
+/// The settings that the new cluster must keep.
+struct Kept(Vec<RecordedSetting>);
+
+impl Kept {
+    /// An unreadable record must not prevent a recovery.
+    fn read(directory: &std::path::Path) -> Self {
+        Self(
+            recovery::recorded_settings(directory).unwrap_or_else(|error| {
+                eprintln!("ferrolite recover: warning: {error}");
+                Vec::new()
+            }),
+        )
+    }
+
+    fn arguments(&self) -> impl Iterator<Item = &String> {
+        self.0.iter().flat_map(|setting| &setting.arguments)
+    }
+
+    /// The options of `serve`, each with a leading space.
+    fn options(&self) -> String {
+        self.arguments()
+            .flat_map(|it| [" ".to_owned(), quoted(it)])
+            .collect()
+    }
+
+    /// The options with which a client command uses the node's certificate.
+    fn client_options(&self) -> String {
+        let pairs = self.arguments().zip(self.arguments().skip(1));
+        let pairs = pairs
+            .filter(|(name, _)| matches!(name.as_str(), "--tls-cert" | "--tls-key" | "--tls-ca"));
+        pairs
+            .flat_map(|(name, value)| [format!(" {name} "), quoted(value)])
+            .collect()
+    }
+
+    fn print_notes(&self, has_other_nodes: bool) {
+        let find = |name| self.0.iter().find(|setting| setting.name == name);
+        for (name, title) in [("tls", "TLS"), ("backup", "backup")] {
+            match find(name) {
+                None => println!(
+                    "The directory has no record of {title} options. If the cluster used any, add them to every command."
+                ),
+                Some(setting) if setting.arguments.is_empty() => println!(
+                    "The node was embedded in an application, and had {title} settings. Give them to every node."
+                ),
+                Some(_) => {}
+            }
+        }
+        if has_other_nodes && find("tls").is_some() {
+            println!(
+                "Each node needs a certificate for its own address: install it at these paths, or change them."
+            );
+        } else if has_other_nodes {
+            println!(
+                "If the cluster has users, a joining node needs an administrator's FERROLITE_USER and FERROLITE_PASSWORD."
+            );
+        }
+        if find("backup").is_some() {
+            println!(
+                "The backup continues under the new cluster ID, so `ferrolite restore` will need --cluster. Set the object store's \
+                 environment variables as before."
+            );
+        }
+        println!("Repeat any other options that the nodes had, such as --listen or --cdc-config.");
+    }
 }
 
 fn confirmed(directory: &std::path::Path, id: u64) -> Result<bool, Error> {

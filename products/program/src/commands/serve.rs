@@ -13,6 +13,7 @@ use ferrolite_text::expand;
 
 use super::identity::{self, Identity};
 use super::notify;
+use super::recorded::Arguments;
 use super::temporary::Temporary;
 use crate::sys;
 
@@ -82,6 +83,9 @@ pub(crate) struct ServeArgs {
     /// Revoked certificates, in PEM format. The file is reloaded when it changes
     #[arg(long, value_name = "FILE", value_parser = super::path(), requires = "tls_cert")]
     tls_revoked: Option<PathBuf>,
+    /// Confirm that the node no longer uses TLS. Otherwise a node that had TLS reports its absence at every start
+    #[arg(long, conflicts_with_all = ["tls_cert", "tls_key", "tls_ca", "tls_optional", "tls_node_names", "tls_revoked"])]
+    no_tls: bool,
     /// Accepted value of a JSON Web Token's `aud` claim; may be repeated [default: tokens that name an audience are
     /// rejected]
     #[arg(long, value_name = "AUDIENCE")]
@@ -199,6 +203,10 @@ pub(crate) struct ServeArgs {
     /// Backup retention period, such as 30d or 12h; older objects are deleted unless newer restore points need them
     #[arg(long, value_name = "TIME", requires = "backup", value_parser = backup::duration)]
     keep: Option<Duration>,
+    /// Confirm that the node no longer has a backup. Otherwise a node that had one reports its absence at every start,
+    /// and counts the backup as stopped
+    #[arg(long, conflicts_with_all = ["backup", "backup_delay_ms", "backup_key", "keep"])]
+    no_backup: bool,
     /// Log level: error, warn, info, debug or trace; may be set per module, as in info,ferrolite_node::peers=debug
     #[arg(
         long,
@@ -216,6 +224,33 @@ impl ServeArgs {
             key: self.tls_key.clone()?,
             trusted: self.tls_ca.clone()?,
         })
+    }
+
+    /// Passes the TLS and backup options to the node, which records them for `recover` and for its next start.
+    fn record(&self, mut builder: NodeBuilder) -> NodeBuilder {
+        let names = &self.tls_node_names;
+        let tls = Arguments::default()
+            .path("--tls-cert", self.tls_cert.as_deref())
+            .path("--tls-key", self.tls_key.as_deref())
+            .path("--tls-ca", self.tls_ca.as_deref())
+            .flag("--tls-optional", self.tls_optional)
+            .value(
+                "--tls-node-names",
+                (!names.is_empty()).then(|| names.join(",")),
+            )
+            .path("--tls-revoked", self.tls_revoked.as_deref());
+        let backup = Arguments::default()
+            .location("--backup", self.backup.as_deref())
+            .value("--backup-delay-ms", self.backup_delay_ms)
+            .path("--backup-key", self.backup_key.as_deref())
+            .duration("--keep", self.keep);
+        if self.no_tls {
+            builder = builder.without_tls();
+        }
+        if self.no_backup {
+            builder = builder.without_backup();
+        }
+        builder.recorded_arguments(tls.0, backup.0)
     }
 
     fn options(&self) -> Result<Options, Error> {
@@ -381,7 +416,7 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
     if let Some(config) = &args.cdc_config {
         builder = builder.post_changes(WebhookConfig::read(config)?);
     }
-    builder = with_login(builder);
+    builder = with_login(args.record(builder));
     let node = tokio::select! {
         started = builder.start() => started?,
         _ = terminate.recv() => return Ok(()),
@@ -391,6 +426,10 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         && let Err(error) = temporary.remove_leftovers()
     {
         log::warn!(error:%; "cannot remove the temporary files of an earlier run");
+    }
+    // They have been logged, but must stand out at any log level.
+    for warning in node.missing_settings() {
+        eprintln!("ferrolite serve: warning: {warning}");
     }
     let state = state_of(&node, &listen_addresses);
     say_ready(&state).map_err(|source| Error::Io {

@@ -1,0 +1,141 @@
+//! The continuous backup and the settings that nodes have lost, on the status page.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::findings::{Finding, warning};
+
+/// What a node reports on the continuous backup and on its own settings. Any user may see it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Protection {
+    /// The state of the continuous backup, if the cluster is expected to have one.
+    pub backup: Option<BackupState>,
+    /// The settings that the node had at an earlier start and now lacks: `tls` or `backup`.
+    pub missing_settings: Vec<String>,
+}
+
+/// The state of the continuous backup, as far as one node knows it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct BackupState {
+    /// The age of the oldest write that is not in the backup.
+    pub behind_seconds: u64,
+    /// Why the backup has stopped, if it has.
+    pub stopped: Option<String>,
+}
+
+/// The reports by node ID. Older versions send none.
+pub(super) type Protections = BTreeMap<u64, Protection>;
+
+/// The cluster's backup.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(tag = "state", rename_all = "lowercase")]
+pub(super) enum Backup {
+    /// There is no leader, or it does not report its backup.
+    Unknown,
+    None,
+    Running {
+        behind_seconds: u64,
+    },
+    Stopped {
+        behind_seconds: u64,
+        reason: String,
+    },
+}
+
+impl Backup {
+    /// Only the leader knows the state of the uploads, but a follower may be the only node that expects a backup.
+    pub(super) fn of(leader: Option<u64>, nodes: &Protections) -> Self {
+        let leading = leader.and_then(|leader| nodes.get(&leader));
+        let all = leading.into_iter().chain(nodes.values());
+        let stopped = all
+            .filter_map(|node| node.backup.clone())
+            .find_map(|backup| {
+                Some(Self::Stopped {
+                    behind_seconds: backup.behind_seconds,
+                    reason: backup.stopped?,
+                })
+            });
+        stopped.unwrap_or(match leading {
+            None => Self::Unknown,
+            Some(leader) => match &leader.backup {
+                Some(backup) if !leader.missing_settings.iter().any(|it| it == "backup") => {
+                    let behind_seconds = backup.behind_seconds;
+                    Self::Running { behind_seconds }
+                }
+                _ => Self::None,
+            },
+        })
+    }
+}
+
+/// The findings for a stopped backup and for missing settings.
+pub(super) fn findings(backup: &Backup, nodes: &Protections) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if let Backup::Stopped { reason, .. } = backup {
+        findings.push(warning(
+            format!("The backup has stopped: {reason}"),
+            "New writes are not backed up. Every node needs --backup; ferrolite status shows the object store's error.",
+        ));
+    }
+    for (id, node) in nodes {
+        for name in &node.missing_settings {
+            let setting = if name == "tls" { "TLS" } else { name };
+            findings.push(warning(
+                format!("Node {id} was restarted without the {setting} settings that it had"),
+                format!("Restart it with the options that its log names, or confirm the change with --no-{name}."),
+            ));
+        }
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn node(stopped: Option<&str>, missing: &[&str]) -> Protection {
+        Protection {
+            backup: Some(BackupState {
+                behind_seconds: 3,
+                stopped: stopped.map(str::to_owned),
+            }),
+            missing_settings: missing.iter().map(|&name| name.to_owned()).collect(),
+        }
+    }
+
+    /// A backup counts as running only if the leader reports that, and as stopped if any node does.
+    #[test]
+    fn the_state_of_the_cluster() {
+        let mut nodes = Protections::from([
+            (1, node(None, &[])),
+            (2, Protection::default()),
+            (3, node(None, &["tls", "backup"])),
+        ]);
+        let states = [Some(1), Some(2), Some(3), Some(4), None].map(|it| Backup::of(it, &nodes));
+        let running = Backup::Running { behind_seconds: 3 };
+        let expected = [
+            running,
+            Backup::None,
+            Backup::None,
+            Backup::Unknown,
+            Backup::Unknown,
+        ];
+        assert_eq!(states, expected);
+        nodes.insert(1, node(Some("no uploads"), &[]));
+        let found = findings(&Backup::of(Some(2), &nodes), &nodes);
+        let texts: Vec<_> = found.iter().map(|finding| &finding.text).collect();
+        assert_eq!(
+            texts,
+            [
+                "The backup has stopped: no uploads",
+                "Node 3 was restarted without the TLS settings that it had",
+                "Node 3 was restarted without the backup settings that it had",
+            ]
+        );
+    }
+}
