@@ -1,5 +1,6 @@
 //! Commands for the continuous backups that `ferrolite serve --backup` creates. They need no running node.
 
+mod coverage;
 pub(crate) mod forget;
 pub(crate) mod local_time;
 pub(crate) mod restore;

@@ -1,6 +1,7 @@
 //! `ferrolite restore`: point-in-time recovery from a backup. Given an SQLite file, it is equivalent to `import`.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anstream::println;
 use clap::Args;
@@ -15,6 +16,7 @@ use ferrolite_node::backup::{
 use ferrolite_pager::{Directory, FileNames};
 use serde_json::json;
 
+use super::coverage::{self, Waiter, Wanted};
 use super::selector::{choices, title};
 use super::{BackupSelector, describe, failed, is_backup, local_time, read_error, spans_to_json};
 
@@ -35,6 +37,9 @@ Examples:
   ferrolite restore s3://backups/shop --into --servers db1:9001
   # load an SQLite file into a cluster, like ferrolite import
   ferrolite restore shop.sqlite --database shop --replace
+
+A restore into the cluster that writes the backup waits until the backup has every write up to the target, or fails and \
+changes nothing. Any other restore warns if --at is after the end of the backup.
 
 Reading a backup does not require a running node. Object store credentials come from the provider's standard \
 sources: see docs/object-stores.md.")]
@@ -70,6 +75,10 @@ pub(crate) struct RestoreArgs {
     /// Restore into the cluster at --servers, optionally under another name
     #[arg(long, value_name = "NAME", num_args = 0..=1)]
     into: Option<Option<String>>,
+    /// Maximum time to wait for the cluster to upload the requested state, such as 5m [default: 1m, or a few seconds if
+    /// the backup has stopped]
+    #[arg(long, value_name = "TIME", requires = "into", value_parser = ferrolite_node::backup::duration)]
+    wait: Option<Duration>,
     #[command(flatten)]
     selector: BackupSelector,
     /// Replace an existing file or database of the same name
@@ -119,13 +128,21 @@ impl RestoreArgs {
         }
     }
 
-    fn target(&self, archive: &Archive) -> Target {
+    fn wanted(&self) -> Wanted {
         match (self.at, self.at_index) {
-            (Some(time), _) => Target::At(time),
-            (None, Some(index)) => Target::Index(index),
+            (Some(time), _) => Wanted::Time(time),
+            (None, Some(index)) => Wanted::Index(index),
+            (None, None) => Wanted::Latest,
+        }
+    }
+
+    fn target(&self, archive: &Archive) -> Target {
+        match self.wanted() {
+            Wanted::Time(time) => Target::At(time),
+            Wanted::Index(index) => Target::Index(index),
             // Request the last index, not the last restorable state, so that a state before a gap is not mistaken for
             // the latest.
-            (None, None) => archive.last_index().map_or(Target::Last, Target::Index),
+            Wanted::Latest => archive.last_index().map_or(Target::Last, Target::Index),
         }
     }
 }
@@ -310,7 +327,22 @@ async fn restore(args: RestoreArgs) -> Result<()> {
         );
     }
     let backup = args.selector.open(&args.source).await?;
-    let archive = choose(&backup, &args)?;
+    let chosen = choose(&backup, &args)?;
+    let caught_up = match to {
+        Destination::Cluster(_) if !args.wanted().is_within(chosen) => {
+            let waiter = Waiter {
+                selector: &args.selector,
+                source: &args.source,
+                servers: &args.servers,
+                wanted: args.wanted(),
+                limit: args.wait,
+            };
+            Box::pin(waiter.wait(&backup, chosen)).await?
+        }
+        _ => None,
+    };
+    let archive = caught_up.as_ref().unwrap_or(chosen);
+    let is_covered = caught_up.is_some() || args.wanted().is_within(archive);
     let target = args.target(archive);
     let spans_time = |step: &ClockStep| {
         args.at
@@ -341,11 +373,12 @@ async fn restore(args: RestoreArgs) -> Result<()> {
         true => full(to, staging.path(), &error),
         false => refused(&left, &error),
     })?;
+    check_end(args.wanted(), archive, &left, is_covered)?;
     let wanted = rebuilt.databases.iter();
     let wanted = wanted.filter(|found| only.is_none_or(|only| only == found.name));
     let mut wanted: Vec<&Database> = wanted.collect();
     if wanted.is_empty() {
-        return Err(unknown(only, &rebuilt));
+        return Err(unknown(only, &rebuilt, is_covered));
     }
     // Restore the users last, because the cluster requires authentication once they exist.
     wanted.sort_by_key(|found| found.name == USERS);
@@ -370,6 +403,32 @@ async fn restore(args: RestoreArgs) -> Result<()> {
                 import::run_as(&format!("{} restored", found.name), import).await?;
             }
         }
+    }
+    Ok(())
+}
+
+/// Reports that writes up to the target may be missing. `left` is `archive` without the objects that turned out to be unusable.
+fn check_end(wanted: Wanted, archive: &Archive, left: &Archive, is_covered: bool) -> Result<()> {
+    let index = |archive| coverage::end(archive).map(|end| end.index);
+    let end = coverage::describe_end(left);
+    match wanted {
+        Wanted::Time(time) if index(left) < index(archive) && !wanted.is_within(left) => {
+            return Err(Error::Input {
+                message: format!(
+                    "cannot restore the state at {}: without its corrupt or missing objects, {end}",
+                    local_time::local(time)
+                ),
+                advice: index(left).map(|index| format!("--at-index {index} restores that state")),
+            });
+        }
+        _ if is_covered => {}
+        Wanted::Time(time) => eprintln!(
+            "warning: {end}, so it may not cover {}; any writes in between are missing from this restore",
+            local_time::local(time)
+        ),
+        Wanted::Latest => eprintln!("-- {end}; any later writes are missing from this restore"),
+        // An index after the end has been refused.
+        Wanted::Index(_) => {}
     }
     Ok(())
 }
@@ -440,15 +499,19 @@ fn refused(left: &Archive, error: &ferrolite_node::Error) -> Error {
     }
 }
 
-fn unknown(database: Option<&str>, rebuilt: &Rebuilt) -> Error {
+fn unknown(database: Option<&str>, rebuilt: &Rebuilt, is_covered: bool) -> Error {
     let known = match rebuilt.known.is_empty() {
         true => "databases at that time: none".to_owned(),
         false => format!("databases at that time: {}", rebuilt.known.join(", ")),
     };
+    let when = match is_covered {
+        true => "at that time",
+        false => "at the end of the backup",
+    };
     Error::Input {
         message: match database {
-            Some(database) => format!("the database {database} did not exist at that time"),
-            None => "no database existed at that time".to_owned(),
+            Some(database) => format!("the database {database} did not exist {when}"),
+            None => format!("no database existed {when}"),
         },
         advice: Some(known),
     }
@@ -463,7 +526,7 @@ fn describe_restored(found: &Database, rebuilt: &Rebuilt) -> String {
             local_time::local(time)
         ),
         (None, Some((index, time))) => format!(
-            "{name} as of {} (log index {index}); its last change was earlier",
+            "{name} as of {} (log index {index})",
             local_time::local(time)
         ),
         (None, None) => format!("{name} as of the last snapshot"),
