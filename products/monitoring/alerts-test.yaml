@@ -29,6 +29,9 @@ tests:
       - {series: 'ferrolite_backup_last_success_timestamp_seconds{job="ferrolite", instance="a"}', values: '0x1500'}
       - {series: 'ferrolite_backup_behind_seconds{job="ferrolite", instance="a"}', values: '4x700 90 120 3x798'}
       - {series: 'ferrolite_backup_histories{job="ferrolite", instance="a"}', values: '0x700 1x800'}
+      - {series: 'ferrolite_backup_stopped{job="ferrolite", instance="a"}', values: '0x700 1 0x799'}
+      - {series: 'ferrolite_is_leader{job="ferrolite", instance="a"}', values: '1x1500'}
+      - {series: 'ferrolite_setting_missing{job="ferrolite", instance="a", setting="tls"}', values: '0x1500'}
       - {series: 'ferrolite_webhook_lag_seconds{job="ferrolite", instance="a"}', values: '0x700 90 120 0x798'}
       - {series: 'ferrolite_webhook_gaps_total{job="ferrolite", instance="a"}', values: '1x1500'}
       - {series: 'process_open_fds{job="ferrolite", instance="a"}', values: '60x1500'}
@@ -58,6 +61,54 @@ tests:
         exp_samples:
           - {labels: '{alertname="FerroliteNoLeader"}', value: 1}
           - {labels: '{alertname="FerroliteNodeDown", instance="b"}', value: 1}
+
+  - name: all nodes of a cluster are down, or their targets have disappeared
+    interval: 1m
+    input_series:
+      - {series: 'up{job="ferrolite", cluster="down", instance="a"}', values: '1 1 0x30'}
+      - {series: 'ferrolite_has_leader{job="ferrolite", cluster="down", instance="a"}', values: '1 1 stale'}
+      - {series: 'up{job="ferrolite", cluster="never", instance="b"}', values: '0x32'}
+      - {series: 'up{job="ferrolite", cluster="gone", instance="c"}', values: '1 1 stale'}
+      - {series: 'ferrolite_has_leader{job="ferrolite", cluster="gone", instance="c"}', values: '1 1 stale'}
+      - {series: 'up{job="ferrolite", cluster="degraded", instance="d"}', values: '0x32'}
+      - {series: 'up{job="ferrolite", cluster="degraded", instance="e"}', values: '1x32'}
+      - {series: 'ferrolite_has_leader{job="ferrolite", cluster="degraded", instance="e"}', values: '1x32'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing", severity="critical"})'
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="FerroliteClusterDown", cluster="down"}', value: 1}
+          - {labels: '{alertname="FerroliteClusterDown", cluster="never"}', value: 1}
+          - {labels: '{alertname="FerroliteClusterDown", cluster="gone"}', value: 1}
+
+  - name: a stopped backup, also under a leader of an earlier release, and a missing setting
+    interval: 1m
+    input_series:
+      - {series: 'ferrolite_backup_stopped{job="ferrolite", cluster="new", instance="a"}', values: '1x10'}
+      - {series: 'ferrolite_setting_missing{job="ferrolite", cluster="new", instance="a", setting="backup"}', values: '1x10'}
+      - {series: 'ferrolite_is_leader{job="ferrolite", cluster="old", instance="b"}', values: '1x10'}
+      - {series: 'ferrolite_backup_behind_seconds{job="ferrolite", cluster="old", instance="c"}', values: '0x10'}
+      - {series: 'ferrolite_is_leader{job="ferrolite", cluster="without", instance="d"}', values: '1x10'}
+    promql_expr_test:
+      - expr: 'count by (alertname, cluster) (ALERTS{alertstate="firing"})'
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="FerroliteBackupStopped", cluster="new"}', value: 1}
+          - {labels: '{alertname="FerroliteBackupStopped", cluster="old"}', value: 1}
+          - {labels: '{alertname="FerroliteSettingMissing", cluster="new"}', value: 1}
+
+  - name: a fork is reported for an hour, also before the first scrape or with a failover; a failover alone is none
+    interval: 1m
+    input_series:
+      - {series: 'ferrolite_backup_histories{job="ferrolite", cluster="clone", instance="a"}', values: '2x100 0x80'}
+      - {series: 'ferrolite_backup_forks_total{job="ferrolite", cluster="clone", instance="a"}', values: '1x180'}
+      - {series: 'ferrolite_backup_histories{job="ferrolite", cluster="clone", instance="b"}', values: '0x102 2x78'}
+      - {series: 'ferrolite_backup_histories{job="ferrolite", cluster="original", instance="c"}', values: '1x100 0x80'}
+      - {series: 'ferrolite_backup_histories{job="ferrolite", cluster="original", instance="d"}', values: '0x100 2x80'}
+    promql_expr_test:
+      - {expr: 'count by (instance) (ALERTS)', eval_time: 10m, exp_samples: [{labels: '{instance="a"}', value: 1}]}
+      - {expr: 'count by (instance) (ALERTS)', eval_time: 110m, exp_samples: [{labels: '{instance="d"}', value: 1}]}
+      - {expr: 'ALERTS', eval_time: 170m, exp_samples: []}
 
   - name: all other alerts
     interval: 1m

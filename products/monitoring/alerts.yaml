@@ -12,6 +12,18 @@ groups:
           summary: "Node {{ $labels.instance }} is unreachable"
           description: "The cluster stays available while a majority of its voters is up. Check the process and its log. After a restart, the node catches up automatically."
 
+      - alert: FerroliteClusterDown
+        # Service discovery may remove the targets of stopped nodes, so look back one day.
+        expr: |
+          max by (job, cluster) (max_over_time(up{job="ferrolite"}[1d]))
+            unless on (job, cluster) up == 1
+            unless on (job, cluster) ferrolite_has_leader
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of the cluster is reachable"
+          description: "Start the nodes. If they are running, check the network and the TLS settings and credentials of the scrape configuration."
+
       - alert: FerroliteNoLeader
         expr: max by (job, cluster) (ferrolite_has_leader) == 0
         for: 1m
@@ -125,6 +137,27 @@ groups:
           summary: "The last full copy of a database is {{ $value | humanizeDuration }} old"
           description: "Check the job that exports the databases. Set this rule's threshold slightly above the job's interval."
 
+      - alert: FerroliteBackupStopped
+        # A leader of an earlier release has no backup metrics if it runs without --backup.
+        expr: |
+          max by (job, cluster) (ferrolite_backup_stopped) == 1
+            or (
+              max by (job, cluster) (ferrolite_is_leader == 1 unless on (job, instance) ferrolite_backup_behind_seconds)
+                and on (job, cluster) ferrolite_backup_behind_seconds
+            )
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The continuous backup has stopped"
+          description: "New writes are not backed up. `ferrolite status` shows the reason."
+
+      - alert: FerroliteSettingMissing
+        expr: ferrolite_setting_missing == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} was restarted without its {{ $labels.setting }} settings"
+          description: "Restart it with the options that its log names, or confirm the change with --no-{{ $labels.setting }}."
+
       - alert: FerroliteBackupBehind
         expr: ferrolite_backup_behind_seconds > 60
         for: 5m
@@ -134,7 +167,15 @@ groups:
           description: "`ferrolite status` shows the error. Writes continue, and the backup catches up automatically once uploads succeed."
 
       - alert: FerroliteBackupForked
-        expr: delta(ferrolite_backup_histories[1h]) > 0 and ferrolite_backup_histories > 1
+        # Within the last hour, this node has started a history, or the leaders' count has grown. Followers report 0.
+        expr: |
+          (
+            ferrolite_backup_forks_total > 0
+              unless ferrolite_backup_forks_total <= max_over_time(ferrolite_backup_forks_total[1h] offset 1h)
+          ) or (
+            ferrolite_backup_histories
+              > on (job, cluster) group_left min_over_time((max by (job, cluster) (ferrolite_backup_histories) > 0)[1h:1m])
+          )
         labels: {severity: warning}
         annotations:
           summary: "The backup has several histories of this cluster"
