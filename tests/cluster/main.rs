@@ -20,6 +20,7 @@
 
 mod harness;
 
+mod backup;
 mod clients;
 mod operations;
 mod replication;

@@ -1,0 +1,140 @@
+//! Whatever stops the backup shows in the log, `ferrolite status`, the status page and the metrics.
+
+use std::net::TcpListener;
+
+use super::{Bucket, backed_up, get, metric, run, single_node, sql, status};
+use crate::harness::{Cluster, eventually};
+
+/// Waits until every surface of node `id` reports the stop.
+async fn is_stopped(cluster: &mut Cluster, id: u64, reason: &str) {
+    let outcome = eventually("status fails", async || {
+        let outcome = run(cluster, "status").await;
+        outcome
+            .err
+            .contains("the backup has stopped")
+            .then_some(outcome)
+    })
+    .await;
+    assert_eq!(outcome.failed_with(reason).code, Some(1));
+    let node = cluster.node(id);
+    eventually("the stop on every surface", async || {
+        let is_logged =
+            |line: &str| line.contains("the backup has stopped") && line.contains(reason);
+        (node.log().lines().any(is_logged)
+            && get(&node.address, "/overview")
+                .contains(&format!("The backup has stopped: {reason}"))
+            && metric(&node.address, "backup_stopped") == Some(1.0)
+            && metric(&node.address, "backup_behind_seconds") > Some(0.0))
+        .then_some(())
+    })
+    .await;
+}
+
+async fn is_running(cluster: &mut Cluster, id: u64) {
+    status(cluster, 0, "backed up to").await;
+    let node = cluster.node(id);
+    eventually("no stop on any surface", async || {
+        (get(&node.address, "/overview").contains(r#""backup":{"state":"running""#)
+            && metric(&node.address, "backup_stopped") == Some(0.0))
+        .then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failing_store() {
+    let (mut cluster, bucket) = single_node("100").await;
+    is_running(&mut cluster, 1).await;
+    bucket.fail();
+    sql(&cluster, "app", "INSERT INTO t VALUES (1)").await;
+    is_stopped(&mut cluster, 1, "uploads are failing").await;
+    bucket.repair();
+    is_running(&mut cluster, 1).await;
+}
+
+/// A store that never responds causes no error for a long time, and nothing counts as an upload.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hanging_store() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let location = format!(
+        "s3://b/p?endpoint=http://{}&proxy=none",
+        silent.local_addr().unwrap()
+    );
+    let mut cluster = Cluster::start(0).await;
+    let mut node = cluster.add(1);
+    for name in ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"] {
+        node.environment.push((name.to_owned(), "example".into()));
+    }
+    node.start(&[
+        "--bootstrap",
+        "--backup",
+        &location,
+        "--backup-delay-ms",
+        "100",
+    ])
+    .await;
+    let address = node.address.clone();
+    is_stopped(&mut cluster, 1, "uploads").await;
+    assert!(cluster.node(1).log().contains("uploads make no progress"));
+    assert_eq!(
+        metric(&address, "backup_last_upload_timestamp_seconds"),
+        Some(0.0)
+    );
+    assert!(!run(&cluster, "status").await.out.contains("last success"));
+}
+
+/// Leadership returns to a voter that has the option. If there is none, all nodes report the stop.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_without_the_option() {
+    let mut cluster = Cluster::start(1).await;
+    let (bucket, first) = (Bucket::new(cluster.root()), cluster.node(1).address.clone());
+    sql(&cluster, "app", "CREATE TABLE t(a)").await;
+    assert!(!status(&cluster, 0, "").await.out.contains("backup"));
+    assert_eq!(metric(&first, "backup_stopped"), None);
+
+    let options = [&["--join", &first][..], &bucket.options("100")].concat();
+    cluster.add(2).start(&options).await;
+    cluster.join(3).await;
+    cluster.leader_among(&[2]).await;
+    backed_up(&cluster).await;
+    is_running(&mut cluster, 1).await;
+
+    cluster.promote(3).await;
+    cluster.node(2).kill();
+    let leader = cluster.leader_among(&[1, 3]).await;
+    for id in [1, 3] {
+        let reason = format!("the leader, node {leader}, runs without --backup");
+        is_stopped(&mut cluster, id, &reason).await;
+    }
+    cluster.node(2).start(&options).await;
+    is_running(&mut cluster, 3).await;
+}
+
+/// No node has the option any more, so only the data directory knows that there was a backup.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restart_without_the_option() {
+    let (mut cluster, bucket) = single_node("100").await;
+    let restart = async |cluster: &mut Cluster, options: &[&str]| {
+        assert!(cluster.node(1).terminate().await.success());
+        cluster.node(1).start(options).await;
+    };
+    restart(&mut cluster, &[]).await;
+    status(
+        &cluster,
+        0,
+        "node 1 was restarted without the backup settings",
+    )
+    .await;
+    sql(&cluster, "app", "INSERT INTO t VALUES (1)").await;
+    for _ in 0..2 {
+        restart(&mut cluster, &[]).await;
+        is_stopped(&mut cluster, 1, "the leader, node 1, runs without --backup").await;
+    }
+    restart(&mut cluster, &bucket.options("100")).await;
+    is_running(&mut cluster, 1).await;
+    for options in [&["--no-backup"][..], &[]] {
+        restart(&mut cluster, options).await;
+        sql(&cluster, "app", "INSERT INTO t VALUES (2)").await;
+        assert!(!status(&cluster, 0, "").await.out.contains("backup"));
+    }
+}
