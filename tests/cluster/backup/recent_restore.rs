@@ -9,8 +9,8 @@ use crate::harness::Cluster;
 
 const FUTURE: &str = "2200-01-01T00:00:00Z";
 
-fn now() -> Time {
-    SystemTime::now().into()
+fn now() -> String {
+    Time::from(SystemTime::now()).to_string().replace(' ', "T")
 }
 
 async fn rows(cluster: &Cluster, database: &str) -> String {
@@ -35,7 +35,7 @@ async fn every_form_waits_for_the_upload() {
     ];
     for (count, (form, database)) in (1..).zip(forms) {
         sql(&cluster, "app", "INSERT INTO t VALUES (1)").await;
-        let (time, index) = (now().to_string(), last_index(&cluster).await.to_string());
+        let (time, index) = (now(), last_index(&cluster).await.to_string());
         if form.contains("--at") && database == "app" {
             sql(&cluster, "app", "DELETE FROM t").await;
         }
@@ -119,13 +119,9 @@ async fn without_its_cluster_a_restore_warns() {
     assert!(cluster.node(1).terminate().await.success());
     cluster.discard(1);
     cluster.join(2).await;
-    let late = now().to_string();
+    let late = now();
     for to in ["-d app file", "directory", "-d app --into app"] {
-        for (time, warns) in [
-            (&*covered.to_string(), false),
-            (&late, true),
-            (FUTURE, true),
-        ] {
+        for (time, warns) in [(&*covered, false), (&late, true), (FUTURE, true)] {
             let line = format!("restore bucket {to} --replace --at {time}");
             let restored = run(&cluster, &line).await.succeeded();
             assert_eq!(

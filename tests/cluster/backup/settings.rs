@@ -77,6 +77,12 @@ async fn recover_prints_commands_that_keep_them() {
     ] {
         run(&cluster, &line).await.succeeded();
     }
+    let is_backed_up = async |cluster: &Cluster, voters| {
+        let status = run(cluster, &format!("status {tls}")).await;
+        let has_voters = status.out.matches("voter").count() == voters;
+        (status.code == Some(0) && has_voters && status.out.contains("backed up to")).then_some(())
+    };
+    eventually("a backup", async || is_backed_up(&cluster, 1).await).await;
     cluster.node(1).kill();
     let directory = cluster.node(1).directory.clone();
     let record = std::fs::read(directory.join("settings")).unwrap();
@@ -108,12 +114,10 @@ async fn recover_prints_commands_that_keep_them() {
         assert!(!cluster.node(id).log().contains("started without"));
     }
     eventually("two voters and a backup", async || {
-        let status = run(&cluster, &format!("status {tls}")).await;
-        let has_voters = status.out.matches("voter").count() == 2;
-        (status.code == Some(0) && has_voters && status.out.contains("backed up to")).then_some(())
+        is_backed_up(&cluster, 2).await
     })
     .await;
-    run(&cluster, "status").await.failed_with("");
+    assert_eq!(run(&cluster, "status").await.code, Some(1), "plaintext");
     let anonymous = format!(
         "shell app --tls-ca {}/tls/ca.pem -- SELECT a FROM t",
         root.display()
