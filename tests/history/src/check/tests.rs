@@ -1,5 +1,7 @@
 //! Synthetic histories, each of which must produce exactly its own findings.
 
+#![allow(clippy::unwrap_used)]
+
 use std::time::Duration;
 
 use fastrand::Rng;
