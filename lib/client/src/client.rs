@@ -5,7 +5,8 @@
 //! | failure | read | single write | script | BEGIN |
 //! |---|---|---|---|---|
 //! | no leader, or the connection failed before the request was sent | retry | retry | retry | retry |
-//! | the server is not the leader | retry | retry | *unknown*; retry if no statement ran | retry |
+//! | the server is not the leader | retry | retry | *unknown*; retry if nothing was committed | retry |
+//! | busy | error | error | *unknown*; error if nothing was committed | error |
 //! | the connection or leadership was lost after sending | retry | *unknown*; retry if opted in | *unknown* | retry |
 //! | any other failure | error | error | error | error |
 //!
@@ -14,17 +15,19 @@
 
 use std::sync::Arc;
 
-use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Response};
+use ferrolite_wire::{ErrorCode, Response};
 use tokio::time::Instant;
 
 use crate::config::{Builder, Config};
 use crate::connection::{check, is_not_leader};
 use crate::discovery::{Backoff, Servers};
 use crate::error::CallError;
-use crate::pool::{Pool, PooledSession};
+use crate::pool::{Pool, PooledSession, Purpose};
 use crate::session::{Call, OpenParams, exec_result};
 use crate::session_ref::SessionRef;
-use crate::sql::Effect;
+use crate::sql::control::Nesting;
+use crate::sql::state::SessionState;
+use crate::sql::{Effect, Outline};
 use crate::{
     Error, ExecResult, FromRow, IntoParams, Result, RowStream, Session, Statement, Transaction,
     TransactionMode,
@@ -35,6 +38,9 @@ use crate::{
 /// It is cheap to clone, and clones share one connection pool. Many tasks can call it concurrently; each call uses its
 /// own connection, up to the [maximum](Builder::max_connections). Dropping the future of a call cancels the call and
 /// interrupts its running statement.
+///
+/// No call affects the connection of a later one. Settings, temporary tables and attachments end with the script or the
+/// [`Transaction`] that creates them. To keep them, use [`Builder::connection_setup`] or a [`session`](Self::session).
 #[derive(Debug, Clone)]
 pub struct Client {
     pub(crate) pool: Arc<Pool>,
@@ -80,9 +86,13 @@ impl Client {
     /// Returns a client for another database of the same cluster.
     #[must_use]
     pub fn with_database(&self, name: &str) -> Self {
+        self.with_config(name, self.pool.config.clone())
+    }
+
+    pub(crate) fn with_config(&self, name: &str, config: Config) -> Self {
         Self {
             pool: Pool::new(
-                self.pool.config.clone(),
+                config,
                 self.pool.servers.clone(),
                 OpenParams {
                     database: name.to_owned(),
@@ -122,20 +132,19 @@ impl Client {
     /// - [`Error::Server`] if a statement fails. Earlier statements are not undone.
     /// - [`Error::OutcomeUnknown`] if a write may or may not have taken effect.
     /// - [`Error::NoLeader`] if nothing was sent within the retry deadline.
-    /// - [`Error::Misuse`] for a single transaction control statement such as BEGIN or COMMIT. The next call may use
-    ///   another connection, so use [`transaction`](Self::transaction) or [`session`](Self::session) instead.
+    /// - [`Error::PoolExhausted`] if no connection became free within the retry deadline.
+    /// - [`Error::Parameter`] if a parameter has no value. Surplus values are an error too.
+    /// - [`Error::Misuse`] for SQL that is meant for later calls, which may use another connection: a single BEGIN or
+    ///   COMMIT, a script that leaves a transaction open, or only a setting, a temporary object or ATTACH. Nothing is run.
+    ///   Use [`transaction`](Self::transaction), [`session`](Self::session) or [`Builder::connection_setup`] instead.
     pub async fn execute(&self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
         self.run_exec(Call::execute(sql, params.try_into_params(sql)?))
             .await
     }
 
     pub(crate) async fn run_exec(&self, mut call: Call) -> Result<ExecResult> {
-        refuse_transaction(&call)?;
-        let (mut session, first) = self.run(&mut call).await?;
-        if call.effect == Effect::Script {
-            // A script may leave state on its connection, such as an open transaction.
-            session.connection.close();
-        }
+        refuse_connection_state(call.outline())?;
+        let (_, first) = self.run(&mut call).await?;
         exec_result(&call, first)
     }
 
@@ -185,7 +194,7 @@ impl Client {
     }
 
     pub(crate) async fn run_stream(&self, mut call: Call) -> Result<RowStream<'static>> {
-        refuse_transaction(&call)?;
+        refuse_connection_state(call.outline())?;
         let (session, first) = self.run(&mut call).await?;
         RowStream::new(SessionRef::Pooled(Box::new(session)), &call, first)
     }
@@ -193,7 +202,7 @@ impl Client {
     /// Runs a call and collects all rows. A read is retried even after its first batch, because the caller has not
     /// received any rows.
     pub(crate) async fn collect<T: FromRow>(&self, mut call: Call) -> Result<Vec<T>> {
-        refuse_transaction(&call)?;
+        refuse_connection_state(call.outline())?;
         let deadline = self.deadline();
         loop {
             let (session, first) = self.run_until(&mut call, deadline).await?;
@@ -205,9 +214,6 @@ impl Client {
                     if call.effect == Effect::Read
                         && is_transient(&error)
                         && Instant::now() < deadline => {}
-                Err(error @ Error::ConnectionLost { .. }) if call.effect != Effect::Read => {
-                    return Err(error.outcome_unknown());
-                }
                 other => return other,
             }
         }
@@ -217,9 +223,9 @@ impl Client {
     ///
     /// # Errors
     /// Returns [`Error::Server`] if the SQL is invalid, and [`Error::Misuse`] if it contains several statements or
-    /// begins or ends a transaction.
+    /// [`execute`](Self::execute) would refuse it.
     pub async fn prepare(&self, sql: &str) -> Result<Statement> {
-        Statement::new(self.clone(), sql.into()).await
+        Statement::new(self.clone(), sql).await
     }
 
     /// Begins a transaction that acquires the write lock immediately.
@@ -256,22 +262,31 @@ impl Client {
         call: &mut Call,
         deadline: Instant,
     ) -> Result<(PooledSession, Response)> {
+        let purpose = match call.effect {
+            _ if call.outline().locks => Purpose::Write,
+            Effect::Transaction => Purpose::DeferredTransaction,
+            _ => Purpose::Read,
+        };
         let mut backoff = Backoff::new();
         loop {
-            let mut session = self.pool.checkout(deadline).await?;
+            let mut session = self.pool.checkout_for(purpose, deadline).await?;
             if call.effect == Effect::Script {
                 self.confirm_leader(&mut session).await;
             }
             let (error, again) = match session.start(call).await {
                 Ok(answer) if is_not_leader(&answer) => {
                     self.forget(&mut session);
-                    self.refused(call, answer)
+                    let error = as_error(answer);
+                    match session.is_partly_committed(call, &error) {
+                        true => (error.outcome_unknown(), false),
+                        false => (error, true),
+                    }
                 }
                 Ok(answer) if is_leadership_lost(&answer) => {
                     self.forget(&mut session);
                     self.lost(call, as_error(answer))
                 }
-                Ok(answer) => return Ok((session, check(answer)?)),
+                Ok(answer) => return session.check(call, answer).map(|first| (session, first)),
                 Err(CallError::NotSent(error)) => {
                     let again = is_transient(&error);
                     (error, again)
@@ -282,18 +297,6 @@ impl Client {
             if !again || !backoff.pause(deadline).await {
                 return Err(error);
             }
-        }
-    }
-
-    /// Handles a not-leader response: nothing was executed, except possibly the first statements of a script.
-    fn refused(&self, call: &Call, answer: Response) -> (Error, bool) {
-        let error = as_error(answer);
-        let ran_none =
-            matches!(&error, Error::Server { message, .. } if message == NO_STATEMENT_RUN);
-        if call.effect == Effect::Script && call.runs_scripts() && !ran_none {
-            (error.outcome_unknown(), false)
-        } else {
-            (error, true)
         }
     }
 
@@ -352,12 +355,16 @@ fn is_transient(error: &Error) -> bool {
     }
 }
 
-/// Rejects transaction control statements, because each call may use a different connection.
-fn refuse_transaction(call: &Call) -> Result<()> {
-    match call.effect {
-        Effect::Transaction => Err(Error::Misuse(
-            "a client's calls do not share a connection: use transaction() or session() for statements such as BEGIN and COMMIT",
-        )),
-        Effect::Read | Effect::Write | Effect::Script => Ok(()),
-    }
+/// Rejects SQL that is meant to affect later calls, because each call may use a different connection.
+pub(crate) fn refuse_connection_state(outline: &Outline) -> Result<()> {
+    Err(Error::Misuse(if outline.effect == Effect::Transaction {
+        "a client's calls do not share a connection: use transaction() or session() for statements such as BEGIN and COMMIT"
+    } else if Nesting::default().course(&outline.steps).ends_open {
+        "the script would leave a transaction open, so none of it was run: end it with COMMIT, or use transaction() or session()"
+    } else if outline.state == SessionState::Essential {
+        "a client's calls do not share a connection: use Builder::connection_setup() or session() for settings, temporary \
+         objects and ATTACH, or put them in one script with the statements that need them"
+    } else {
+        return Ok(());
+    }))
 }

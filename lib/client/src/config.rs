@@ -23,6 +23,8 @@ pub(crate) struct Config {
     pub(crate) retry_writes: bool,
     pub(crate) max_connections: usize,
     pub(crate) max_answer_bytes: u64,
+    /// The SQL that each connection runs first.
+    pub(crate) setup: Option<Arc<str>>,
     /// The TLS credentials, or `None` for plaintext.
     pub(crate) credentials: Option<Arc<ClientCredentials>>,
     pub(crate) login: Option<Login>,
@@ -54,6 +56,7 @@ impl Default for Builder {
                 retry_writes: false,
                 max_connections: 16,
                 max_answer_bytes: 1024 * 1024 * 1024,
+                setup: None,
                 credentials: None,
                 login: None,
                 host: None,
@@ -125,8 +128,26 @@ impl Builder {
         self
     }
 
-    /// Sets the maximum number of pooled connections, at least 1. Further calls wait for a free connection. Default:
-    /// 16.
+    /// Sets SQL that each connection runs after it has opened its database, such as PRAGMAs, ATTACH or temporary views.
+    /// It also applies to sessions, and to the clients that are derived from this one. If it fails, so does the call that
+    /// needed the connection. It must not leave a transaction open. Creating a temporary object waits for the write lock.
+    ///
+    /// ```no_run
+    /// # async fn example(builder: ferrolite_client::Builder) -> ferrolite_client::Result<()> {
+    /// let db = builder.connection_setup("PRAGMA busy_timeout = 500; ATTACH 'archive' AS archive").connect().await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn connection_setup(mut self, sql: impl Into<String>) -> Self {
+        self.config.setup = Some(sql.into().into());
+        self
+    }
+
+    /// Sets the maximum number of pooled connections, at least 1. Further calls wait for a free connection, and fail with
+    /// [`Error::PoolExhausted`] at the [retry deadline](Self::retry_deadline). Default: 16.
+    ///
+    /// Unless the maximum is 1, writers that wait for the lock cannot block reads: an eighth of the connections, rounded
+    /// up, is reserved for reads, and they may open one more while a deferred transaction runs a write.
     pub fn max_connections(mut self, connections: usize) -> Self {
         self.config.max_connections = connections.max(1);
         self

@@ -7,26 +7,34 @@
 //! |---|---|---|
 //! | `Ready` | nothing | |
 //! | `Sending` | a partly written request | the connection is closed |
-//! | `Awaiting` a statement | its response | INTERRUPT is sent; everything up to its EMPTY is discarded later |
-//! | `Awaiting` anything else | its response | the connection is closed |
-//! | `Discarding` | abandoned responses | no change |
+//! | `Awaiting` | a response | depends on the request's [`Kind`] |
+//! | `Discarding` | [abandoned](abandon) responses | no change |
 //! | `Closed` | nothing | |
 //!
 //! The next request first discards outstanding responses, within time and message limits. Closing is always safe: the
 //! server rolls back and releases the connection's state.
+//!
+//! Every response, abandoned or not, updates the connection's [`TransactionState`].
+
+mod abandon;
+mod transaction_state;
 
 use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_socket::{Socket, Transport};
+use ferrolite_wire::state_report::StateReport;
 use ferrolite_wire::{
     ErrorCode, Header, Progress, Request, Response, Version, decode_response, heartbeat,
     take_message,
 };
-use tokio::task::coop::consume_budget;
+use tokio::task::coop::{consume_budget, unconstrained};
 use tokio::time::{Instant, timeout};
 
+use self::abandon::{AbandonGuard, Abandoned};
+use self::transaction_state::Tracker;
+pub(crate) use self::transaction_state::{Expectation, TransactionState};
 use crate::access::{Login, explain, secure_socket};
 use crate::config::Config;
 use crate::dial::{UNIX_PREFIX, dial, is_local};
@@ -34,10 +42,6 @@ use crate::error::CallError;
 use crate::liveness::Liveness;
 use crate::{Error, Result};
 
-/// The timeout for discarding abandoned responses, after which the connection is closed.
-const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
-/// The maximum number of abandoned messages to read.
-const DISCARD_MESSAGES: usize = 4096;
 /// How long to wait for an error message from a server that stops reading a request.
 const CLOSE_REASON_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection that has been idle for longer than this is probed before reuse.
@@ -49,17 +53,20 @@ const MAX_RETAINED_BYTES: usize = 64 << 10;
 enum State {
     Ready,
     Sending,
-    Awaiting { interruptible: bool },
-    Discarding(Discard),
+    Awaiting(Kind),
+    Discarding(Abandoned),
     Closed,
 }
 
+/// The kind of a request, which determines how its response is abandoned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Discard {
-    /// Everything up to the EMPTY response to an INTERRUPT.
-    UntilEmpty,
-    /// The response to a ROLLBACK. A failure leaves the transaction state unknown, so it closes the connection.
-    Rollback,
+pub(crate) enum Kind {
+    /// A statement, which is interrupted.
+    Statement(Expectation),
+    /// A request that precedes a statement. It runs to its end, and its response is [kept](Connection::take_late).
+    Preparation,
+    /// Any other request. The connection is closed.
+    Other,
 }
 
 /// A connection to one server.
@@ -74,6 +81,9 @@ pub(crate) struct Connection {
     sending: BytesMut,
     received: BytesMut,
     state: State,
+    transaction: Tracker,
+    /// The response to an abandoned [`Kind::Preparation`].
+    late: Option<Box<Response>>,
     max_answer_bytes: u64,
     liveness: Liveness,
     /// Whether the connection was closed by a timeout.
@@ -142,6 +152,8 @@ impl Connection {
             sending: BytesMut::new(),
             received: BytesMut::new(),
             state: State::Ready,
+            transaction: Tracker::default(),
+            late: None,
             max_answer_bytes: config.max_answer_bytes,
             liveness: Liveness::new(Some(config)),
             has_timed_out: false,
@@ -193,6 +205,8 @@ impl Connection {
             sending: BytesMut::new(),
             received: BytesMut::new(),
             state: State::Closed,
+            transaction: Tracker::default(),
+            late: None,
             max_answer_bytes: 0,
             liveness: Liveness::new(None),
             has_timed_out: false,
@@ -216,6 +230,21 @@ impl Connection {
     /// Whether another request can be sent, possibly after discarding outstanding responses.
     pub(crate) fn is_reusable(&self) -> bool {
         matches!(self.state, State::Ready | State::Discarding(_))
+    }
+
+    /// Returns the transaction state, as of the last response that was read.
+    pub(crate) fn transaction(&self) -> TransactionState {
+        self.transaction.state()
+    }
+
+    /// Records that a transaction is known to be open.
+    pub(crate) fn confirm_transaction(&mut self) {
+        self.transaction.set(TransactionState::Open);
+    }
+
+    /// Returns the server's report on the last response that was read, if it sent one.
+    pub(crate) fn last_report(&self) -> Option<StateReport> {
+        self.transaction.last_report()
     }
 
     /// Closes the connection immediately.
@@ -254,7 +283,16 @@ impl Connection {
 
     /// Sends a request and returns the first message of the response.
     pub(crate) async fn call(&mut self, request: &Request) -> Result<Response, CallError> {
-        self.send(request).await?;
+        self.call_as(request, Kind::Other).await
+    }
+
+    /// Like [`call`](Self::call), for any kind of request.
+    pub(crate) async fn call_as(
+        &mut self,
+        request: &Request,
+        kind: Kind,
+    ) -> Result<Response, CallError> {
+        self.send(request, kind).await?;
         let mut guard = AbandonGuard {
             connection: self,
             armed: true,
@@ -265,7 +303,7 @@ impl Connection {
     }
 
     /// Sends a complete request. Its response is then outstanding.
-    async fn send(&mut self, request: &Request) -> Result<(), CallError> {
+    async fn send(&mut self, request: &Request, kind: Kind) -> Result<(), CallError> {
         if self.is_in_memory() {
             // A call to an embedded node may never have to wait, but must still let other tasks run.
             consume_budget().await;
@@ -280,26 +318,23 @@ impl Connection {
                 .map_err(|e| CallError::NotSent(e.into()))?;
         }
         self.state = State::Sending;
+        if let Kind::Statement(expectation) = kind {
+            self.transaction.expect(expectation);
+        }
         let Some(socket) = &self.socket else {
             return Err(CallError::NotSent(Error::Closed));
         };
         let writing = self
             .liveness
             .write(socket, request, &self.sending, &mut self.received);
-        let written = writing.await;
+        // If it yielded although it could write, a cancellation would cost the connection.
+        let written = unconstrained(writing).await;
         if self.sending.capacity() > MAX_RETAINED_BYTES {
             self.sending = BytesMut::new();
         }
         match written {
             Ok(()) => {
-                let interruptible = matches!(
-                    request,
-                    Request::Exec { .. }
-                        | Request::Query { .. }
-                        | Request::ExecSql { .. }
-                        | Request::QuerySql { .. }
-                );
-                self.state = State::Awaiting { interruptible };
+                self.state = State::Awaiting(kind);
                 Ok(())
             }
             // The last byte was not sent, so the server cannot have executed the request.
@@ -317,8 +352,7 @@ impl Connection {
     /// Reads the error that a server sent before closing the connection mid-request, for example that the request is
     /// too large.
     async fn read_close_reason(&mut self) -> Option<Error> {
-        let (header, body) = self.receive().await.ok()?;
-        check(decode_response(header, body).ok()?).err()
+        check(self.next_response().await.ok()?).err()
     }
 
     /// Returns the leader's address as the server reports it. The request also enables heartbeats.
@@ -378,8 +412,7 @@ impl Connection {
     ///
     /// This method is cancel safe: received bytes stay in the buffer.
     pub(crate) async fn next_answer(&mut self) -> Result<Response> {
-        let (header, body) = self.receive().await?;
-        let response = decode_response(header, body).map_err(|source| self.broken(source))?;
+        let response = self.next_response().await?;
         let more = match &response {
             Response::Rows(batch) => batch.more,
             Response::ExportPages { more, .. } | Response::Changes { more, .. } => *more,
@@ -387,13 +420,22 @@ impl Connection {
         };
         if !more {
             self.state = State::Ready;
+            self.transaction.complete();
         }
+        Ok(response)
+    }
+
+    /// Receives the next message that is neither a heartbeat nor a report.
+    async fn next_response(&mut self) -> Result<Response> {
+        let (header, body) = self.receive().await?;
+        let response = decode_response(header, body).map_err(|source| self.broken(source))?;
+        self.transaction.observe(&response);
         Ok(response)
     }
 
     /// Whether a response, or part of one, is outstanding.
     pub(crate) fn is_awaiting(&self) -> bool {
-        matches!(self.state, State::Awaiting { .. })
+        matches!(self.state, State::Awaiting(_))
     }
 
     async fn receive(&mut self) -> Result<(Header, Bytes)> {
@@ -402,6 +444,12 @@ impl Connection {
             let reserve_bytes = match take_message(&mut self.received, self.max_answer_bytes) {
                 Ok(Progress::Message(header, _)) if heartbeat::is_heartbeat(header) => {
                     self.liveness.note_heartbeat();
+                    continue;
+                }
+                Ok(Progress::Message(header, _))
+                    if let Some(report) = StateReport::decode(header) =>
+                {
+                    self.transaction.receive(report);
                     continue;
                 }
                 Ok(Progress::Message(header, body)) => return Ok((header, body)),
@@ -428,81 +476,6 @@ impl Connection {
         }
     }
 
-    /// Reads and discards abandoned responses.
-    pub(crate) async fn drain(&mut self) -> Result<()> {
-        self.abandon();
-        match self.state {
-            State::Discarding(discard) => {
-                let drained = timeout(DISCARD_TIMEOUT, self.discard(discard)).await;
-                drained.unwrap_or_else(|_| Err(self.lost(io::ErrorKind::TimedOut.into())))
-            }
-            State::Closed => Err(Error::Closed),
-            _ => Ok(()),
-        }
-    }
-
-    async fn discard(&mut self, discard: Discard) -> Result<()> {
-        for _ in 0..DISCARD_MESSAGES {
-            let (header, body) = self.receive().await?;
-            let response = decode_response(header, body).map_err(|source| self.broken(source))?;
-            match (discard, response) {
-                (Discard::UntilEmpty, Response::Empty)
-                | (Discard::Rollback, Response::Result { .. }) => {
-                    self.state = State::Ready;
-                    return Ok(());
-                }
-                (Discard::UntilEmpty, _) => {}
-                (Discard::Rollback, _) => break,
-            }
-        }
-        Err(self.lost(io::Error::other("an abandoned response did not end")))
-    }
-
-    /// Abandons the outstanding response without waiting.
-    pub(crate) fn abandon(&mut self) {
-        match self.state {
-            State::Awaiting {
-                interruptible: true,
-            } => {
-                // A connection has at most one open database, and the server interrupts any running statement.
-                self.send_now(&Request::Interrupt { db: 0 }, Discard::UntilEmpty);
-            }
-            State::Sending | State::Awaiting { .. } => self.close(),
-            State::Ready | State::Discarding(_) | State::Closed => {}
-        }
-    }
-
-    /// Rolls back the open transaction without waiting: sends a ROLLBACK whose response is discarded later, or closes
-    /// the connection.
-    pub(crate) fn roll_back_now(&mut self, db: u32) {
-        match self.state {
-            State::Ready => {
-                let rollback = Request::ExecSql {
-                    db: db.into(),
-                    sql: "ROLLBACK".to_owned(),
-                    params: Vec::new(),
-                };
-                self.send_now(&rollback, Discard::Rollback);
-            }
-            _ => self.close(),
-        }
-    }
-
-    /// Writes a small request without blocking, or closes the connection if the socket does not accept all of it.
-    fn send_now(&mut self, request: &Request, discard: Discard) {
-        let mut message = BytesMut::new();
-        let sent = match (request.encode(&mut message), &self.socket) {
-            (Ok(()), Some(socket)) => socket.write_now(&message),
-            _ => false,
-        };
-        if sent {
-            self.state = State::Discarding(discard);
-            self.liveness.note_activity();
-        } else {
-            self.close();
-        }
-    }
-
     fn lost(&mut self, source: io::Error) -> Error {
         self.close();
         self.has_timed_out = source.kind() == io::ErrorKind::TimedOut;
@@ -518,21 +491,6 @@ impl Connection {
         Error::Protocol {
             address: self.address.clone(),
             source,
-        }
-    }
-}
-
-/// A guard that abandons the response if it is dropped before the first message arrives, so that a cancelled statement
-/// stops running immediately.
-struct AbandonGuard<'a> {
-    connection: &'a mut Connection,
-    armed: bool,
-}
-
-impl Drop for AbandonGuard<'_> {
-    fn drop(&mut self) {
-        if self.armed {
-            self.connection.abandon();
         }
     }
 }

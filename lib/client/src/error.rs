@@ -6,11 +6,13 @@
 //! | error | applied? | [`is_retryable`](Error::is_retryable) | [`is_outcome_unknown`](Error::is_outcome_unknown) |
 //! |---|---|---|---|
 //! | no leader or server found, connection lost before or outside a write | no | yes | no |
-//! | busy, too stale | no | yes | no |
+//! | busy, too stale, all connections in use | no | yes | no |
 //! | not the leader | no | yes | no |
 //! | connection or leadership lost after a write was sent | unknown | no | yes |
+//! | busy or not the leader, after a part of a script may have been committed | unknown | no | yes |
 //! | the server rejects the client or is not trusted | no | no | no |
-//! | any other failure that the server reports | no | no | no |
+//! | any other failure that the server reports | no, except for the earlier statements of a script | no | no |
+//! | a row that a write returns cannot be converted, or is missing | yes | no | no |
 
 use std::io;
 use std::time::Duration;
@@ -31,6 +33,18 @@ pub enum Error {
         waited: Duration,
         /// The last result from each server, one line each.
         attempts: Vec<String>,
+    },
+    /// The pool had no free connection within the retry deadline. Nothing was sent.
+    #[error(
+        "no connection became free within {}: other calls of this client are using all {connections} that are available \
+         to this call; shorten transactions, limit concurrent calls or raise max_connections",
+        format_duration(*waited)
+    )]
+    PoolExhausted {
+        /// The duration of the wait.
+        waited: Duration,
+        /// The number of connections that the call could have used. A few are reserved for reads.
+        connections: usize,
     },
     /// The background thread of a [blocking](crate::blocking) client cannot be started.
     #[error("cannot start the client's background thread: {0}")]
@@ -123,7 +137,7 @@ pub enum Error {
         /// The reason.
         message: String,
     },
-    /// A parameter has no value, or its value has no SQL representation. Nothing was sent.
+    /// A parameter has no value, a value has no parameter, or a value has no SQL representation. Nothing was run.
     #[error("cannot bind the parameter {name}: {message}")]
     Parameter {
         /// The name of the parameter, or its one-based position as `?N`.
@@ -187,6 +201,7 @@ impl Error {
         match self {
             Self::NoLeader { .. }
             | Self::NoServer { .. }
+            | Self::PoolExhausted { .. }
             | Self::Connect { .. }
             | Self::ConnectionLost { .. } => true,
             Self::Server { .. } => self.is_busy() || self.is_not_leader(),
@@ -239,6 +254,20 @@ impl Error {
             Self::Server { code, .. } => Some(*code),
             Self::OutcomeUnknown { reason } => reason.server_code(),
             _ => None,
+        }
+    }
+
+    /// Converts the error of a statement inside a transaction. No COMMIT was sent, so the outcome is known.
+    pub(crate) fn before_commit(self) -> Self {
+        match self {
+            Self::Server {
+                code: ErrorCode::IOERR_LEADERSHIP_LOST,
+                message,
+            } => Self::Server {
+                code: ErrorCode::IOERR_NOT_LEADER,
+                message,
+            },
+            other => other,
         }
     }
 

@@ -34,8 +34,9 @@
 //! the error indicates how to proceed ([`Error::is_retryable`], [`Error::is_outcome_unknown`]). Results are streamed in
 //! batches.
 //!
-//! Any future can be dropped at any time: a running statement is interrupted, a transaction is rolled back, and a
-//! reused connection never returns the response to an earlier request.
+//! Any future can be dropped at any time: a running statement is interrupted, and a transaction is rolled back. A write
+//! or commit that is cancelled may still take effect. A connection is reused only when it is known to be outside a
+//! transaction and to have no settings or temporary objects, and it never returns the response to an earlier request.
 //!
 //! # Coordination
 //! [`Client::migrate`] applies schema migrations exactly once, [`Client::transact`] retries a transaction while that is
@@ -59,7 +60,7 @@
 //!   │
 //! Session ─ Transaction ─ RowStream     one connection with one open database
 //!   │
-//! Connection                requests and responses; tracks outstanding responses
+//! Connection                requests and responses; tracks outstanding responses and the transaction state
 //! ```
 //! The client deliberately has no knowledge of how servers replicate.
 
@@ -107,7 +108,7 @@ pub use convert::macro_support as __private;
 pub use convert::{Fields, RowStreamAs, Serde};
 pub use convert::{FromRow, FromValue, IntoParams, IntoValue, Named, Positional, Row, ValueError};
 pub use coordination::lease::Lease;
-pub use coordination::migrate::MigrationError;
+pub use coordination::migrate::{MigrationError, MigrationOptions};
 pub use error::{Error, Result};
 #[cfg(feature = "tls")]
 pub use ferrolite_tls::{CertificateSource, Files as Certificates, Pem};

@@ -1,25 +1,29 @@
 //! The connection pool. Each session is used by one call at a time.
 //!
-//! A returned session is kept unless its connection is closed. It may still have an outstanding response (from a
-//! dropped stream or transaction), which the next call drains first. Sessions are reused in LIFO order, so the locks of
-//! a dropped transaction are released before the same client continues.
+//! A session is handed out only if it is known to be outside a transaction and to have no session state, whatever its last
+//! user did or failed to do. When it is returned, any transaction is rolled back without waiting, so it may still have
+//! outstanding responses, which the next call drains first. Sessions are reused in LIFO order, so the locks of a dropped
+//! transaction are released before the same client continues. [`slots`] limits their number.
 //!
 //! Sessions connect to the leader, or to any server in the pool of a [`stale`](crate::stale) client.
+
+mod slots;
 
 use std::collections::HashSet;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 
+pub(crate) use self::slots::Purpose;
+use self::slots::{LateWriter, Slot, Slots};
 use crate::config::Config;
-use crate::connection::Connection;
+use crate::connection::{Connection, TransactionState};
 use crate::discovery::{Servers, connect_to};
 use crate::session::OpenParams;
 use crate::stale::PreferredServer;
-use crate::{Error, Result, Session};
+use crate::{Result, Session};
 
 #[derive(Debug)]
 pub(crate) struct Pool {
@@ -29,116 +33,124 @@ pub(crate) struct Pool {
     /// The server that stale reads are sent to.
     pub(crate) preferred: PreferredServer,
     idle: Mutex<Vec<Session>>,
-    permits: Arc<Semaphore>,
+    slots: Slots,
 }
 
 impl Pool {
     pub(crate) fn new(config: Config, servers: Arc<Servers>, open_params: OpenParams) -> Arc<Self> {
-        let permits = Arc::new(Semaphore::new(config.max_connections));
+        let slots = Slots::new(config.max_connections);
         Arc::new(Self {
             config,
             servers,
             open_params: Arc::new(open_params),
             preferred: PreferredServer::default(),
             idle: Mutex::new(Vec::new()),
-            permits,
+            slots,
         })
     }
 
-    /// Returns an idle or new session with the last known leader.
+    /// Returns an idle or new session with the last known leader, for a request that does not wait for the write lock.
     ///
     /// # Errors
-    /// Returns [`Error::NoLeader`] once the deadline has passed.
+    /// Returns `NoLeader` or `PoolExhausted` once the deadline has passed.
     pub(crate) async fn checkout(self: &Arc<Self>, deadline: Instant) -> Result<PooledSession> {
-        self.checkout_excluding(&HashSet::new(), deadline).await
+        self.checkout_for(Purpose::Read, deadline).await
+    }
+
+    /// Like [`checkout`](Self::checkout), for any purpose.
+    pub(crate) async fn checkout_for(
+        self: &Arc<Self>,
+        purpose: Purpose,
+        deadline: Instant,
+    ) -> Result<PooledSession> {
+        self.checkout_any(purpose, &HashSet::new(), deadline).await
     }
 
     /// Like [`checkout`](Self::checkout). For stale reads, uses any server that is not in `tried`.
     ///
     /// # Errors
-    /// Returns [`Error::NoLeader`] or [`Error::NoServer`] once the deadline has passed or no server is left.
+    /// Also returns `NoServer` once the deadline has passed or no server is left.
     pub(crate) async fn checkout_excluding(
         self: &Arc<Self>,
         tried: &HashSet<String>,
         deadline: Instant,
     ) -> Result<PooledSession> {
-        let permit = self.acquire(deadline).await?;
+        self.checkout_any(Purpose::Read, tried, deadline).await
+    }
+
+    async fn checkout_any(
+        self: &Arc<Self>,
+        purpose: Purpose,
+        tried: &HashSet<String>,
+        deadline: Instant,
+    ) -> Result<PooledSession> {
+        let slot = self.acquire(purpose, deadline).await?;
+        // A call that has spent its time in the queue must not blame the cluster.
+        let deadline = match slot.has_waited() {
+            true => deadline.max(Instant::now() + self.config.connect_timeout),
+            false => deadline,
+        };
         let replica = self.local_replica(tried);
         while let Some(mut session) = self.pop_idle(replica) {
             if tried.contains(session.address()) || session.connection.looks_dead() {
                 continue;
             }
             if self.is_ready(&mut session).await {
-                return Ok(PooledSession {
-                    session,
-                    pool: self.clone(),
-                    _permit: permit,
-                });
+                return Ok(self.lend(session, slot));
             }
             self.close_idle(session.address());
         }
         let connection = Box::pin(self.connect(replica, tried, deadline)).await?;
-        let session = Session::new(connection, self.open_params.clone());
-        Ok(PooledSession {
-            session,
-            pool: self.clone(),
-            _permit: permit,
-        })
+        Ok(self.lend(self.session(connection), slot))
     }
 
     /// Returns an idle or new session with one server. The inner error is the failure to connect to it.
     ///
     /// # Errors
-    /// Returns [`Error::NoLeader`] if all connections are in use until the deadline.
+    /// Returns `PoolExhausted` if all connections are in use until the deadline.
     pub(crate) async fn checkout_at(
         self: &Arc<Self>,
         address: &str,
         deadline: Instant,
     ) -> Result<Result<PooledSession>> {
-        let permit = self.acquire(deadline).await?;
-        let pooled = |session| PooledSession {
-            session,
-            pool: self.clone(),
-            _permit: permit,
-        };
+        let slot = self.acquire(Purpose::Read, deadline).await?;
         if let Some(mut session) = self.pop_idle(Some(address)) {
             if !session.connection.looks_dead() && self.is_ready(&mut session).await {
-                return Ok(Ok(pooled(session)));
+                return Ok(Ok(self.lend(session, slot)));
             }
             self.close_idle(address);
         }
         let connection = Box::pin(connect_to(address, &self.config)).await;
-        Ok(connection.map(|it| pooled(Session::new(it, self.open_params.clone()))))
+        Ok(connection.map(|it| self.lend(self.session(it), slot)))
+    }
+
+    pub(crate) fn session(&self, connection: Connection) -> Session {
+        let (open_params, setup) = (self.open_params.clone(), self.config.setup.clone());
+        Session::new(connection, open_params, setup)
+    }
+
+    fn lend(self: &Arc<Self>, session: Session, slot: Slot) -> PooledSession {
+        PooledSession {
+            session,
+            pool: self.clone(),
+            _slot: slot,
+        }
     }
 
     /// Discards the outstanding responses of an idle session, and returns whether it can be used.
     async fn is_ready(&self, session: &mut Session) -> bool {
         let connection = &mut session.connection;
-        connection.drain().await.is_ok() && connection.is_alive(self.config.connect_timeout).await
+        connection.drain().await.is_ok()
+            && connection.transaction() == TransactionState::Idle
+            && connection.is_alive(self.config.connect_timeout).await
     }
 
-    async fn acquire(&self, deadline: Instant) -> Result<OwnedSemaphorePermit> {
+    async fn acquire(&self, purpose: Purpose, deadline: Instant) -> Result<Slot> {
         if let Err(stopped) = self.servers.check_host() {
             self.idle.lock().clear();
             return Err(stopped);
         }
-        match self.permits.clone().try_acquire_owned() {
-            Ok(permit) => Ok(permit),
-            Err(_) => Box::pin(self.wait_for_permit(deadline)).await,
-        }
-    }
-
-    async fn wait_for_permit(&self, deadline: Instant) -> Result<OwnedSemaphorePermit> {
-        match timeout_at(deadline, self.permits.clone().acquire_owned()).await {
-            Ok(Ok(permit)) => Ok(permit),
-            Ok(Err(_)) | Err(_) => Err(Error::NoLeader {
-                waited: self.config.retry_deadline,
-                attempts: vec![format!(
-                    "all {} connections are in use",
-                    self.config.max_connections
-                )],
-            }),
-        }
+        self.slots.acquire(purpose, deadline).await
     }
 
     /// The address of the embedded node, if it is the first choice for this pool's reads.
@@ -200,13 +212,18 @@ pub(crate) struct PooledSession {
     /// Replaced by a closed session when it is returned or detached.
     session: Session,
     pool: Arc<Pool>,
-    _permit: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 impl PooledSession {
     /// Removes the session from the pool permanently.
     pub(crate) fn detach(mut self) -> Session {
         std::mem::replace(&mut self.session, Session::closed())
+    }
+
+    /// Announces that the session's deferred transaction may wait for the write lock, until the result is dropped.
+    pub(crate) fn late_writer(&self) -> LateWriter {
+        self.pool.slots.late_writer()
     }
 }
 
@@ -226,8 +243,8 @@ impl DerefMut for PooledSession {
 
 impl Drop for PooledSession {
     fn drop(&mut self) {
-        self.session.connection.abandon();
-        if self.session.connection.is_reusable() {
+        self.session.roll_back_now();
+        if self.session.connection.is_reusable() && self.session.is_stateless() {
             let session = std::mem::replace(&mut self.session, Session::closed());
             self.pool.idle.lock().push(session);
         } else if self.session.connection.has_timed_out() {

@@ -4,20 +4,28 @@
 //! tables and `last_insert_rowid()`. It therefore never changes servers. When its connection is lost, it is
 //! [closed](Session::is_closed) and the server rolls back and discards that state. [`Client`](crate::Client) takes
 //! sessions from its pool and reconnects transparently where that is safe.
+//!
+//! A [`Call`] passes the checks of the [`guard`], then the [`preparation`], and is then sent.
+
+mod call;
+mod guard;
+mod preparation;
 
 use std::sync::Arc;
 
-use ferrolite_wire::{Request, Response, Value};
+use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Response};
 
-use crate::connection::{Connection, check, unexpected};
+pub(crate) use self::call::{Call, PreparedSql};
+use self::guard::Guard;
+pub(crate) use self::guard::Owner;
+use self::preparation::Preparations;
+use crate::connection::{Connection, Expectation, Kind, TransactionState, check};
 use crate::error::CallError;
 use crate::session_ref::SessionRef;
-use crate::sql::{Effect, effect};
+use crate::sql::state::SessionState;
+use crate::sql::{Effect, check_parameter_count};
 use crate::stale::Staleness;
 use crate::{Error, FromRow, IntoParams, Result, RowStream, Transaction, TransactionMode};
-
-/// The capacity of a session's prepared statement cache.
-const MAX_PREPARED_STATEMENTS: usize = 64;
 
 /// The result of executing a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,91 +34,6 @@ pub struct ExecResult {
     pub last_insert_id: i64,
     /// The number of rows that the last statement changed.
     pub rows_affected: u64,
-}
-
-/// A statement to run: its SQL, its parameters and its retry classification.
-#[derive(Debug)]
-pub(crate) struct Call {
-    request: Request,
-    /// The SQL to prepare first, for a prepared statement.
-    prepare: Option<Arc<str>>,
-    pub(crate) effect: Effect,
-}
-
-impl Call {
-    /// Creates a call that executes SQL without returning rows.
-    pub(crate) fn execute(sql: &str, params: Vec<Value>) -> Self {
-        let request = Request::ExecSql {
-            db: 0,
-            sql: sql.to_owned(),
-            params,
-        };
-        Self {
-            request,
-            prepare: None,
-            effect: effect(sql),
-        }
-    }
-
-    /// Creates a call that returns rows.
-    pub(crate) fn query(sql: &str, params: Vec<Value>) -> Self {
-        let request = Request::QuerySql {
-            db: 0,
-            sql: sql.to_owned(),
-            params,
-        };
-        Self {
-            request,
-            prepare: None,
-            effect: effect(sql),
-        }
-    }
-
-    /// Creates a call that executes a prepared statement without returning rows.
-    pub(crate) fn execute_prepared(sql: Arc<str>, params: Vec<Value>) -> Self {
-        let effect = effect(&sql);
-        Self {
-            request: Request::Exec {
-                db: 0,
-                stmt: 0,
-                params,
-            },
-            prepare: Some(sql),
-            effect,
-        }
-    }
-
-    /// Creates a call that returns the rows of a prepared statement.
-    pub(crate) fn query_prepared(sql: Arc<str>, params: Vec<Value>) -> Self {
-        let effect = effect(&sql);
-        Self {
-            request: Request::Query {
-                db: 0,
-                stmt: 0,
-                params,
-            },
-            prepare: Some(sql),
-            effect,
-        }
-    }
-
-    /// Whether the server executes all statements in the SQL string, not only the first.
-    pub(crate) fn runs_scripts(&self) -> bool {
-        matches!(self.request, Request::ExecSql { .. })
-    }
-
-    /// Returns the error for an unexpected first response.
-    pub(crate) fn unexpected(&self, response: &Response) -> Error {
-        unexpected(&self.request, response)
-    }
-}
-
-/// A statement prepared on a session.
-#[derive(Debug)]
-struct Prepared {
-    sql: Arc<str>,
-    id: u32,
-    params: u64,
 }
 
 /// The parameters of a session's OPEN request.
@@ -124,23 +47,36 @@ pub(crate) struct OpenParams {
 /// A dedicated connection with one open database, for state that SQLite ties to a connection.
 /// [`Client::session`](crate::Client::session) connects to the leader, and
 /// [`StaleClient::session`](crate::StaleClient::session) to any server.
+///
+/// # Transactions in SQL
+/// A statement that was meant for a transaction never commits on its own:
+/// - If a transaction is rolled back because a statement fails, later statements fail until ROLLBACK or the next BEGIN.
+///   COMMIT fails, and also ends it.
+/// - If a script fails between its own BEGIN and COMMIT, the transaction is rolled back in the same way.
+/// - If a call that begins or ends a transaction is cancelled, no transaction is left open.
 #[derive(Debug)]
 pub struct Session {
     pub(crate) connection: Connection,
     open_params: Arc<OpenParams>,
-    /// The id of the open database, or `None` before the first statement.
-    db: Option<u32>,
-    /// The statement cache, with the most recently used statement last.
-    prepared: Vec<Prepared>,
+    preparations: Preparations,
+    pub(crate) guard: Guard,
+    /// Whether a statement may have left settings, temporary objects or attachments.
+    has_state: bool,
 }
 
 impl Session {
-    pub(crate) fn new(connection: Connection, open_params: Arc<OpenParams>) -> Self {
+    /// Creates a session that runs `setup` once it has opened its database.
+    pub(crate) fn new(
+        connection: Connection,
+        open_params: Arc<OpenParams>,
+        setup: Option<Arc<str>>,
+    ) -> Self {
         Self {
             connection,
             open_params,
-            db: None,
-            prepared: Vec::new(),
+            preparations: Preparations::new(setup),
+            guard: Guard::default(),
+            has_state: false,
         }
     }
 
@@ -150,7 +86,7 @@ impl Session {
             database: String::new(),
             staleness: None,
         };
-        Self::new(Connection::closed(), Arc::new(open_params))
+        Self::new(Connection::closed(), Arc::new(open_params), None)
     }
 
     /// The address of the server.
@@ -163,21 +99,31 @@ impl Session {
         &self.open_params.database
     }
 
-    /// Whether the server has opened the database.
-    pub(crate) fn is_open(&self) -> bool {
-        self.db.is_some()
-    }
-
     /// Whether the connection is lost. A closed session cannot be used again.
     pub fn is_closed(&self) -> bool {
         self.connection.is_closed()
     }
 
+    /// Turns off the client's checks, for a program that passes on its user's SQL and must behave like SQLite's shell.
+    /// A parameter without a value is then NULL, and the statements that follow an implicit rollback commit on their
+    /// own. A [`Transaction`] still protects its statements.
+    pub fn disable_checks(&mut self) {
+        self.guard.disable();
+    }
+
+    /// Whether another caller can use the session as if it were new, provided that it is outside a transaction.
+    pub(crate) fn is_stateless(&self) -> bool {
+        !self.has_state
+    }
+
     /// Executes one or more statements without returning rows.
     ///
     /// # Errors
-    /// Returns [`Error::Server`] if a statement fails; earlier statements are not undone. Returns
-    /// [`Error::OutcomeUnknown`] if the connection is lost after the SQL was sent.
+    /// - [`Error::Server`] if a statement fails. Earlier statements are not undone.
+    /// - [`Error::OutcomeUnknown`] if the connection is lost after the SQL was sent, or if a transient failure ends a
+    ///   script of which a part may have been committed.
+    /// - [`Error::Parameter`] if a parameter has no value. Surplus values are an error too.
+    /// - [`Error::Misuse`] if the transaction has been rolled back.
     pub async fn execute(&mut self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
         self.run_exec(Call::execute(sql, params.try_into_params(sql)?))
             .await
@@ -285,65 +231,94 @@ impl Session {
         RowStream::new(SessionRef::Borrowed(self), &call, first)
     }
 
-    /// Returns the SQL as a shared string, reusing the cached one if the statement is already prepared.
-    pub(crate) fn known(&self, sql: &str) -> Arc<str> {
-        let mut latest_first = self.prepared.iter().rev();
-        let known = latest_first.find(|known| *known.sql == *sql);
-        known.map_or_else(|| sql.into(), |known| Arc::clone(&known.sql))
-    }
-
-    /// Runs a call and returns its first response, with FAILURE converted to an error. `effect` determines whether a
-    /// lost connection means an unknown outcome.
-    pub(crate) async fn run(&mut self, effect: Effect, call: &mut Call) -> Result<Response> {
-        let answer = self.start(call).await;
-        check(answer.map_err(|error| match effect {
+    /// Runs a call without the guard, and returns its first response, with FAILURE converted to an error. `effect`
+    /// determines whether a lost connection means an unknown outcome.
+    async fn run_unguarded(&mut self, effect: Effect, call: &mut Call) -> Result<Response> {
+        let answer = self.start(call).await.map_err(|error| match effect {
             Effect::Read => error.into_read_error(),
             _ => error.into_write_error(),
-        })?)
+        })?;
+        self.check(call, answer)
     }
 
-    /// Runs a call inside a transaction. A lost connection rolls it back, so the outcome is unknown only if the SQL can
-    /// commit.
-    pub(crate) async fn run_uncommitted(&mut self, call: &mut Call) -> Result<Response> {
-        let effect = match call.effect {
-            Effect::Read | Effect::Write => Effect::Read,
-            other @ (Effect::Transaction | Effect::Script) => other,
-        };
-        self.run(effect, call).await
+    /// Converts a FAILURE to an error, which is not retryable if a part of the call may have been committed.
+    pub(crate) fn check(&self, call: &Call, answer: Response) -> Result<Response> {
+        check(answer).map_err(|error| {
+            match error.is_retryable() && self.is_partly_committed(call, &error) {
+                true => error.outcome_unknown(),
+                false => error,
+            }
+        })
+    }
+
+    /// Whether a statement of a script may have committed before a later one failed with `error`.
+    pub(crate) fn is_partly_committed(&self, call: &Call, error: &Error) -> bool {
+        let ran_none = matches!(error, Error::Server { code: ErrorCode::IOERR_NOT_LEADER, message } if message == NO_STATEMENT_RUN);
+        let report = self.connection.last_report();
+        call.is_sent
+            && call.runs_scripts()
+            && !ran_none
+            && self.guard.course(call).commits_early
+            && report.is_none_or(|report| report.is_partly_committed)
     }
 
     /// Sends a call and returns its first response unchecked.
     pub(crate) async fn start(&mut self, call: &mut Call) -> Result<Response, CallError> {
+        call.is_sent = false;
+        let checks = self.guard.checks_parameters();
+        if checks && let Some(sql) = call.unprepared_sql() {
+            check_parameter_count(sql, call.values()).map_err(CallError::NotSent)?;
+        }
+        // Some PRAGMAs take effect when they are prepared.
+        self.has_state |= call.outline().state != SessionState::None;
         let db = match self.open().await? {
             Ok(db) => db,
             Err(failure) => return Ok(failure),
         };
-        let request = &mut call.request;
-        if let Some(sql) = &call.prepare {
-            match self.prepare(db, sql).await? {
-                Ok((id, _)) => {
-                    if let Request::Exec { stmt, .. } | Request::Query { stmt, .. } = request {
-                        *stmt = id;
-                    }
-                }
+        let mut statement = 0;
+        if let Some(sql) = call.prepared_sql() {
+            let params;
+            (statement, params) = match self.prepare(db, sql).await? {
+                Ok(prepared) => prepared,
                 Err(failure) => return Ok(failure),
+            };
+            if checks && params > call.values() as u64 {
+                check_parameter_count(&sql.text, call.values()).map_err(CallError::NotSent)?;
             }
         }
-        match request {
-            Request::Exec { db: slot, .. } | Request::Query { db: slot, .. } => *slot = db,
-            Request::ExecSql { db: slot, .. } | Request::QuerySql { db: slot, .. } => {
-                *slot = db.into()
-            }
-            _ => {}
+        let kind = Kind::Statement(self.expectation(call));
+        call.is_sent = true;
+        let request = call.request(db, statement);
+        self.connection.call_as(request, kind).await
+    }
+
+    /// Returns the transaction states that a call leads to.
+    fn expectation(&self, call: &Call) -> Expectation {
+        let (outline, state) = (call.outline(), self.connection.transaction());
+        if outline.steps.iter().any(Option::is_some) {
+            return Expectation {
+                meanwhile: TransactionState::Unknown,
+                on_success: TransactionState::known(self.guard.course(call).ends_open),
+            };
         }
-        self.connection.call(request).await
+        // SQLite rolls back the transaction of an interrupted write.
+        let is_at_risk = state == TransactionState::Open && outline.effect != Effect::Read;
+        Expectation {
+            meanwhile: if is_at_risk {
+                TransactionState::Unknown
+            } else {
+                state
+            },
+            on_success: state,
+        }
     }
 
     /// Returns the number of parameters of a statement, which stays prepared.
     pub(crate) async fn parameter_count(
         &mut self,
-        sql: &Arc<str>,
+        sql: &Arc<PreparedSql>,
     ) -> Result<Result<u64, Response>, CallError> {
+        self.has_state |= sql.outline.state != SessionState::None;
         let db = match self.open().await? {
             Ok(db) => db,
             Err(failure) => return Ok(Err(failure)),
@@ -351,79 +326,10 @@ impl Session {
         Ok(self.prepare(db, sql).await?.map(|(_, params)| params))
     }
 
-    /// Opens the database unless it is already open. The inner error is the server's FAILURE.
-    pub(crate) async fn open(&mut self) -> Result<Result<u32, Response>, CallError> {
-        if let Some(db) = self.db {
-            return Ok(Ok(db));
-        }
-        let request = Request::Open {
-            name: self.open_params.database.clone(),
-            flags: 0,
-            vfs: self
-                .open_params
-                .staleness
-                .map(Staleness::vfs)
-                .unwrap_or_default(),
-        };
-        match self.preparatory_call(&request).await? {
-            Response::Database { id } => {
-                self.db = Some(id);
-                Ok(Ok(id))
-            }
-            other => Ok(Err(other)),
-        }
-    }
-
-    /// Prepares a statement unless it is cached. The inner error is the server's FAILURE.
-    async fn prepare(
-        &mut self,
-        db: u32,
-        sql: &Arc<str>,
-    ) -> Result<Result<(u32, u64), Response>, CallError> {
-        if let Some(at) = self.prepared.iter().rposition(|known| known.sql == *sql) {
-            let known = self.prepared.remove(at);
-            let found = (known.id, known.params);
-            self.prepared.push(known);
-            return Ok(Ok(found));
-        }
-        if self.prepared.len() >= MAX_PREPARED_STATEMENTS {
-            let oldest = self.prepared.remove(0);
-            let request = Request::Finalize {
-                db,
-                stmt: oldest.id,
-            };
-            match self.preparatory_call(&request).await? {
-                Response::Empty => {}
-                other => return Ok(Err(other)),
-            }
-        }
-        let request = Request::Prepare {
-            db: db.into(),
-            sql: sql.to_string(),
-            with_tail: false,
-        };
-        match self.preparatory_call(&request).await? {
-            Response::Statement { id, params, .. } => {
-                self.prepared.push(Prepared {
-                    sql: sql.clone(),
-                    id,
-                    params,
-                });
-                Ok(Ok((id, params)))
-            }
-            other => Ok(Err(other)),
-        }
-    }
-
-    /// Sends a request that precedes the actual call. Any failure counts as "not sent" for that call.
-    async fn preparatory_call(&mut self, request: &Request) -> Result<Response, CallError> {
-        let answer = self.connection.call(request).await;
-        answer.map_err(|error| CallError::NotSent(error.into_read_error()))
-    }
-
-    /// Rolls back a dropped transaction without waiting.
+    /// Rolls back any transaction without waiting.
     pub(crate) fn roll_back_now(&mut self) {
-        self.connection.roll_back_now(self.db.unwrap_or_default());
+        let db = self.preparations.db();
+        self.connection.roll_back_now(db.unwrap_or_default());
     }
 }
 

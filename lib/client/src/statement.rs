@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::client::Client;
+use crate::client::{Client, refuse_connection_state};
 use crate::error::CallError;
-use crate::session::Call;
-use crate::sql::{Effect, effect};
+use crate::session::{Call, PreparedSql};
+use crate::sql::Effect;
 use crate::{Error, ExecResult, FromRow, IntoParams, Result, RowStream};
 
 /// A prepared statement, parsed once per connection.
@@ -14,17 +14,19 @@ use crate::{Error, ExecResult, FromRow, IntoParams, Result, RowStream};
 #[derive(Debug, Clone)]
 pub struct Statement {
     client: Client,
-    sql: Arc<str>,
+    sql: Arc<PreparedSql>,
     parameters: u64,
 }
 
 impl Statement {
-    pub(crate) async fn new(client: Client, sql: Arc<str>) -> Result<Self> {
-        if matches!(effect(&sql), Effect::Script | Effect::Transaction) {
+    pub(crate) async fn new(client: Client, sql: &str) -> Result<Self> {
+        let sql = PreparedSql::new(sql);
+        if matches!(sql.outline.effect, Effect::Script | Effect::Transaction) {
             return Err(Error::Misuse(
                 "prepare requires a single statement that neither begins nor ends a transaction",
             ));
         }
+        refuse_connection_state(&sql.outline)?;
         let deadline = client.deadline();
         let mut backoff = crate::discovery::Backoff::new();
         loop {
@@ -42,7 +44,7 @@ impl Statement {
                         parameters,
                     });
                 }
-                Ok(Err(failure)) => Call::query(&sql, Vec::new()).unexpected(&failure),
+                Ok(Err(failure)) => Call::query(&sql.text, Vec::new()).unexpected(&failure),
                 Err(error) => error,
             };
             if error.is_not_leader() {
@@ -57,7 +59,7 @@ impl Statement {
 
     /// Returns the statement's SQL.
     pub fn sql(&self) -> &str {
-        &self.sql
+        &self.sql.text
     }
 
     /// Returns the number of parameters.
@@ -73,7 +75,7 @@ impl Statement {
         self.client
             .run_exec(Call::execute_prepared(
                 self.sql.clone(),
-                params.try_into_params(&self.sql)?,
+                params.try_into_params(self.sql())?,
             ))
             .await
     }
@@ -86,7 +88,7 @@ impl Statement {
         self.client
             .collect(Call::query_prepared(
                 self.sql.clone(),
-                params.try_into_params(&self.sql)?,
+                params.try_into_params(self.sql())?,
             ))
             .await
     }
@@ -115,7 +117,7 @@ impl Statement {
         self.client
             .run_stream(Call::query_prepared(
                 self.sql.clone(),
-                params.try_into_params(&self.sql)?,
+                params.try_into_params(self.sql())?,
             ))
             .await
     }

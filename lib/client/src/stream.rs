@@ -11,6 +11,7 @@ use crate::connection::{Connection, check};
 use crate::loan::Loan;
 use crate::session::Call;
 use crate::session_ref::SessionRef;
+use crate::sql::Effect;
 use crate::{Error, FromRow, Result, Row};
 
 /// The rows of a query, with one batch in memory at a time.
@@ -25,6 +26,8 @@ pub struct RowStream<'a> {
     columns: Arc<[String]>,
     batch: std::vec::IntoIter<Vec<Value>>,
     more: bool,
+    /// Whether the statement is a write outside a transaction, which a failure of the stream does not undo.
+    commits: bool,
     /// The wait for the next batch, which holds the session's connection while the stream is polled as a `Stream`.
     pending: Option<Loan<Connection, Result<Response>>>,
 }
@@ -37,6 +40,7 @@ impl<'a> RowStream<'a> {
                 rows,
                 more,
             }) => Ok(Self {
+                commits: call.effect != Effect::Read && !session.guard.in_transaction(),
                 session,
                 columns: columns.into(),
                 batch: rows.into_iter(),
@@ -56,7 +60,8 @@ impl<'a> RowStream<'a> {
     ///
     /// # Errors
     /// Returns [`Error::Server`] if the query fails or is interrupted, and [`Error::ConnectionLost`] or
-    /// [`Error::Protocol`] if the connection fails. An error ends the stream.
+    /// [`Error::Protocol`] if the connection fails. For a write outside a transaction, these are wrapped in
+    /// [`Error::OutcomeUnknown`]. An error ends the stream.
     pub async fn next(&mut self) -> Result<Option<Row>> {
         self.end_loan();
         while self.needs_batch() {
@@ -77,7 +82,15 @@ impl<'a> RowStream<'a> {
     /// Stores the next batch, or ends the stream with an error.
     fn accept(&mut self, answer: Result<Response>) -> Result<()> {
         self.more = false;
-        match check(answer?)? {
+        let commits = self.commits;
+        let failed = |error: Error| {
+            if commits {
+                error.outcome_unknown()
+            } else {
+                error
+            }
+        };
+        match answer.and_then(check).map_err(failed)? {
             Response::Rows(batch) => {
                 self.batch = batch.rows.into_iter();
                 self.more = batch.more;

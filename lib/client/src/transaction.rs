@@ -2,9 +2,8 @@
 
 use ferrolite_wire::Response;
 
-use crate::coordination::guard::Guard;
 use crate::coordination::retry::is_transient;
-use crate::session::{Call, exec_result};
+use crate::session::{Call, Owner, exec_result};
 use crate::session_ref::SessionRef;
 use crate::sql::Effect;
 use crate::{Error, ExecResult, FromRow, IntoParams, Result, RowStream};
@@ -35,12 +34,13 @@ impl TransactionMode {
 ///
 /// It is bound to one connection. If the connection is lost, the server rolls back, all later calls fail, and the whole
 /// transaction can be retried ([`Error::is_retryable`]). Only [`commit`](Self::commit) can have an unknown outcome.
+///
+/// Most failed statements leave the transaction open. If one rolls it back, as `INSERT OR ROLLBACK` does, all later
+/// statements and the commit fail.
 #[derive(Debug)]
 pub struct Transaction<'a> {
     session: SessionRef<'a>,
-    open: bool,
-    /// The checks for a transaction that may be retried.
-    guard: Option<Guard>,
+    mode: TransactionMode,
 }
 
 impl<'a> Transaction<'a> {
@@ -48,16 +48,13 @@ impl<'a> Transaction<'a> {
         // Other writers wait for the write lock, so busy polling pays off.
         let has_lock = mode == TransactionMode::Immediate;
         session.connection.set_busy_poll(has_lock);
-        Self {
-            session,
-            open: true,
-            guard: None,
-        }
+        session.guard.begin();
+        Self { session, mode }
     }
 
     /// Enables the checks that make a retry of this transaction safe.
     pub(crate) fn guarded(mut self) -> Self {
-        self.guard = Some(Guard::default());
+        self.session.guard.owner = Owner::Retry;
         self
     }
 
@@ -66,20 +63,32 @@ impl<'a> Transaction<'a> {
         self.session.database()
     }
 
-    async fn run(&mut self, sql: &str, call: &mut Call) -> Result<Response> {
-        match &mut self.guard {
-            Some(guard) => guard.run(&mut self.session, sql, call).await,
-            None => self.session.run_uncommitted(call).await,
+    async fn run(&mut self, call: &mut Call) -> Result<Response> {
+        let _late_writer = match &self.session {
+            SessionRef::Pooled(session)
+                if self.mode == TransactionMode::Deferred && call.outline().locks =>
+            {
+                Some(session.late_writer())
+            }
+            _ => None,
+        };
+        if self.session.guard.course(call).closes {
+            return self.session.run(call.effect, call).await;
         }
+        // The statement cannot commit, so a lost connection or leadership has the same meaning as for a read.
+        let result = self.session.run(Effect::Read, call).await;
+        result.map_err(Error::before_commit)
     }
 
     /// Executes one or more statements without returning rows.
     ///
     /// # Errors
-    /// Returns [`Error::Server`] if a statement fails; the transaction stays open unless SQLite rolled it back. Returns
-    /// [`Error::ConnectionLost`] if the connection is lost, in which case no part of the transaction was applied.
+    /// - [`Error::Server`] if a statement fails. The transaction stays open unless SQLite rolled it back.
+    /// - [`Error::ConnectionLost`] if the connection is lost. No part of the transaction was applied.
+    /// - [`Error::Parameter`] if a parameter has no value. Surplus values are an error too.
+    /// - [`Error::Misuse`] if an earlier statement has rolled back or ended the transaction.
     pub async fn execute(&mut self, sql: &str, params: impl IntoParams) -> Result<ExecResult> {
-        self.run_exec(sql, Call::execute(sql, params.try_into_params(sql)?))
+        self.run_exec(Call::execute(sql, params.try_into_params(sql)?))
             .await
     }
 
@@ -93,15 +102,12 @@ impl<'a> Transaction<'a> {
         params: impl IntoParams,
     ) -> Result<ExecResult> {
         let known = self.session.known(sql);
-        self.run_exec(
-            sql,
-            Call::execute_prepared(known, params.try_into_params(sql)?),
-        )
-        .await
+        self.run_exec(Call::execute_prepared(known, params.try_into_params(sql)?))
+            .await
     }
 
-    async fn run_exec(&mut self, sql: &str, mut call: Call) -> Result<ExecResult> {
-        let first = self.run(sql, &mut call).await?;
+    async fn run_exec(&mut self, mut call: Call) -> Result<ExecResult> {
+        let first = self.run(&mut call).await?;
         exec_result(&call, first)
     }
 
@@ -147,7 +153,7 @@ impl<'a> Transaction<'a> {
         params: impl IntoParams,
     ) -> Result<RowStream<'_>> {
         let mut call = Call::query(sql, params.try_into_params(sql)?);
-        let first = self.run(sql, &mut call).await?;
+        let first = self.run(&mut call).await?;
         RowStream::new(self.session.reborrow(), &call, first)
     }
 
@@ -157,57 +163,53 @@ impl<'a> Transaction<'a> {
     /// Returns [`Error::OutcomeUnknown`] if the connection or leadership is lost during the commit. After any other
     /// error the transaction is rolled back.
     pub async fn commit(mut self) -> Result<()> {
-        if let Some(error) = self.guard.as_ref().and_then(Guard::failure) {
-            return Err(error);
-        }
-        let mut call = Call::execute("COMMIT", Vec::new());
+        self.session.guard.owner = Owner::Handle;
         self.session.connection.set_busy_poll(false);
-        let answer = self.session.run(call.effect, &mut call).await;
-        self.open = answer.is_err() && !self.session.is_closed();
-        exec_result(&call, answer?).map(drop)
+        self.run_exec(Call::execute("COMMIT", Vec::new())).await?;
+        Ok(())
     }
 
     /// Rolls back the transaction and waits for completion.
     ///
     /// # Errors
-    /// Returns [`Error::Server`] if SQLite had already rolled back. A lost connection is not an error, because it also
-    /// rolls back.
+    /// Returns [`Error::Server`] if the server has lost its leadership. Nothing is committed in that case either. A lost
+    /// connection is not an error, because it also rolls back.
     pub async fn rollback(mut self) -> Result<()> {
+        self.session.guard.owner = Owner::Handle;
         if self.session.is_closed() {
             return Ok(());
         }
         let mut call = Call::execute("ROLLBACK", Vec::new());
         let answer = self.session.run(Effect::Read, &mut call).await;
-        self.open = false;
         match answer {
             Ok(first) => exec_result(&call, first).map(drop),
             Err(Error::ConnectionLost { .. } | Error::Closed) => Ok(()),
+            Err(error @ Error::Misuse(_)) => Err(error),
             Err(error) => {
                 // The transaction state is unknown. Closing the connection guarantees a rollback.
                 self.session.connection.close();
-                Err(error)
+                Err(error.before_commit())
             }
         }
     }
 
     /// Rolls back a guarded transaction whose body has failed, and returns whether the cause was transient.
-    pub(crate) async fn abort(mut self) -> bool {
-        let guard = self.guard.take().unwrap_or_default();
+    pub(crate) async fn abort(self) -> bool {
+        let guard = &self.session.guard;
         if let Some(error) = guard.failure() {
             return is_transient(&error);
         }
         // If the connection or leadership was lost in the middle of a result, the rollback reveals it.
-        let was_closed = self.session.is_closed();
+        let (has_streamed, was_closed) = (guard.has_streamed(), self.session.is_closed());
         let result = self.rollback().await;
-        guard.has_streamed() && (was_closed || result.is_err_and(|error| is_transient(&error)))
+        has_streamed && (was_closed || result.is_err_and(|error| is_transient(&error)))
     }
 }
 
 impl Drop for Transaction<'_> {
     fn drop(&mut self) {
         self.session.connection.set_busy_poll(false);
-        if self.open {
-            self.session.roll_back_now();
-        }
+        self.session.roll_back_now();
+        self.session.guard.reset();
     }
 }

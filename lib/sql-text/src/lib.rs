@@ -5,9 +5,11 @@
 //! - [`Splitter`] finds the end of a statement, so that it can be sent.
 //! - [`classify()`] determines whether a statement returns rows (it is then sent as a query), opens or closes a
 //!   transaction (a failover in between must be reported), or changes the schema (completion must reload its names).
+//! - [`transaction`] tracks savepoints, and decides which statements end a transaction that was aborted.
 //! - [`Parameters`] lists the parameters of a statement.
 //! - [`literal`] writes values so that they read back unchanged.
 //! - [`normalize`] removes the values from a statement, for statistics and logs.
+//! - [`settings`] lists the PRAGMAs that must not leak from one caller of a shared connection to the next.
 //! - [`dump`] lays out an SQL dump.
 //! - [`virtual_table`] names the shadow tables of a virtual table.
 //!
@@ -19,7 +21,9 @@ pub mod lexer;
 pub mod literal;
 pub mod normalize;
 pub mod parameters;
+pub mod settings;
 pub mod splitter;
+pub mod transaction;
 pub mod virtual_table;
 
 pub use classify::{StatementKind, TransactionEffect, classify};

@@ -48,6 +48,7 @@ mod node;
 mod request;
 mod response;
 mod rows;
+pub mod state_report;
 mod tuple;
 mod value;
 

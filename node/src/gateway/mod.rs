@@ -36,6 +36,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use ferrolite_socket::{MemoryStream, Socket, Transport};
+use ferrolite_wire::state_report::{OPEN_FLAGS, StateReport};
 use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, decode_request, heartbeat};
 use tokio::time::{Instant, Sleep};
 
@@ -167,6 +168,10 @@ struct Connection {
     revoked: Option<Failure>,
     /// The current request was cancelled and gets no response.
     closes_silently: bool,
+    /// Whether the client has requested [state reports](ferrolite_wire::state_report).
+    reports_state: bool,
+    /// The current request is a script of which a statement may have committed.
+    has_committed: bool,
     positions: changes::Positions,
     activity: Activity,
     /// Postponing a timer with each request is cheaper than creating one.
@@ -197,6 +202,8 @@ impl Connection {
             login_deadline: None,
             revoked: None,
             closes_silently: false,
+            reports_state: false,
+            has_committed: false,
             positions: changes::Positions::default(),
             activity: Activity::default(),
             idle_timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
@@ -207,6 +214,7 @@ impl Connection {
     /// Handles one message. An error is the reason to close the connection.
     async fn answer(&mut self, message: Received, watch: &mut Watch) -> Result<(), String> {
         self.out.begin();
+        self.has_committed = false;
         let request = message.and_then(|(header, body)| Ok(decode_request(header, body)?));
         let is_query = matches!(
             request,
@@ -227,7 +235,7 @@ impl Connection {
             if self.closes_silently {
                 return Err(failure.message);
             }
-            if let Err(error) = self.out.push(&failure.response()) {
+            if let Err(error) = self.respond(&failure.response()) {
                 return Err(error.message);
             }
             if failure.close {
@@ -274,7 +282,8 @@ impl Connection {
     }
 
     async fn execute(&mut self, mut request: Request) -> Result<(), Failure> {
-        if self.context.dqlite_parameters {
+        // Only dqlite's clients depend on this, and none of them requests reports.
+        if self.context.dqlite_parameters && !self.reports_state {
             self.drop_surplus_values(&mut request)?;
         }
         let response = match request {
@@ -286,7 +295,9 @@ impl Connection {
                 result(effect)
             }
             Request::ExecSql { db, sql, params } => {
-                result(Box::pin(self.database(db)?.exec_text(&sql, params)).await?)
+                let database = find(&mut self.databases, db)?;
+                let script = database.exec_script(&sql, params, &mut self.has_committed);
+                result(Box::pin(script).await?)
             }
             Request::Query { db, stmt, params } => {
                 return self.query(db.into(), Text::Prepared(stmt), params).await;
@@ -297,13 +308,16 @@ impl Connection {
             }
             other => return Box::pin(self.execute_other(other)).await,
         };
-        self.out.push(&response)
+        self.respond(&response)
     }
 
     /// Executes a request that runs no statement.
     async fn execute_other(&mut self, request: Request) -> Result<(), Failure> {
         let response = match request {
-            Request::Open { name, vfs, .. } => self.open(&name, &vfs).await?,
+            Request::Open { name, flags, vfs } => {
+                self.reports_state |= flags == OPEN_FLAGS;
+                self.open(&name, &vfs).await?
+            }
             Request::Prepare { db, sql, with_tail } => self.prepare(db, sql, with_tail).await?,
             Request::Finalize { db, stmt } => {
                 self.database(db.into())?.statements()?.finalize(stmt)?;
@@ -349,7 +363,19 @@ impl Connection {
             Request::DropDatabase { name } => self.drop_database(name).await?,
             other => self.administer(other).await?,
         };
-        self.out.push(&response)
+        self.respond(&response)
+    }
+
+    /// Queues a response of one message, after a state report if the client has requested those.
+    fn respond(&mut self, response: &Response) -> Result<(), Failure> {
+        if self.reports_state {
+            let has_failed = matches!(response, Response::Failure { .. });
+            self.out.push_report(StateReport {
+                in_transaction: !self.databases.iter().all(ClientDatabase::is_autocommit),
+                is_partly_committed: has_failed && self.has_committed,
+            });
+        }
+        self.out.push(response)
     }
 
     fn database(&mut self, db: u64) -> Result<&mut ClientDatabase, Failure> {

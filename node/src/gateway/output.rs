@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use ferrolite_socket::Transport;
+use ferrolite_wire::state_report::StateReport;
 use ferrolite_wire::{ErrorCode, Response};
 
 use super::heartbeats::Heartbeats;
@@ -47,6 +48,10 @@ impl Output {
             self.buffer.truncate(before);
             Failure::from(error)
         })
+    }
+
+    pub(super) fn push_report(&mut self, report: StateReport) {
+        self.buffer.extend_from_slice(&report.encode());
     }
 
     /// Starts the response to the next request.

@@ -9,6 +9,7 @@ mod copies;
 mod dqlite_migration;
 mod embedded;
 mod http;
+mod outcomes;
 mod support;
 mod tls;
 mod users;

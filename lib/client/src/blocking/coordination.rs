@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::executor::Executor;
 use super::{Client, Transaction, forward};
 use crate::coordination::transact::Attempts;
-use crate::{Error, Result};
+use crate::{Error, MigrationOptions, Result};
 
 /// A blocking [`Lease`](crate::Lease), which the client's background thread renews.
 #[derive(Debug)]
@@ -21,6 +21,7 @@ pub struct Lease {
 impl Client {
     forward! { Client:
         fn migrate(self: &Self, steps: &[(impl AsRef<str>, impl AsRef<str>)]) -> Vec<String>;
+        fn migrate_with(self: &Self, steps: &[(impl AsRef<str>, impl AsRef<str>)], options: MigrationOptions) -> Vec<String>;
     }
 
     /// See [`Client::transact`](crate::Client::transact).

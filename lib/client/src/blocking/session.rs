@@ -29,6 +29,11 @@ impl Session {
         self.inner.is_closed()
     }
 
+    /// See [`Session::disable_checks`](crate::Session::disable_checks).
+    pub fn disable_checks(&mut self) {
+        self.inner.disable_checks();
+    }
+
     queries!(Session, &mut Self, RowStream<'_>);
 
     forward! { Session:

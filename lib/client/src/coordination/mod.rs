@@ -3,12 +3,10 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | [`transact`] | transactions that are retried while that is safe |
-//! | [`guard`] | the statement checks that make such a retry safe |
 //! | [`migrate`] | schema migrations |
 //! | [`lease`] | leases with fencing tokens |
 //! | [`retry`] | the time limit that all of them share |
 
-pub(crate) mod guard;
 pub(crate) mod lease;
 pub(crate) mod migrate;
 pub(crate) mod retry;

@@ -77,8 +77,10 @@ impl<'a> Attempts<'a> {
         loop {
             match self.client.transaction().await {
                 Ok(transaction) => return Ok(transaction.guarded()),
-                // The search for a leader has already taken the whole retry deadline.
-                Err(error @ Error::NoLeader { .. }) => return Err(error),
+                // The wait for a leader or a connection has already taken the whole retry deadline.
+                Err(error @ (Error::NoLeader { .. } | Error::PoolExhausted { .. })) => {
+                    return Err(error);
+                }
                 Err(error) if is_transient(&error) && self.budget.pause().await => {}
                 Err(error) => return Err(error),
             }

@@ -229,7 +229,7 @@ impl Spread {
     async fn probe(self: Arc<Self>, server: String) {
         let read = async {
             let connection = connect_to(&server, &self.pool.config).await?;
-            let mut session = Session::new(connection, Arc::clone(&self.pool.open_params));
+            let mut session = self.pool.session(connection);
             session.query::<i64>("SELECT 1", ()).await
         };
         let has_recovered = read.await.err().as_ref().is_none_or(lacks_database);

@@ -11,6 +11,7 @@
 use std::collections::BTreeMap;
 
 use ferrolite_sql_text::lexer::{TokenKind, tokens};
+use ferrolite_sql_text::settings::{Affects, SETTINGS, Setting};
 use ferrolite_sql_text::{classify, statements};
 use ferrolite_wire::ErrorCode;
 
@@ -19,52 +20,8 @@ use super::request::SqlRequest;
 use super::sql::{self, unquoted};
 use crate::node::Failure;
 
-/// The statements whose outcome depends on a setting.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Affects {
-    /// INSERT, UPDATE, DELETE, DROP and ALTER.
-    Writes,
-    /// Everything except PRAGMA and transaction control.
-    Statements,
-}
-
-/// A per-connection PRAGMA that changes the outcome of statements. Tuning hints such as `cache_size` do not, and are always accepted.
-#[derive(Debug, Clone, Copy)]
-struct Setting {
-    name: &'static str,
-    /// The state in a new session, if the setting is a flag.
-    default: Option<bool>,
-    affects: Affects,
-}
-
-const fn setting(name: &'static str, default: Option<bool>, affects: Affects) -> Setting {
-    Setting {
-        name,
-        default,
-        affects,
-    }
-}
-
 const FOREIGN_KEYS: &str = "foreign_keys";
 const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
-const SETTINGS: [Setting; 16] = [
-    setting(FOREIGN_KEYS, Some(true), Affects::Writes),
-    setting(DEFER_FOREIGN_KEYS, Some(false), Affects::Writes),
-    setting("count_changes", Some(false), Affects::Writes),
-    setting("i_am_a_dummy", Some(false), Affects::Writes),
-    setting("ignore_check_constraints", Some(false), Affects::Writes),
-    setting("legacy_alter_table", Some(false), Affects::Writes),
-    setting("recursive_triggers", Some(false), Affects::Writes),
-    setting("require_where", Some(false), Affects::Writes),
-    setting("writable_schema", Some(false), Affects::Writes),
-    setting("busy_timeout", None, Affects::Statements),
-    setting("case_sensitive_like", Some(false), Affects::Statements),
-    setting("ferrolite_staleness", None, Affects::Statements),
-    setting("full_column_names", Some(false), Affects::Statements),
-    setting("max_page_count", None, Affects::Statements),
-    setting("query_only", Some(false), Affects::Statements),
-    setting("short_column_names", Some(true), Affects::Statements),
-];
 
 /// The transaction that the server puts around a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -63,6 +63,15 @@ impl ClientDatabase {
         is_clean
     }
 
+    /// Whether the client's next statement would certainly run outside a transaction.
+    pub(crate) fn is_autocommit(&self) -> bool {
+        match &self.state {
+            SessionState::Open(session) => !session.sql.is_bound(),
+            SessionState::Parked(_) => !self.in_transaction(),
+            SessionState::Away => false,
+        }
+    }
+
     /// Whether the engine still counts the writes of earlier clients.
     pub(crate) fn has_counters(&self) -> bool {
         matches!(&self.state, SessionState::Open(session) if session.counters.has_inherited())

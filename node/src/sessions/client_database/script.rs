@@ -18,6 +18,17 @@ impl ClientDatabase {
         sql: &str,
         params: Vec<Value>,
     ) -> Result<Effect, Failure> {
+        self.exec_script(sql, params, &mut false).await
+    }
+
+    /// Like [`exec_text`](Self::exec_text). Sets `has_committed` once a statement has succeeded outside a transaction, or has
+    /// ended one.
+    pub(crate) async fn exec_script(
+        &mut self,
+        sql: &str,
+        params: Vec<Value>,
+        has_committed: &mut bool,
+    ) -> Result<Effect, Failure> {
         let rest = sql.split_once(';').map(|(_, rest)| rest);
         let is_script =
             rest.is_some_and(|rest| rest.contains(|c: char| c != ';' && !c.is_whitespace()));
@@ -25,7 +36,7 @@ impl ClientDatabase {
             self.admit_writes().await?;
         }
         let (kept, mut done) = (self.keep_ticket(true), 0);
-        let result = self.exec_each(sql, params, &mut done).await;
+        let result = self.exec_each(sql, params, &mut done, has_committed).await;
         self.keep_ticket(kept);
         result.map_err(|mut failure| {
             // Otherwise its client has to assume that a part of the script took effect.
@@ -46,6 +57,7 @@ impl ClientDatabase {
         sql: &str,
         params: Vec<Value>,
         done: &mut usize,
+        has_committed: &mut bool,
     ) -> Result<Effect, Failure> {
         let sql: Arc<str> = Arc::from(sql);
         let (mut effect, mut params) = (Effect::default(), params.into_iter());
@@ -66,6 +78,7 @@ impl ClientDatabase {
                 std::mem::take(&mut params).collect()
             };
             (effect, *done) = self.exec(text, own).await?;
+            *has_committed |= !self.in_transaction();
         }
         Ok(effect)
     }

@@ -243,7 +243,7 @@ impl ReconnectingSession {
         let session = match self.session.take() {
             Some(session) => session,
             None => {
-                let (session, moved) = match &self.source {
+                let (mut session, moved) = match &self.source {
                     Source::Leader(client) => {
                         let opened = client.session().await;
                         let unable = Error::client("cannot reach the cluster's leader");
@@ -255,6 +255,8 @@ impl ReconnectingSession {
                         (opened.map_err(unable)?, "reading from another node: now")
                     }
                 };
+                // The user's SQL means what it means in SQLite's shell.
+                session.disable_checks();
                 let address = session.address().to_owned();
                 let mut before = self.server.iter();
                 if before.any(|before| *before != address) {

@@ -48,8 +48,11 @@ impl Client {
     /// ```
     #[must_use]
     pub fn users(&self) -> Users {
+        let mut config = self.pool.config.clone();
+        // The setup is meant for the application's databases.
+        config.setup = None;
         Users {
-            client: self.with_database(DATABASE),
+            client: self.with_config(DATABASE, config),
         }
     }
 }

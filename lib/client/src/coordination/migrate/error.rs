@@ -46,7 +46,7 @@ pub enum MigrationError {
     /// The database has more steps than the list.
     #[error(
         "the database schema is newer than this program: it has {applied} migrations, up to {latest:?}, and the \
-         program has {listed}; upgrade the program"
+         program has {listed}; upgrade the program, or use migrate_with and accept_newer_schema if it works with that schema"
     )]
     NewerSchema {
         /// The number of steps that the database has recorded.
@@ -79,8 +79,8 @@ pub enum MigrationError {
     },
     /// A step that ran without foreign key enforcement would have left an orphan row. The step was rolled back.
     #[error(
-        "migration {name:?} leaves a row in {table:?} without its parent in {parent:?}; delete or update such rows in \
-         the step, or begin it with PRAGMA foreign_keys = ON to run foreign key actions"
+        "migration {name:?} leaves a row in {table:?} without its parent in {parent:?}, and was rolled back; make the \
+         step keep the parent row, or give the child another parent"
     )]
     ForeignKey {
         /// The step's name.
@@ -89,6 +89,22 @@ pub enum MigrationError {
         table: String,
         /// The parent table.
         parent: String,
+    },
+    /// A step rebuilds a table while foreign keys are enforced, so its DROP TABLE would have deleted or changed child rows.
+    /// The step was rolled back.
+    #[error(
+        "migration {name:?}, line {line}: dropping {table:?} in order to rebuild it would delete or change rows in \
+         {child:?}, so the step was rolled back; remove PRAGMA foreign_keys = ON from the step"
+    )]
+    CascadingRebuild {
+        /// The step's name.
+        name: String,
+        /// The line on which DROP TABLE begins.
+        line: usize,
+        /// The dropped table.
+        table: String,
+        /// A table with rows that refer to it.
+        child: String,
     },
 }
 

@@ -1,7 +1,7 @@
 //! The table that records the applied steps.
 
-use super::MigrationError;
 use super::step::Step;
+use super::{MigrationError, MigrationOptions};
 use crate::coordination::table_exists;
 use crate::{Client, Result, Transaction};
 
@@ -43,8 +43,12 @@ impl History {
         transaction.execute(INSERT, record).await.map(drop)
     }
 
-    /// Verifies that the history is a prefix of `steps`, and returns its length.
-    pub(super) fn verify(&self, steps: &[Step<'_>]) -> Result<usize, MigrationError> {
+    /// Verifies that the history is a prefix of `steps`, or begins with them if that is accepted. Returns its length.
+    pub(super) fn verify(
+        &self,
+        steps: &[Step<'_>],
+        options: MigrationOptions,
+    ) -> Result<usize, MigrationError> {
         for (position, ((recorded, name, checksum, _), step)) in (1..).zip(self.0.iter().zip(steps))
         {
             if usize::try_from(*recorded) != Ok(position) {
@@ -62,7 +66,9 @@ impl History {
             }
         }
         match self.0.last() {
-            Some((_, latest, ..)) if self.0.len() > steps.len() => {
+            Some((_, latest, ..))
+                if self.0.len() > steps.len() && !options.accepts_newer_schema =>
+            {
                 Err(MigrationError::NewerSchema {
                     applied: self.0.len(),
                     listed: steps.len(),

@@ -6,6 +6,7 @@
 
 mod error;
 mod history;
+mod rebuild;
 mod step;
 
 use std::collections::HashSet;
@@ -22,6 +23,22 @@ use crate::{Client, Error, Result, Row, Session, Transaction};
 
 /// The pause between two requests for the write lock.
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Options of [`Client::migrate_with`].
+#[derive(Debug, Clone, Copy, Default)]
+#[must_use]
+pub struct MigrationOptions {
+    accepts_newer_schema: bool,
+}
+
+impl MigrationOptions {
+    /// Sets whether the database may have further steps after the listed ones. In a rolling deployment, this lets an
+    /// instance of the previous version start after a new one has migrated. The listed steps must still match. Default: off.
+    pub fn accept_newer_schema(mut self, accept: bool) -> Self {
+        self.accepts_newer_schema = accept;
+        self
+    }
+}
 
 impl Client {
     /// Applies the steps that the database lacks, in order, and returns the names of those that this call applied. A
@@ -48,7 +65,8 @@ impl Client {
     ///   contain ROLLBACK or VACUUM.
     /// - A step that contains `PRAGMA foreign_keys = OFF` or DROP TABLE runs without foreign key enforcement, so
     ///   rebuilding a table does not delete its children. All foreign keys are then checked before the commit. To keep
-    ///   enforcement and cascades in a step with DROP TABLE, begin it with `PRAGMA foreign_keys = ON`.
+    ///   enforcement and cascades in a step with DROP TABLE, begin it with `PRAGMA foreign_keys = ON`. Such a step fails
+    ///   if it rebuilds a table whose drop would delete or change child rows.
     /// - The checksum covers the whole script, including comments. It ignores a byte order mark, CRLF versus LF, and
     ///   whitespace around the script or at the end of a line.
     ///
@@ -61,9 +79,30 @@ impl Client {
         &self,
         steps: &[(impl AsRef<str>, impl AsRef<str>)],
     ) -> Result<Vec<String>> {
+        self.migrate_with(steps, MigrationOptions::default()).await
+    }
+
+    /// Like [`migrate`](Self::migrate), with options.
+    ///
+    /// ```no_run
+    /// # async fn example(db: ferrolite_client::Client, steps: &[(&str, &str)]) -> ferrolite_client::Result<()> {
+    /// let options = ferrolite_client::MigrationOptions::default().accept_newer_schema(true);
+    /// db.migrate_with(steps, options).await?;
+    /// # Ok(())
+    /// # }
+    /// ```
+    ///
+    /// # Errors
+    /// Same as [`migrate`](Self::migrate).
+    pub async fn migrate_with(
+        &self,
+        steps: &[(impl AsRef<str>, impl AsRef<str>)],
+        options: MigrationOptions,
+    ) -> Result<Vec<String>> {
         let steps = parse(steps)?;
         let mut run = Run {
             client: self,
+            options,
             steps: &steps,
             id: random_id(),
             is_in_doubt: false,
@@ -99,6 +138,7 @@ fn parse(steps: &[(impl AsRef<str>, impl AsRef<str>)]) -> Result<Vec<Step<'_>>, 
 /// One call of [`Client::migrate`].
 struct Run<'a> {
     client: &'a Client,
+    options: MigrationOptions,
     steps: &'a [Step<'a>],
     /// Identifies the records that this run has written.
     id: i64,
@@ -111,7 +151,7 @@ impl Run<'_> {
     /// that this run has applied once none is pending.
     async fn advance(&mut self) -> Result<Option<Vec<String>>> {
         let history = History::read(self.client).await?;
-        let done = history.verify(self.steps)?;
+        let done = history.verify(self.steps, self.options)?;
         let Some(step) = self.steps.get(done) else {
             return Ok(Some(history.applied_by(self.id)));
         };
@@ -142,7 +182,7 @@ impl Run<'_> {
         };
         let history = History::read_for_update(&mut transaction).await?;
         self.is_in_doubt = false;
-        if history.verify(self.steps)? != done {
+        if history.verify(self.steps, self.options)? != done {
             return Ok(());
         }
         run_statements(&mut transaction, step).await?;
@@ -155,7 +195,22 @@ impl Run<'_> {
 }
 
 async fn run_statements(transaction: &mut Transaction<'_>, step: &Step<'_>) -> Result<()> {
-    for &(line, statement) in &step.statements {
+    let rebuilt = match step.enforces_foreign_keys {
+        true => rebuild::drops(&step.statements),
+        false => Vec::new(),
+    };
+    for (at, &(line, statement)) in step.statements.iter().enumerate() {
+        if let Some((_, table)) = rebuilt.iter().find(|(position, _)| *position == at) {
+            let child = rebuild::affected_child(transaction, table).await;
+            if let Some(child) = child.map_err(|error| failed(step, Some(line), error))? {
+                return Err(Error::from(MigrationError::CascadingRebuild {
+                    name: step.name.to_owned(),
+                    line,
+                    table: table.clone(),
+                    child,
+                }));
+            }
+        }
         let result = transaction.execute(statement, ()).await;
         result.map_err(|error| failed(step, Some(line), error))?;
     }

@@ -1,9 +1,10 @@
 //! A migration step: its checksum, and the statements that run in its transaction.
 
-use ferrolite_sql_text::lexer::{Lexeme, LexemeKind, Scanner};
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use ferrolite_sql_text::{TransactionEffect, classify, statements};
 
 use super::MigrationError;
+use crate::sql::pragma::Assignment;
 
 /// A validated step.
 #[derive(Debug)]
@@ -50,9 +51,9 @@ impl<'a> Step<'a> {
                 && classify(statement).transaction == TransactionEffect::Closes
             {
                 return Err(invalid(line, "a step cannot contain ROLLBACK"));
-            } else if let Some(value) = foreign_keys_value(&words) {
+            } else if let Some(pragma) = Assignment::of(&words).filter(|it| it.is("foreign_keys")) {
                 let reason = "expected PRAGMA foreign_keys = ON or OFF, and a semicolon";
-                let is_on = boolean(value).ok_or_else(|| invalid(line, reason))?;
+                let is_on = pragma.boolean().ok_or_else(|| invalid(line, reason))?;
                 enforces = Some(is_on && enforces != Some(false));
             } else {
                 if is(0, "DROP") && is(1, "TABLE") {
@@ -89,32 +90,6 @@ fn numbered_statements(sql: &str) -> impl Iterator<Item = (usize, &str)> {
 fn is_plain_transaction_control(words: &[Lexeme<'_>]) -> bool {
     let optional = ["DEFERRED", "IMMEDIATE", "EXCLUSIVE", "TRANSACTION", ";"];
     words.iter().skip(1).all(|word| word.is_any(&optional))
-}
-
-/// Returns the tokens after the name if the statement sets `PRAGMA foreign_keys`.
-fn foreign_keys_value<'w, 't>(words: &'w [Lexeme<'t>]) -> Option<&'w [Lexeme<'t>]> {
-    let (pragma, name, value) = match words {
-        [pragma, _, dot, name, value @ ..] if dot.is(".") => (pragma, name, value),
-        [pragma, name, value @ ..] => (pragma, name, value),
-        _ => return None,
-    };
-    let sets = value.first().is_some_and(|token| token.is_any(&["=", "("]));
-    (pragma.is("PRAGMA") && name.inner().eq_ignore_ascii_case("foreign_keys") && sets)
-        .then_some(value)
-}
-
-/// Parses `= VALUE` or `(VALUE)`.
-fn boolean(tokens: &[Lexeme<'_>]) -> Option<bool> {
-    let [_, value, rest @ ..] = tokens else {
-        return None;
-    };
-    let is_end = |token: &Lexeme<'_>| token.is(")") || token.kind == LexemeKind::Semicolon;
-    match value.inner().to_ascii_lowercase().as_str() {
-        _ if !rest.iter().all(is_end) => None,
-        "1" | "on" | "yes" | "true" => Some(true),
-        "0" | "off" | "no" | "false" => Some(false),
-        _ => None,
-    }
 }
 
 /// Returns the 64-bit FNV-1a hash of the SQL. It ignores what editors and Git change when they save a file: a byte order

@@ -1,0 +1,164 @@
+//! Abandoned responses: those of cancelled calls, and of the ROLLBACK of a dropped transaction.
+//!
+//! A destructor cannot wait. It only writes the requests that stop the server's work and release its locks, and the next
+//! user of the connection reads their responses.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use ferrolite_wire::{ErrorCode, Request, Response};
+use tokio::time::timeout;
+
+use super::{Connection, Kind, State, TransactionState};
+use crate::{Error, Result};
+
+/// The timeout for discarding abandoned responses, after which the connection is closed.
+const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
+/// The maximum number of abandoned messages to read.
+const DISCARD_MESSAGES: usize = 4096;
+
+/// The outstanding responses, in the order in which they arrive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Abandoned {
+    call: Option<Cancelled>,
+    has_rollback: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cancelled {
+    /// Everything up to the EMPTY response to an INTERRUPT.
+    Statement,
+    /// One message.
+    Preparation,
+}
+
+impl Connection {
+    /// Reads the abandoned responses.
+    pub(crate) async fn drain(&mut self) -> Result<()> {
+        self.abandon();
+        match self.state {
+            State::Discarding(_) => {
+                let drained = Box::pin(timeout(DISCARD_TIMEOUT, self.discard())).await;
+                drained.unwrap_or_else(|_| Err(self.lost(io::ErrorKind::TimedOut.into())))
+            }
+            State::Closed => Err(Error::Closed),
+            _ => Ok(()),
+        }
+    }
+
+    async fn discard(&mut self) -> Result<()> {
+        for _ in 0..DISCARD_MESSAGES {
+            let State::Discarding(mut abandoned) = self.state else {
+                return Ok(());
+            };
+            match (abandoned.call, self.next_response().await?) {
+                (Some(Cancelled::Statement), Response::Empty) => abandoned.call = None,
+                (Some(Cancelled::Statement), _) => {}
+                (Some(Cancelled::Preparation), response) => {
+                    self.late = Some(Box::new(response));
+                    abandoned.call = None;
+                }
+                (None, response) if self.has_rolled_back(&response) => {
+                    self.transaction.set(TransactionState::Idle);
+                    abandoned.has_rollback = false;
+                }
+                (None, _) => return Err(self.lost(io::Error::other("a rollback failed"))),
+            }
+            self.state = match abandoned.call.is_some() || abandoned.has_rollback {
+                true => State::Discarding(abandoned),
+                false => State::Ready,
+            };
+        }
+        Err(self.lost(io::Error::other("an abandoned response did not end")))
+    }
+
+    /// Whether this response to ROLLBACK proves that no transaction is left.
+    fn has_rolled_back(&self, response: &Response) -> bool {
+        match (self.last_report(), response) {
+            (Some(report), _) => !report.in_transaction,
+            (None, Response::Failure { code, message }) => {
+                *code == ErrorCode::ERROR && message.contains("no transaction is active")
+            }
+            (None, response) => matches!(response, Response::Result { .. }),
+        }
+    }
+
+    /// Returns the response to a cancelled [`Kind::Preparation`], once it has been [drained](Self::drain).
+    pub(crate) fn take_late(&mut self) -> Option<Response> {
+        self.late.take().map(|response| *response)
+    }
+
+    /// Abandons the outstanding response without waiting.
+    pub(crate) fn abandon(&mut self) {
+        let cancelled = |call| Abandoned {
+            call: Some(call),
+            has_rollback: false,
+        };
+        match self.state {
+            State::Awaiting(Kind::Statement(_)) => {
+                self.transaction.abandon();
+                // A connection has at most one open database, and the server interrupts any running statement.
+                let interrupt = Request::Interrupt { db: 0 };
+                self.send_now(&interrupt, cancelled(Cancelled::Statement));
+            }
+            State::Awaiting(Kind::Preparation) => {
+                self.state = State::Discarding(cancelled(Cancelled::Preparation));
+            }
+            State::Sending | State::Awaiting(Kind::Other) => self.close(),
+            State::Ready | State::Discarding(_) | State::Closed => {}
+        }
+    }
+
+    /// Abandons the outstanding response, and rolls back any transaction without waiting.
+    pub(crate) fn roll_back_now(&mut self, db: u32) {
+        self.abandon();
+        if self.transaction() == TransactionState::Idle {
+            return;
+        }
+        let call = match self.state {
+            State::Ready => None,
+            State::Discarding(abandoned) if abandoned.has_rollback => return,
+            // dqlite expects one request at a time.
+            State::Discarding(abandoned) if self.transaction.is_reported() => abandoned.call,
+            _ => return self.close(),
+        };
+        let rollback = Request::ExecSql {
+            db: db.into(),
+            sql: "ROLLBACK".to_owned(),
+            params: Vec::new(),
+        };
+        let has_rollback = true;
+        self.send_now(&rollback, Abandoned { call, has_rollback });
+    }
+
+    /// Writes a small request without blocking, or closes the connection if the socket does not accept all of it.
+    fn send_now(&mut self, request: &Request, abandoned: Abandoned) {
+        let mut message = BytesMut::new();
+        let sent = match (request.encode(&mut message), &self.socket) {
+            (Ok(()), Some(socket)) => socket.write_now(&message),
+            _ => false,
+        };
+        if sent {
+            self.state = State::Discarding(abandoned);
+            self.liveness.note_activity();
+        } else {
+            self.close();
+        }
+    }
+}
+
+/// A guard that abandons the response if it is dropped before the first message arrives, so that a cancelled statement
+/// stops running immediately.
+pub(super) struct AbandonGuard<'a> {
+    pub(super) connection: &'a mut Connection,
+    pub(super) armed: bool,
+}
+
+impl Drop for AbandonGuard<'_> {
+    fn drop(&mut self) {
+        if self.armed {
+            self.connection.abandon();
+        }
+    }
+}

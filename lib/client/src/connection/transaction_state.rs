@@ -1,0 +1,101 @@
+//! Tracks whether the server has a transaction open on a connection.
+//!
+//! Ferrolite [reports](ferrolite_wire::state_report) that. With dqlite and older releases, the state is inferred from the
+//! statements that succeed. It becomes unknown before a statement that may change it is sent, so neither a failure nor a
+//! cancellation can leave a wrong one behind.
+
+use ferrolite_wire::state_report::StateReport;
+use ferrolite_wire::{ErrorCode, Response};
+
+/// The server's transaction state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum TransactionState {
+    #[default]
+    Idle,
+    Open,
+    Unknown,
+}
+
+impl TransactionState {
+    pub(crate) fn known(is_open: bool) -> Self {
+        if is_open { Self::Open } else { Self::Idle }
+    }
+}
+
+/// The states that a statement leads to, unless the server reports otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Expectation {
+    /// The state from the moment it is sent.
+    pub(crate) meanwhile: TransactionState,
+    pub(crate) on_success: TransactionState,
+}
+
+/// See the [module](self).
+#[derive(Debug, Default)]
+pub(super) struct Tracker {
+    state: TransactionState,
+    /// The state once the outstanding response is complete.
+    on_success: Option<TransactionState>,
+    /// The report on the message that arrives next.
+    next_report: Option<StateReport>,
+    last_report: Option<StateReport>,
+    is_reported: bool,
+}
+
+impl Tracker {
+    pub(super) fn state(&self) -> TransactionState {
+        self.state
+    }
+
+    pub(super) fn last_report(&self) -> Option<StateReport> {
+        self.last_report
+    }
+
+    /// Whether the server sends reports.
+    pub(super) fn is_reported(&self) -> bool {
+        self.is_reported
+    }
+
+    /// Records that a statement is about to be sent.
+    pub(super) fn expect(&mut self, expectation: Expectation) {
+        self.state = expectation.meanwhile;
+        self.on_success = Some(expectation.on_success);
+    }
+
+    pub(super) fn receive(&mut self, report: StateReport) {
+        self.next_report = Some(report);
+        self.is_reported = true;
+    }
+
+    /// Records a message of a response.
+    pub(super) fn observe(&mut self, response: &Response) {
+        self.last_report = self.next_report.take();
+        match (self.last_report, response) {
+            (Some(report), _) => self.state = TransactionState::known(report.in_transaction),
+            // In SQLite, any failure can roll back, except the interrupt of a read.
+            (None, Response::Failure { code, .. })
+                if self.state == TransactionState::Open && *code != ErrorCode::INTERRUPT =>
+            {
+                self.state = TransactionState::Unknown;
+            }
+            (None, Response::Failure { .. }) => {}
+            (None, _) => return,
+        }
+        self.on_success = None;
+    }
+
+    /// Records that the last message of a response has been [observed](Self::observe).
+    pub(super) fn complete(&mut self) {
+        self.state = self.on_success.take().unwrap_or(self.state);
+    }
+
+    /// Records that the outcome of the outstanding statement will not be examined.
+    pub(super) fn abandon(&mut self) {
+        self.on_success = None;
+    }
+
+    /// Records a state that a response has proved.
+    pub(super) fn set(&mut self, state: TransactionState) {
+        self.state = state;
+    }
+}

@@ -1,0 +1,139 @@
+//! Calls: statements with their values, ready to be sent on any session.
+
+use std::sync::Arc;
+
+use ferrolite_wire::{Request, Response, Value};
+
+use crate::Error;
+use crate::connection::unexpected;
+use crate::sql::{Effect, Outline};
+
+/// The SQL of a prepared statement, which is examined only once.
+#[derive(Debug)]
+pub(crate) struct PreparedSql {
+    pub(crate) text: Box<str>,
+    pub(crate) outline: Outline,
+}
+
+impl PreparedSql {
+    pub(crate) fn new(sql: &str) -> Arc<Self> {
+        Arc::new(Self {
+            text: sql.into(),
+            outline: Outline::of(sql),
+        })
+    }
+}
+
+#[derive(Debug)]
+enum Source {
+    /// The request contains the SQL.
+    Text(Outline),
+    Prepared(Arc<PreparedSql>),
+}
+
+/// A statement to run: its SQL, its parameters and its classification.
+#[derive(Debug)]
+pub(crate) struct Call {
+    request: Request,
+    source: Source,
+    pub(crate) effect: Effect,
+    /// Whether the last attempt got past its preparation.
+    pub(super) is_sent: bool,
+}
+
+impl Call {
+    /// Creates a call that executes SQL without returning rows.
+    pub(crate) fn execute(sql: &str, params: Vec<Value>) -> Self {
+        let (source, sql) = (Source::Text(Outline::of(sql)), sql.to_owned());
+        Self::new(Request::ExecSql { db: 0, sql, params }, source)
+    }
+
+    /// Creates a call that returns rows.
+    pub(crate) fn query(sql: &str, params: Vec<Value>) -> Self {
+        let (source, sql) = (Source::Text(Outline::of(sql)), sql.to_owned());
+        Self::new(Request::QuerySql { db: 0, sql, params }, source)
+    }
+
+    /// Creates a call that executes a prepared statement without returning rows.
+    pub(crate) fn execute_prepared(sql: Arc<PreparedSql>, params: Vec<Value>) -> Self {
+        let (db, stmt) = (0, 0);
+        Self::new(Request::Exec { db, stmt, params }, Source::Prepared(sql))
+    }
+
+    /// Creates a call that returns the rows of a prepared statement.
+    pub(crate) fn query_prepared(sql: Arc<PreparedSql>, params: Vec<Value>) -> Self {
+        let (db, stmt) = (0, 0);
+        Self::new(Request::Query { db, stmt, params }, Source::Prepared(sql))
+    }
+
+    fn new(request: Request, source: Source) -> Self {
+        Self {
+            request,
+            effect: source.outline().effect,
+            source,
+            is_sent: false,
+        }
+    }
+
+    pub(crate) fn outline(&self) -> &Outline {
+        self.source.outline()
+    }
+
+    /// The SQL to prepare first, for a prepared statement.
+    pub(super) fn prepared_sql(&self) -> Option<&Arc<PreparedSql>> {
+        match &self.source {
+            Source::Prepared(sql) => Some(sql),
+            Source::Text(_) => None,
+        }
+    }
+
+    /// The SQL, unless the statement is prepared.
+    pub(super) fn unprepared_sql(&self) -> Option<&str> {
+        match &self.request {
+            Request::ExecSql { sql, .. } | Request::QuerySql { sql, .. } => Some(sql),
+            _ => None,
+        }
+    }
+
+    /// The number of values.
+    pub(super) fn values(&self) -> usize {
+        match &self.request {
+            Request::Exec { params, .. }
+            | Request::Query { params, .. }
+            | Request::ExecSql { params, .. }
+            | Request::QuerySql { params, .. } => params.len(),
+            _ => 0,
+        }
+    }
+
+    /// Returns the request for a session's database and, if it is prepared, statement.
+    pub(super) fn request(&mut self, database: u32, statement: u32) -> &Request {
+        match &mut self.request {
+            Request::Exec { db, stmt, .. } | Request::Query { db, stmt, .. } => {
+                (*db, *stmt) = (database, statement);
+            }
+            Request::ExecSql { db, .. } | Request::QuerySql { db, .. } => *db = database.into(),
+            _ => {}
+        }
+        &self.request
+    }
+
+    /// Whether the server executes all statements in the SQL string, not only the first.
+    pub(super) fn runs_scripts(&self) -> bool {
+        matches!(self.request, Request::ExecSql { .. })
+    }
+
+    /// Returns the error for an unexpected first response.
+    pub(crate) fn unexpected(&self, response: &Response) -> Error {
+        unexpected(&self.request, response)
+    }
+}
+
+impl Source {
+    fn outline(&self) -> &Outline {
+        match self {
+            Self::Text(outline) => outline,
+            Self::Prepared(sql) => &sql.outline,
+        }
+    }
+}

@@ -1,0 +1,494 @@
+//! Drops the future of every public async method at each of its await points. No lock may be left, and the next write
+//! must commit.
+//!
+//! Each poll gets a cooperative budget of one operation, so that the future also yields where it would not have to wait.
+//! At each point it is dropped twice: at once, while the server still works, and after it has been woken, with the
+//! response unread.
+
+use std::future::poll_fn;
+use std::path::Path;
+use std::pin::{Pin, pin};
+use std::task::Poll;
+use std::time::Duration;
+
+use ferrolite_client::users::{Key, Level, NewUser, rqlite};
+use ferrolite_client::{
+    ChangesOptions, Client, ConversionOptions, Error, ImportOptions, MigrationOptions, Result,
+    Role, Session, Staleness, Transaction, TransactionMode,
+};
+use tokio::task::coop::poll_proceed;
+
+use super::{Fixture, NEVER, Route, on_each_route};
+
+/// The number of operations that tokio allows a task in one poll.
+const BUDGET: usize = 128;
+/// More await points than any method has.
+const MAX_POINTS: usize = 2000;
+
+/// Each of these leaves the sum of `ledger` at zero, unless it is torn apart.
+const PAIR: &str = "INSERT INTO ledger VALUES (1), (-1)";
+const RETURNING: &str = "INSERT INTO ledger VALUES (1), (-1) RETURNING amount";
+const SCRIPT: &str =
+    "BEGIN IMMEDIATE; INSERT INTO ledger VALUES (1); INSERT INTO ledger VALUES (-1); COMMIT";
+const DEBIT: &str = "INSERT INTO ledger VALUES (-1)";
+const CREDIT: &str = "INSERT INTO ledger VALUES (1)";
+/// A result of several batches.
+const ROWS: &str = "SELECT value, zeroblob(3000) FROM generate_series(1, 4)";
+const ONE: &str = "SELECT count(*) FROM ledger";
+
+type Wide = (i64, Vec<u8>);
+type Call<'a> = Pin<Box<dyn Future<Output = Result<()>> + 'a>>;
+type Case<T> = (&'static str, for<'a> fn(&'a mut T) -> Call<'a>);
+
+/// Lists calls on a handle. Their futures are boxed, so that the test is compiled once for each type of handle.
+macro_rules! cases {
+    ($handle:ident: $type:ty; $($call:expr;)*) => {{
+        let cases: Vec<Case<$type>> = vec![$((stringify!($call), |$handle| Box::pin(async move {
+            let _ = $call;
+            Ok(())
+        }))),*];
+        cases
+    }};
+}
+
+/// An await point, and whether the future is dropped only after it has been woken there.
+#[derive(Debug, Clone, Copy)]
+struct Point {
+    polls: usize,
+    is_woken: bool,
+}
+
+fn points() -> impl Iterator<Item = Point> {
+    (1..MAX_POINTS).flat_map(|polls| [false, true].map(|is_woken| Point { polls, is_woken }))
+}
+
+/// Returns `None` if the future was dropped at `point`.
+async fn cancel_at<T>(point: Point, future: impl Future<Output = T>) -> Option<T> {
+    let (mut future, mut polls) = (pin!(future), 0);
+    tokio::task::yield_now().await;
+    poll_fn(|context| {
+        if polls == point.polls {
+            return Poll::Ready(None);
+        }
+        for _ in 1..BUDGET {
+            std::task::ready!(poll_proceed(context)).made_progress();
+        }
+        polls += 1;
+        match future.as_mut().poll(context) {
+            Poll::Pending if polls == point.polls && !point.is_woken => Poll::Ready(None),
+            polled => polled.map(Some),
+        }
+    })
+    .await
+}
+
+/// Runs `attempt` at each point, until its future completes. It must then succeed.
+async fn at_each_point(
+    name: &str,
+    mut attempt: impl AsyncFnMut(Point, &str) -> Option<Result<()>>,
+) {
+    for point in points() {
+        if let Some(result) = attempt(point, &format!("{name} at {point:?}")).await {
+            return result.expect(name);
+        }
+    }
+    panic!("{name} does not complete");
+}
+
+async fn create_ledger(fixture: &Fixture) {
+    let create = "CREATE TABLE ledger(amount)";
+    fixture.observer.execute(create, ()).await.unwrap();
+}
+
+async fn check_ledger(fixture: &Fixture, context: &str) {
+    let sum = fixture
+        .observer
+        .query_one::<f64>("SELECT total(amount) FROM ledger", ());
+    assert_eq!(sum.await.unwrap(), 0.0, "{context}");
+}
+
+/// Cancels calls on a client whose pool is empty, or has a connection.
+async fn cancel_on_clients(fixture: &Fixture, cases: Vec<Case<Client>>) {
+    let builder = fixture
+        .builder()
+        .connection_setup("PRAGMA cache_size = 100");
+    let mut warm = builder.connect().await.unwrap();
+    for (name, call) in cases {
+        for is_cold in [true, false] {
+            at_each_point(name, async |point, context| {
+                let mut cold = warm.with_database("app");
+                let db = if is_cold { &mut cold } else { &mut warm };
+                let result = cancel_at(point, call(db)).await;
+                fixture.check_client(db, context).await;
+                check_ledger(fixture, context).await;
+                result
+            })
+            .await;
+        }
+    }
+}
+
+async fn transfer(transaction: &mut Transaction<'_>) -> Result<()> {
+    transaction.execute(DEBIT, ()).await?;
+    transaction.query::<Wide>(ROWS, ()).await?;
+    transaction.execute_prepared(CREDIT, ()).await.map(drop)
+}
+
+async fn commit_transfer(mut transaction: Transaction<'_>) -> Result<()> {
+    transfer(&mut transaction).await?;
+    transaction.commit().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_of_a_client() {
+    on_each_route(async |fixture| {
+        create_ledger(fixture).await;
+        let cases = cases! { db: Client;
+            db.execute(PAIR, ()).await?;
+            db.execute(SCRIPT, ()).await?;
+            db.execute("CREATE TEMP TABLE t(id, a); SELECT 1", ()).await?;
+            db.query::<i64>(RETURNING, ()).await?;
+            db.query_one::<Wide>(ROWS, ()).await?;
+            db.query_optional::<i64>(ONE, ()).await?;
+            db.query_stream(ROWS, ()).await?.collect::<Wide>().await?;
+            db.query_stream(ROWS, ()).await?.interrupt().await?;
+            db.query_as::<i64>(RETURNING, ()).await?;
+            db.query_one_as::<i64>(ONE, ()).await?;
+            db.query_optional_as::<i64>(ONE, ()).await?;
+            db.query_stream_as::<i64>(ONE, ()).await?.next().await?;
+            db.prepare(PAIR).await?.execute(()).await?;
+            db.prepare(RETURNING).await?.query::<i64>(()).await?;
+            db.prepare(ONE).await?.query_one::<i64>(()).await?;
+            db.prepare(ONE).await?.query_optional::<i64>(()).await?;
+            db.prepare(ROWS).await?.query_stream(()).await?.next_as::<Wide>().await?;
+            db.session().await?;
+        };
+        cancel_on_clients(fixture, cases).await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn transactions_of_a_client() {
+    on_each_route(async |fixture| {
+        create_ledger(fixture).await;
+        let cases = cases! { db: Client;
+            commit_transfer(db.transaction().await?).await?;
+            commit_transfer(db.transaction_with(TransactionMode::Deferred).await?).await?;
+            db.transaction().await?.rollback().await?;
+            db.transact(async |tx| transfer(tx).await).await?;
+            db.transact(async |tx| tx.execute(DEBIT, ()).await.and(Err::<(), _>(Error::NoRow))).await.unwrap_err();
+        };
+        cancel_on_clients(fixture, cases).await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_of_a_session() {
+    on_each_route(async |fixture| {
+        create_ledger(fixture).await;
+        let cases = cases! { session: Session;
+            session.execute(PAIR, ()).await?;
+            session.execute(SCRIPT, ()).await?;
+            session.execute_prepared(PAIR, ()).await?;
+            session.query::<i64>(RETURNING, ()).await?;
+            session.query_one::<Wide>(ROWS, ()).await?;
+            session.query_optional::<i64>(ONE, ()).await?;
+            session.query_stream(ROWS, ()).await?.next().await?;
+            session.query_prepared(ROWS, ()).await?.collect::<Wide>().await?;
+            commit_transfer(session.transaction().await?).await?;
+            session.transaction_with(TransactionMode::Deferred).await?.rollback().await?;
+        };
+        let builder = fixture
+            .builder()
+            .connection_setup("CREATE TEMP TABLE once(a)");
+        let db = builder.connect().await.unwrap();
+        for (name, call) in cases {
+            at_each_point(name, async |point, context| {
+                let mut session = db.session().await.unwrap();
+                let result = cancel_at(point, call(&mut session)).await;
+                check_session(fixture, &mut session, context).await;
+                result
+            })
+            .await;
+        }
+        for (before, sql) in [
+            ("", "BEGIN IMMEDIATE"),
+            ("BEGIN IMMEDIATE", "COMMIT"),
+            ("BEGIN IMMEDIATE", "ROLLBACK"),
+        ] {
+            at_each_point(sql, async |point, context| {
+                let mut session = db.session().await.unwrap();
+                session
+                    .execute(&format!("{before}; {PAIR}"), ())
+                    .await
+                    .unwrap();
+                let result = cancel_at(point, session.execute(sql, ())).await;
+                if result.is_none() {
+                    check_session(fixture, &mut session, context).await;
+                }
+                result.map(|result| result.map(drop))
+            })
+            .await;
+        }
+    })
+    .await;
+}
+
+async fn check_session(fixture: &Fixture, session: &mut Session, context: &str) {
+    let write = async |sql: &str| match session.execute(sql, ()).await {
+        Ok(_) => true,
+        // Only closing the connection ends a transaction there while a statement is running.
+        Err(Error::Closed) if fixture.route == Route::Unreported => false,
+        Err(error) => panic!("{context}: {error}"),
+    };
+    fixture.check_clean(write, context).await;
+    check_ledger(fixture, context).await;
+}
+
+/// The transaction outlives the call, and commits all of its other statements.
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_of_a_transaction() {
+    on_each_route(async |fixture| {
+        create_ledger(fixture).await;
+        let cases = cases! { tx: Transaction<'static>;
+            tx.execute(PAIR, ()).await?;
+            tx.execute("SAVEPOINT s; SELECT 1; RELEASE s", ()).await?;
+            tx.execute_prepared(PAIR, ()).await?;
+            tx.query::<i64>(RETURNING, ()).await?;
+            tx.query_one::<Wide>(ROWS, ()).await?;
+            tx.query_optional::<i64>(ONE, ()).await?;
+            tx.query_stream(ROWS, ()).await?.collect::<Wide>().await?;
+        };
+        let db = fixture.client().await;
+        for (name, call) in cases {
+            at_each_point(name, async |point, context| {
+                let db = db.with_database("app");
+                let mut transaction = db.transaction().await.unwrap();
+                transaction.execute(DEBIT, ()).await.unwrap();
+                let result = cancel_at(point, call(&mut transaction)).await;
+                transaction.execute(CREDIT, ()).await.expect(context);
+                transaction.commit().await.expect(context);
+                fixture.check_client(&db, context).await;
+                check_ledger(fixture, context).await;
+                result
+            })
+            .await;
+        }
+    })
+    .await;
+}
+
+/// A cancelled statement rolls back unseen. Nothing after it may commit.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_statement_that_rolls_back() {
+    on_each_route(async |fixture| {
+        create_ledger(fixture).await;
+        let db = fixture.client().await;
+        let conflict = "INSERT OR ROLLBACK INTO t VALUES (-1, 0), (-1, 0)";
+        at_each_point(conflict, async |point, context| {
+            let mut transaction = db.transaction().await.unwrap();
+            transaction.execute(DEBIT, ()).await.unwrap();
+            let result = cancel_at(point, transaction.execute(conflict, ())).await;
+            let is_credited = transaction.execute(CREDIT, ()).await.is_ok();
+            assert_eq!(transaction.commit().await.is_ok(), is_credited, "{context}");
+            fixture.check_client(&db, context).await;
+            check_ledger(fixture, context).await;
+            result.map(|result| Ok(assert!(result.is_err() && !is_credited)))
+        })
+        .await;
+    })
+    .await;
+}
+
+/// Returns a migration with one step that the database lacks.
+async fn next_migration(db: &Client) -> Result<[(String, &'static str); 1]> {
+    db.execute("DROP TABLE IF EXISTS ferrolite_migrations", ())
+        .await?;
+    Ok([("1".to_owned(), SCRIPT)])
+}
+
+async fn fenced_transfer(db: &Client) -> Result<()> {
+    // The TTL outlasts the test, so this waits forever if a cancelled claim was not released.
+    let lease = db.lease("job", NEVER).await?;
+    let mut transaction = db.transaction().await?;
+    lease.fence(&mut transaction).await?;
+    commit_transfer(transaction).await?;
+    tokio::select! {
+        biased;
+        () = lease.lost() => panic!("the lease is lost"),
+        () = async {} => {}
+    }
+    lease.release().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn coordination() {
+    for route in [Route::Remote, Route::Embedded] {
+        let fixture = Fixture::start(route).await;
+        create_ledger(&fixture).await;
+        let cases = cases! { db: Client;
+            db.migrate(&next_migration(db).await?).await?;
+            db.migrate_with(&[("1", SCRIPT)], MigrationOptions::default()).await?;
+            db.try_lease("other", Duration::from_secs(60)).await?;
+            fenced_transfer(db).await?;
+        };
+        cancel_on_clients(&fixture, cases).await;
+    }
+}
+
+/// Returns the file of a small database, and the options that import it as a copy.
+async fn small_file(db: &Client) -> Result<(ImportOptions, Vec<u8>)> {
+    let mut file = Vec::new();
+    db.export_to("small", &mut file, |_| {}).await?;
+    let options = ImportOptions {
+        database: "copy".to_owned(),
+        page_size: 4096,
+        pages: file.len() as u64 / 4096,
+        replace: true,
+    };
+    Ok((options, file))
+}
+
+/// Accepts a failure of the server. Whether a membership change is possible depends on the cancelled ones before it.
+fn answered<T>(result: Result<T>) -> Result<()> {
+    match result {
+        Err(Error::Server { .. }) | Ok(_) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn administration_transfers_and_reads_from_any_node() {
+    for route in [Route::Remote, Route::Embedded] {
+        let fixture = Fixture::start(route).await;
+        create_ledger(&fixture).await;
+        fixture
+            .node
+            .client("small")
+            .execute("CREATE TABLE s(a)", ())
+            .await
+            .unwrap();
+        let cases = cases! { db: Client;
+            Client::connect(db.servers()).await?;
+            Client::builder().servers(db.servers()).connect_stale(Staleness::Unlimited).await?;
+            Client::builder().node(&db.leader().await?.address).await?.introduce(1).await?;
+            db.cluster().await?;
+            db.databases().await?;
+            db.status().await?;
+            db.typed_status().await?;
+            db.describe(&db.servers()[0]).await?;
+            db.set_weight(&db.servers()[0], 1).await?;
+            {
+                let mut node = db.node(&db.servers()[0]).await?;
+                (node.leader().await?, node.cluster().await?, node.describe().await?, node.set_weight(0).await?);
+                (node.status().await?, node.typed_status().await?)
+            };
+            answered(db.add(1, &db.servers()[0]).await)?;
+            answered(db.assign(1, Role::Voter).await)?;
+            answered(db.remove(2).await)?;
+            answered(db.transfer(1).await)?;
+            db.dump("small").await?;
+            {
+                let mut export = db.export("small").await?;
+                while export.next().await?.is_some() {}
+                export.position().await?
+            };
+            {
+                let (options, file) = small_file(db).await?;
+                db.import(&options, &*file, |_| {}).await?;
+                db.drop_database("copy").await?
+            };
+            {
+                let (options, file) = small_file(db).await?;
+                db.import_with(&options, &ConversionOptions::default(), &*file, |_| {}).await?
+            };
+            {
+                let (options, file) = small_file(db).await?;
+                db.import_with_report(&options, &ConversionOptions::default(), false, &*file, |_| {}).await?
+            };
+            {
+                let small = db.with_database("small");
+                let mut changes = small.changes(ChangesOptions::default()).await?;
+                small.execute("INSERT INTO s VALUES (1)", ()).await?;
+                changes.next().await?
+            };
+            db.with_database("small").end_changes().await?;
+            for reads in [db.stale(Staleness::Unlimited), db.follower_reads()] {
+                (reads.query::<Wide>(ROWS, ()).await?, reads.query_one::<i64>(ONE, ()).await?);
+                (reads.query_optional::<i64>(ONE, ()).await?, reads.query_stream(ROWS, ()).await?);
+                (reads.session().await?, reads.databases().await?, reads.export().await?);
+            };
+        };
+        cancel_on_clients(&fixture, cases).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn user_management() {
+    type Users = ferrolite_client::users::Users;
+    let fixture = Fixture::start(Route::Embedded).await;
+    let mut users = fixture.client().await.users();
+    users.add(NewUser::new("root").admin()).await.unwrap();
+    let cases = cases! { users: Users;
+        users.add(NewUser::new("new").grant(Level::Read, "app")).await?;
+        users.remove("old").await?;
+        users.remove_even_if_last("old").await?;
+        users.set_password("old", "secret").await?;
+        users.grant("old", Level::Write, "app").await?;
+        (users.create_token("old", "label", None).await?, users.revoke_tokens("old", "label").await?);
+        {
+            users.add_key("key", &Key::read("11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo").unwrap()).await?;
+            users.remove_key("key").await?
+        };
+        users.import(&rqlite::read(r#"[{"username": "*", "perms": ["query"]}]"#).unwrap()).await?;
+        (users.list().await?, users.public_permissions().await?, users.keys().await?);
+    };
+    let tables = fixture.node.client("ferrolite.users");
+    let reset = "BEGIN; DELETE FROM allowed WHERE user <> 'root'; DELETE FROM token; DELETE FROM user WHERE name <> 'root'; \
+         INSERT INTO user(name) VALUES ('old'), ('next'); COMMIT";
+    for (name, call) in cases {
+        at_each_point(name, async |point, context| {
+            tables.execute(reset, ()).await.expect(context);
+            let result = cancel_at(point, call(&mut users)).await;
+            drop(tables.transaction().await.expect(context));
+            users.remove("next").await.expect(context);
+            let left = tables.query_one::<i64>("SELECT count(*) FROM user WHERE name = 'next'", ());
+            assert_eq!(left.await.unwrap(), 0, "{context}");
+            result
+        })
+        .await;
+    }
+}
+
+#[test]
+fn every_public_async_method_is_cancelled() {
+    fn methods(directory: &Path, found: &mut Vec<String>) {
+        for path in directory
+            .read_dir()
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+        {
+            if path.is_dir() {
+                methods(&path, found);
+                continue;
+            }
+            let source = std::fs::read_to_string(path).unwrap();
+            let names = source.split("pub async fn ").skip(1);
+            found.extend(names.filter_map(|rest| rest.split(['(', '<']).next().map(str::to_owned)));
+        }
+    }
+
+    let mut found = Vec::new();
+    methods(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../lib/client/src"),
+        &mut found,
+    );
+    assert!(found.len() > 80, "{found:?}");
+    let cases = include_str!("cancellation.rs");
+    found.retain(|name| {
+        !cases.contains(&format!(".{name}(")) && !cases.contains(&format!(".{name}::<"))
+    });
+    assert_eq!(found, [""; 0]);
+}
