@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use fastrand::Rng;
 use ferrolite_client::{Client as Admin, TransactionMode};
-use ferrolite_processes::{Cluster, Node, Program, Result, eventually};
+use ferrolite_processes::{Cluster, Node, Program, Result, WAIT_TIMEOUT, eventually};
 use ferrolite_workloads::{FINISH, Outcome};
 
 use crate::check::{Checker, calls_of, missing_progress};
@@ -117,7 +117,8 @@ async fn start_cluster(program: &Path, root: &Path) -> Result<(Cluster, Admin)> 
         cluster.start(node).await?;
     }
     heal(&mut cluster).await?;
-    let admin = cluster.builder().retry_writes(true).connect().await?;
+    let builder = cluster.builder().retry_deadline(WAIT_TIMEOUT);
+    let admin = builder.retry_writes(true).connect().await?;
     for sql in schema() {
         admin.execute(&sql, ()).await?;
     }

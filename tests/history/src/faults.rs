@@ -80,7 +80,12 @@ impl Fault {
             }
             Self::TransferLeadership => {
                 eventually("the transfer of leadership", async || {
-                    Ok(admin.transfer(follower).await.ok())
+                    // A request that fails may still have taken effect, so only the next leader counts.
+                    let _ = admin.transfer(follower).await;
+                    Ok(cluster
+                        .leader_now()
+                        .await
+                        .filter(|status| status.id != leader))
                 })
                 .await?;
             }

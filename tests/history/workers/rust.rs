@@ -26,7 +26,12 @@ struct Worker {
 async fn main() -> ferrolite_processes::Result<()> {
     let builder = Client::builder().servers(std::env::args().skip(1));
     let builder = builder.database("default").max_connections(MAX_CONNECTIONS);
-    let client = builder.connect().await?;
+    let client = loop {
+        match builder.clone().connect().await {
+            Err(error) if error.is_retryable() => eprintln!("{error}"),
+            connected => break connected?,
+        }
+    };
     let worker = Rc::new(Worker {
         follower_reads: client.follower_reads(),
         client,
