@@ -130,7 +130,7 @@ fn from(text: Option<&str>) -> Result<(ChangesFrom, Option<History>), Refusal> {
 
 /// Whether the request needs the leader, to resolve the start position or to enable change capture.
 pub(crate) fn needs_leader(position: Option<&str>) -> bool {
-    !matches!(from(position), Ok((ChangesFrom::After(_), _)))
+    matches!(from(position), Ok((ChangesFrom::Now | ChangesFrom::First, _)))
 }
 
 struct Events {

@@ -296,7 +296,7 @@ async fn follow(handle: &Handle, name: &str) -> Result<(), Failure> {
         .await
         .unwrap_or_else(|_| {
             let message = "this node cannot capture changes at the moment; see its log";
-            Err(Failure::new(ErrorCode::BUSY, message))
+            Err(Failure::new(ErrorCode::RANGE_CHANGES, message))
         })
 }
 
