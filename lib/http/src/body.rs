@@ -10,7 +10,9 @@ use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use ferrolite_wire::ErrorCode;
-use hyper::body::{Frame, Incoming, SizeHint};
+use hyper::Response;
+use hyper::body::{Body as _, Frame, Incoming, SizeHint};
+use hyper::header::CONTENT_LENGTH;
 use tokio::sync::mpsc;
 
 use crate::node::{Chunks, Failure};
@@ -19,7 +21,7 @@ use crate::pretty::Indenter;
 use crate::refusal::Refusal;
 
 /// Output is sent as soon as this many bytes are buffered.
-const CHUNK_BYTES: usize = 64 << 10;
+pub(crate) const CHUNK_BYTES: usize = 64 << 10;
 /// Maximum number of chunks queued for the client.
 const READY_CHUNKS: usize = 2;
 
@@ -35,6 +37,68 @@ pub(crate) enum Body {
     Forwarded(Incoming),
     /// A streamed or forwarded body that ends if access is revoked.
     Guarded(Guarded),
+    /// A body whose end is observed.
+    Watched(Box<Watched>),
+}
+
+/// Observes a body, and is dropped with it.
+pub(crate) trait Watcher: Send + 'static {
+    /// The last byte has been taken from the body.
+    fn complete(&mut self);
+}
+
+/// See [`watch`].
+pub(crate) struct Watched {
+    body: Body,
+    /// The rest of the announced length. hyper does not poll a body beyond it.
+    left: Option<u64>,
+    watcher: Box<dyn Watcher>,
+}
+
+/// Attaches `watcher` to the body of a response.
+pub(crate) fn watch(response: Response<Body>, mut watcher: impl Watcher) -> Response<Body> {
+    let left = announced_length(&response);
+    if response.body().is_end_stream() {
+        watcher.complete();
+    }
+    let watcher = Box::new(watcher);
+    response.map(|body| {
+        Body::Watched(Box::new(Watched {
+            body,
+            left,
+            watcher,
+        }))
+    })
+}
+
+/// The value of a response's `Content-Length` header.
+pub(crate) fn announced_length(response: &Response<Body>) -> Option<u64> {
+    response
+        .headers()
+        .get(CONTENT_LENGTH)?
+        .to_str()
+        .ok()?
+        .parse()
+        .ok()
+}
+
+impl Watched {
+    fn poll_frame(&mut self, context: &mut Context<'_>) -> Poll<Option<io::Result<Frame<Bytes>>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        let is_complete = match &frame {
+            None => self.left.is_none_or(|left| left == 0),
+            Some(Ok(frame)) => {
+                let length = frame.data_ref().map_or(0, |data| data.len() as u64);
+                self.left = self.left.map(|left| left.saturating_sub(length));
+                self.left == Some(0) || self.body.is_end_stream()
+            }
+            Some(Err(_)) => false,
+        };
+        if is_complete {
+            self.watcher.complete();
+        }
+        Poll::Ready(frame)
+    }
 }
 
 /// A body that is sent while its producer runs.
@@ -142,6 +206,7 @@ impl Body {
             // The other node received the same option.
             Self::Forwarded(_) => {}
             Self::Guarded(guarded) => guarded.indent(),
+            Self::Watched(watched) => watched.body.indent(),
         }
     }
 }
@@ -201,6 +266,7 @@ impl hyper::body::Body for Body {
                 return Poll::Ready(frame.map(|frame| frame.map_err(io::Error::other)));
             }
             Self::Guarded(guarded) => return guarded.poll_frame(context),
+            Self::Watched(watched) => return watched.poll_frame(context),
         };
         Poll::Ready(chunk.map(|chunk| chunk.map(Frame::data)))
     }
@@ -210,6 +276,7 @@ impl hyper::body::Body for Body {
             Self::Whole(bytes) => bytes.is_empty(),
             Self::Streamed(_) | Self::Guarded(_) => false,
             Self::Forwarded(incoming) => incoming.is_end_stream(),
+            Self::Watched(watched) => watched.body.is_end_stream(),
         }
     }
 
@@ -218,6 +285,7 @@ impl hyper::body::Body for Body {
             Self::Whole(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Self::Streamed(_) | Self::Guarded(_) => SizeHint::default(),
             Self::Forwarded(incoming) => incoming.size_hint(),
+            Self::Watched(watched) => watched.body.size_hint(),
         }
     }
 }

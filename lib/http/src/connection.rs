@@ -5,6 +5,7 @@
 
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
+use crate::delivery::Deliveries;
 use crate::limits::PACE_BYTES;
 
 /// See the [module](self).
@@ -24,16 +26,23 @@ pub(crate) struct Connection<S> {
     deadline: Option<Pin<Box<Sleep>>>,
     /// Bytes written since the deadline was set.
     taken: usize,
+    deliveries: Arc<Deliveries>,
 }
 
 impl<S> Connection<S> {
-    pub(crate) fn new(received: Bytes, stream: S, timeout: Duration) -> Self {
+    pub(crate) fn new(
+        received: Bytes,
+        stream: S,
+        timeout: Duration,
+        deliveries: Arc<Deliveries>,
+    ) -> Self {
         Self {
             received,
             stream,
             timeout,
             deadline: None,
             taken: 0,
+            deliveries,
         }
     }
 
@@ -44,6 +53,10 @@ impl<S> Connection<S> {
         written: Poll<io::Result<usize>>,
     ) -> Poll<io::Result<usize>> {
         if let Poll::Ready(written) = written {
+            if self.deadline.is_some() {
+                // The send buffer was full, so the peer has read.
+                self.deliveries.note_progress();
+            }
             self.taken += written.as_ref().copied().unwrap_or_default();
             if self.taken >= PACE_BYTES {
                 self.deadline = None;
@@ -66,7 +79,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         if self.received.is_empty() {
-            return Pin::new(&mut self.stream).poll_read(context, buffer);
+            ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+            self.deliveries.note_progress();
+            return Poll::Ready(Ok(()));
         }
         let length = buffer.remaining().min(self.received.len());
         buffer.put_slice(&self.received.split_to(length));
@@ -101,6 +116,10 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
         let flushed = ready!(Pin::new(&mut self.stream).poll_flush(context));
         // No output is pending.
         self.deadline = None;
+        if flushed.is_ok() && self.deliveries.note_flush() {
+            // Lets the stream see the change.
+            return Pin::new(&mut self.stream).poll_flush(context);
+        }
         Poll::Ready(flushed)
     }
 

@@ -8,7 +8,8 @@
 //! A [`Server`] accepts established connections of any transport and serves each in the calling task. [`Limits`] bound
 //! the size, transfer rate and total memory of bodies. Responses are streamed (`body`). If a client disconnects, its
 //! response is dropped together with the session that produces it. Requests that need the leader are forwarded
-//! (`forward`). A connection can be upgraded to a WebSocket (`hrana::socket`).
+//! (`forward`), and end when their response can no longer be delivered (`delivery`). A connection can be upgraded to a
+//! WebSocket (`hrana::socket`).
 
 mod access;
 mod body;
@@ -17,6 +18,7 @@ mod changes;
 mod compatibility;
 mod connection;
 mod cross_origin;
+mod delivery;
 mod deprecated;
 mod execution;
 mod forward;
@@ -55,7 +57,7 @@ pub use self::permit::{Authority, Pending, Permit};
 pub use self::refusal::Refusal;
 pub use self::server::{Options, Server, is_http};
 pub use self::status_page::{
-    Database, Disk, Load, MemberInfo, Report, RoundTrip, StatementStats, Times, Transaction,
-    Warning,
+    BackupState, Database, Disk, Load, MemberInfo, Protection, Report, RoundTrip, StatementStats,
+    Times, Transaction, Warning,
 };
 pub use self::upload::Upload;

@@ -16,7 +16,7 @@ use crate::execution::control;
 use crate::metrics::Family;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
-use crate::status_page::{Report, StatementStats};
+use crate::status_page::{Protection, Report, StatementStats};
 use crate::upload::Upload;
 
 /// An error with an SQLite extended result code and a message.
@@ -164,6 +164,11 @@ pub trait Node: Send + Sync + 'static {
     /// Connects to the HTTP server of another member.
     fn dial(&self, member: u64) -> impl Future<Output = io::Result<Self::Stream>> + Send;
 
+    /// Returns the expected one-way latency between the members, which lengthens timeouts. By default it is negligible.
+    fn latency(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Removes a member from the cluster. Requires the leader.
     fn remove(&self, member: u64) -> impl Future<Output = Result<(), Failure>> + Send;
 
@@ -242,6 +247,11 @@ pub trait Node: Send + Sync + 'static {
         self.status().into()
     }
 
+    /// Returns the state of the continuous backup and the node's missing settings. By default there are neither.
+    fn protection(&self) -> Protection {
+        Protection::default()
+    }
+
     /// Returns, for each database, at least the [`StatementStats::LISTED`] statements with the most total time on this
     /// node. By default there are none.
     fn statements(&self) -> Vec<StatementStats> {
@@ -304,6 +314,11 @@ pub trait Session: Send + 'static {
 
     /// Whether a transaction is open.
     fn in_transaction(&self) -> bool;
+
+    /// Returns a function that reports whether another writer is waiting for the open transaction. By default one always is.
+    fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        Box::new(|| true)
+    }
 
     /// Returns a function that interrupts the running statement with [`ErrorCode::INTERRUPT`]. Later statements are not
     /// affected.
@@ -380,6 +395,12 @@ pub trait Rows: Send {
     /// Receives whole rows in row-major order, and may wait to apply backpressure. Values have one of SQLite's five
     /// storage classes.
     fn take(&mut self, values: Vec<Value>) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// Whether infinite reals can be encoded, as they can by default. If not, a write that returns one must be undone
+    /// and fail with [`ErrorCode::MISMATCH`].
+    fn accepts_infinity(&self) -> bool {
+        true
+    }
 }
 
 /// A sink for the chunks of a file.
@@ -390,6 +411,11 @@ pub trait Chunks: Send {
     /// Receives the change feed position of an export, before its first chunk. By default it is ignored.
     fn set_position(&mut self, position: FullPosition) {
         let _ = position;
+    }
+
+    /// Receives the size of the file, before its first chunk. By default it is ignored.
+    fn set_length(&mut self, bytes: u64) {
+        let _ = bytes;
     }
 }
 

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use crate::compatibility::Compatibility;
 use crate::connection::Connection;
 use crate::cross_origin::Browsers;
+use crate::delivery::Deliveries;
 use crate::heartbeat;
 use crate::hrana::socket::Upgrade;
 use crate::limits::Limits;
@@ -81,10 +82,27 @@ impl<N: Node> Server<N> {
         stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         caller: N::Caller,
     ) {
+        self.serve_with_reset(received, stream, caller, Arc::default())
+            .await;
+    }
+
+    /// Like [`Server::serve`], for a stream that can end with a reset.
+    ///
+    /// Without chunks, as in HTTP/1.0, an orderly close makes a truncated response look complete. The server sets `reset`
+    /// while it sends such a response. The stream must check it before each write and flush, and arrange that closing
+    /// it, even by the death of the process, resets the connection while it is set.
+    pub async fn serve_with_reset(
+        &self,
+        received: Bytes,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        caller: N::Caller,
+        reset: Arc<AtomicBool>,
+    ) {
         let limits = &self.service.options.limits;
+        let deliveries = Arc::new(Deliveries::new(reset));
         let has_heartbeats = Arc::new(AtomicBool::new(false));
         let stream = TokioIo::new(heartbeat::Sender::new(
-            Connection::new(received, stream, limits.patience),
+            Connection::new(received, stream, limits.patience, Arc::clone(&deliveries)),
             Arc::clone(&has_heartbeats),
             self.is_ending.subscribe(),
         ));
@@ -92,15 +110,19 @@ impl<N: Node> Server<N> {
             self.service.compatibility.rqlite_foreign_keys_off,
         ));
         let upgrade = Mutex::new(None::<Upgrade>);
-        let service = service_fn(|request| {
+        let service = service_fn(|mut request| {
             if heartbeat::is_requested(&request) {
                 has_heartbeats.store(true, Ordering::Relaxed);
             }
+            let (outgoing, upgrade) = (
+                deliveries.begin(&self.service.forwarders, &mut request),
+                &upgrade,
+            );
             Arc::clone(&self.service)
                 .answer(request, caller.clone(), Arc::clone(&foreign_keys))
-                .map_ok(|mut response| {
+                .map_ok(move |mut response| {
                     *upgrade.lock() = response.extensions_mut().remove();
-                    response
+                    outgoing.send(response)
                 })
         });
         let mut connection = pin!(
@@ -115,6 +137,10 @@ impl<N: Node> Server<N> {
         let end = async { is_ending.wait_for(|is_ending| *is_ending).await.is_ok() };
         let ended = tokio::select! {
             ended = connection.as_mut() => Ok(ended),
+            () = deliveries.abandoned() => {
+                log::warn!("request aborted: the node that forwarded it is lost, or has given it up");
+                return;
+            }
             _ = end => {
                 connection.as_mut().graceful_shutdown();
                 tokio::time::timeout(limits.patience, connection).await

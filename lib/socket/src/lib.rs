@@ -62,6 +62,7 @@ pub struct Socket {
     secure: Option<Box<Mutex<TlsState>>>,
     registration: Mutex<Registration>,
     backoff: Mutex<Backoff>,
+    resets_on_close: bool,
 }
 
 #[derive(Debug)]
@@ -80,6 +81,7 @@ impl Socket {
             secure: None,
             registration: Mutex::new(Registration::Runtime(Arc::new(stream))),
             backoff: Mutex::default(),
+            resets_on_close: false,
         }
     }
 
@@ -148,6 +150,20 @@ impl Socket {
             .with_retries(2);
         socket.set_tcp_keepalive(&probes)?;
         sys::set_user_timeout(&socket, timeout.min(3 * interval))
+    }
+
+    /// Sets whether the peer sees a reset instead of the end of the stream when the socket is dropped or the process
+    /// dies. A Unix socket cannot be reset; it only omits TLS's `close_notify`.
+    ///
+    /// # Errors
+    /// Returns an I/O error if the option cannot be set.
+    pub fn set_reset_on_close(&mut self, resets: bool) -> io::Result<()> {
+        if resets != self.resets_on_close {
+            let stream = self.attach()?;
+            SockRef::from(&*stream).set_linger(resets.then_some(Duration::ZERO))?;
+            self.resets_on_close = resets;
+        }
+        Ok(())
     }
 
     /// Returns the peer's certificate chain, leaf first, or an empty vector if it presented none.
@@ -424,6 +440,9 @@ impl Drop for Socket {
     /// Shuts down both directions. The write side is shut down before unread data causes a reset. The read side is shut
     /// down so that the peer of a Unix socket cannot still write a request and wait for a response.
     fn drop(&mut self) {
+        if self.resets_on_close {
+            return;
+        }
         let registration = self.registration.get_mut();
         registration.detach();
         if let Registration::Detached(stream) = registration {

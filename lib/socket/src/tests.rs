@@ -326,3 +326,18 @@ async fn an_untrusted_server_fails_the_handshake() {
     let there = there.unwrap_err().to_string();
     assert!(there.contains("alert"), "{there}");
 }
+
+/// A reset is an error for the peer, with and without TLS, until it is turned off again.
+#[tokio::test]
+async fn reset_on_close() {
+    for resets in [true, false] {
+        for (mut one, mut other) in pairs().await {
+            one.set_reset_on_close(true).unwrap();
+            one.set_reset_on_close(resets).unwrap();
+            drop(one);
+            let read = other.read_to_end(&mut Vec::new()).await;
+            let expected = resets.then_some(ErrorKind::ConnectionReset);
+            assert_eq!(read.err().map(|error| error.kind()), expected);
+        }
+    }
+}

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ferrolite_sql::error::code;
 use ferrolite_sql::{Columns, Error, Statement, Step, ValueRef};
 use ferrolite_wire::Value;
 
@@ -10,11 +11,17 @@ use super::client_session::{ClientSession, Effect};
 use super::failure::Failure;
 use super::params::LARGE_BYTES;
 use super::statements::CachedStatement;
-use super::streaming::{RowFormat, Sink};
+use super::streaming::{Check, RowFormat, Sink};
 
 /// See the [module](self).
 #[derive(Debug)]
-pub(crate) enum ResultSet {}
+pub(crate) enum Values<const IS_FINITE: bool> {}
+
+/// Any values.
+pub(crate) type ResultSet = Values<false>;
+/// Values for a protocol without infinite reals.
+#[cfg(feature = "http")]
+pub(crate) type FiniteResultSet = Values<true>;
 
 /// The metadata that is available when a statement starts to run.
 #[derive(Debug, Clone)]
@@ -101,6 +108,17 @@ impl Part {
         }
     }
 
+    fn check_finite(&self) -> Result<(), Error> {
+        let is_infinite = |value: &Value| matches!(value, Value::Float(real) if real.is_infinite());
+        if !self.values.iter().any(is_infinite) {
+            return Ok(());
+        }
+        Err(Error::Statement {
+            code: code::MISMATCH,
+            message: "cannot encode an infinite number as JSON, so the statement was undone; cast it to TEXT".to_owned(),
+        })
+    }
+
     fn push(&mut self, value: ValueRef<'_>) -> usize {
         let value = match value {
             ValueRef::Null => Value::Null,
@@ -116,9 +134,14 @@ impl Part {
     }
 }
 
-impl RowFormat for ResultSet {
+impl<const IS_FINITE: bool> RowFormat for Values<IS_FINITE> {
     type Part = Part;
     const GROUP_COMMIT: bool = true;
+    const CHECK: Option<Check<Part>> = if IS_FINITE {
+        Some(Part::check_finite)
+    } else {
+        None
+    };
 
     fn make(
         session: &mut ClientSession,

@@ -29,12 +29,17 @@ const QUEUE_CAPACITY: usize = 4;
 /// Receives one piece of a large message.
 pub(crate) type PieceWriter<'a> = Box<dyn FnMut(Bytes) -> Result<(), Error> + 'a>;
 
+/// See [`RowFormat::CHECK`].
+pub(crate) type Check<P> = fn(&P) -> Result<(), Error>;
+
 /// The format in which a front end receives results.
 pub(crate) trait RowFormat: Sized + 'static {
     /// A batch of rows.
     type Part: Send + 'static;
     /// Whether a write that is run for this format may join a [group commit](super::group_commit).
     const GROUP_COMMIT: bool;
+    /// Returns an error if the format cannot represent a part. A write that returns such a part is undone.
+    const CHECK: Option<Check<Self::Part>> = None;
 
     /// Runs a statement to completion and passes its parts to `sink`, except for the last, which is returned.
     fn make(

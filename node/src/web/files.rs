@@ -4,18 +4,25 @@ use std::sync::Arc;
 
 use ferrolite_http::{Chunks, Failure, ReadConsistency, Refusal, Upload};
 
-use super::session::{http_failure, staleness};
+use super::session::{check_name, http_failure, staleness};
 use crate::changes::resume::export_position;
 use crate::context::Context;
 use crate::sessions::export::{Export, PageSink, Pages};
 use crate::sessions::failure;
 use crate::sessions::import::FileUpload;
 
-struct File<'f, C>(&'f mut C);
+struct File<'f, C> {
+    chunks: &'f mut C,
+    page_size: u32,
+}
 
 impl<C: Chunks> PageSink for File<'_, C> {
     async fn take(&mut self, pages: Pages) -> Result<(), failure::Failure> {
-        let taken = self.0.take(pages.content).await;
+        if pages.first == 1 {
+            self.chunks
+                .set_length(u64::from(pages.total) * u64::from(self.page_size));
+        }
+        let taken = self.chunks.take(pages.content).await;
         taken.map_err(|refused| failure::Failure::new(refused.code, refused.message))
     }
 }
@@ -39,7 +46,11 @@ pub(super) async fn export(
             .await
             .map_err(http_failure)?,
     );
-    copied.send(&mut File(file)).await.map_err(http_failure)
+    let mut file = File {
+        chunks: file,
+        page_size: handle.store.page_size,
+    };
+    copied.send(&mut file).await.map_err(http_failure)
 }
 
 pub(super) async fn import(
@@ -48,6 +59,7 @@ pub(super) async fn import(
     file: &mut Upload,
     user: Option<Arc<str>>,
 ) -> Result<(), Refusal> {
+    check_name(name)?;
     let mut uploaded = FileUpload::new(&context.handle).map_err(http_failure)?;
     while let Some(chunk) = file.next().await? {
         uploaded.push(&chunk).await.map_err(http_failure)?;

@@ -7,6 +7,7 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker, ready};
 
 use ferrolite_socket::Socket;
@@ -34,6 +35,8 @@ pub(crate) struct Gate {
     socket: Socket,
     /// None once the gate is open.
     state: Option<Arc<Mutex<State>>>,
+    /// See [`ferrolite_http::Server::serve_with_reset`].
+    pub(super) reset: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
@@ -130,8 +133,16 @@ impl Gate {
         let gate = Self {
             socket,
             state: state.clone(),
+            reset: Arc::default(),
         };
         (gate, HttpCaller { caller, state })
+    }
+
+    /// The socket, prepared for output.
+    fn output(&mut self) -> io::Result<Pin<&mut Socket>> {
+        self.socket
+            .set_reset_on_close(self.reset.load(Ordering::Relaxed))?;
+        Ok(Pin::new(&mut self.socket))
     }
 
     fn poll_limited(
@@ -191,7 +202,7 @@ impl AsyncWrite for Gate {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write(context, bytes)
+        self.output()?.poll_write(context, bytes)
     }
 
     fn poll_write_vectored(
@@ -199,7 +210,7 @@ impl AsyncWrite for Gate {
         context: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write_vectored(context, pieces)
+        self.output()?.poll_write_vectored(context, pieces)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -207,10 +218,14 @@ impl AsyncWrite for Gate {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(context)
+        self.output()?.poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_shutdown(context)
+        if self.reset.load(Ordering::Relaxed) {
+            // An orderly shutdown would end an incomplete response.
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        }
+        self.output()?.poll_shutdown(context)
     }
 }

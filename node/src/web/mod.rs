@@ -20,6 +20,7 @@ mod pool;
 mod probe;
 mod process;
 mod progress;
+mod protection;
 mod readiness;
 mod session;
 mod webhook;
@@ -126,8 +127,11 @@ impl Web {
     pub(crate) async fn serve(&self, received: Bytes, socket: Socket, caller: Caller) {
         let (stream, caller) = Gate::new(&self.users, &received, socket, caller);
         let _present = self.handle.store.counters.http.enter();
+        let reset = Arc::clone(&stream.reset);
         let stream = self.written.on(stream);
-        self.server.serve(received, stream, caller).await;
+        self.server
+            .serve_with_reset(received, stream, caller, reset)
+            .await;
     }
 
     /// The response to a cleartext request that begins with `head`, if it is a health [probe].

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use ferrolite_consensus::{Change, Role as Given, State};
+use ferrolite_consensus::{Change, Error as Rejection, Role as Given, State};
 use ferrolite_http::{
     ChangeSink, Check, Chunks, Credentials, Failure, Family, Forwarded, Leader, Node, Permit,
     ReadConsistency, Refusal, Report, Rights, Role, StatementStats, Status, Subscription, Upload,
 };
+use ferrolite_wire::ErrorCode;
 
 use super::gate::HttpCaller;
 use super::overview::History;
@@ -17,6 +18,7 @@ use super::pool::Pool;
 use super::session::{WebSession, http_failure};
 use super::{Parts, changes, counter_metrics, files, metrics, permit, process, readiness, webhook};
 use crate::context::Context;
+use crate::error::Error;
 use crate::peers::Watched;
 use crate::replica::event;
 use crate::replica::handle::Handle;
@@ -45,6 +47,31 @@ impl NodeAdapter {
 
     fn handle(&self) -> &Handle {
         &self.parts.context.handle
+    }
+
+    /// Converts the error of a cluster operation, so that only faults of the node get the status 500.
+    fn cluster_failure(&self, error: Error) -> Failure {
+        let code = match &error {
+            Error::Consensus(Rejection::InvalidTarget(Some(id))) => {
+                let status = self.handle().status.borrow();
+                let member = status.configuration.as_ref().and_then(|it| it.member(*id));
+                match member.map(|member| member.role) {
+                    None => {
+                        return http_failure(
+                            Error::Consensus(Rejection::UnknownMember(*id)).into(),
+                        );
+                    }
+                    Some(Given::Voter) => ErrorCode::BUSY,
+                    Some(_) => ErrorCode::MISUSE,
+                }
+            }
+            Error::Consensus(Rejection::InvalidTarget(None)) => ErrorCode::BUSY,
+            Error::Consensus(Rejection::InvalidChange(_) | Rejection::InvalidConfiguration(_)) => {
+                ErrorCode::MISUSE
+            }
+            _ => return http_failure(error.into()),
+        };
+        Failure::new(code, error.to_string())
     }
 
     fn address_of(&self, member: u64) -> io::Result<String> {
@@ -182,9 +209,14 @@ impl Node for NodeAdapter {
         self.parts.calls.open_watched(&address).await
     }
 
+    fn latency(&self) -> Duration {
+        // See `Options::latency`.
+        self.context().heartbeat / 10
+    }
+
     async fn remove(&self, member: u64) -> Result<(), Failure> {
         let removed = self.handle().change(Change::Remove { id: member }).await;
-        removed.map_err(|error| http_failure(error.into()))
+        removed.map_err(|error| self.cluster_failure(error))
     }
 
     async fn transfer(&self, to: Option<u64>) -> Result<(), Failure> {
@@ -192,7 +224,7 @@ impl Node for NodeAdapter {
             return Ok(());
         }
         let transferred = self.handle().transfer(to).await;
-        transferred.map_err(|error| http_failure(error.into()))
+        transferred.map_err(|error| self.cluster_failure(error))
     }
 
     async fn export(
@@ -235,9 +267,10 @@ impl Node for NodeAdapter {
         families.extend(counter_metrics::families(self.handle(), &self.history));
         families.extend(process::families());
         families.extend(webhook::families(self.handle()));
+        families.extend(super::protection::families(self.context()));
         #[cfg(feature = "backup")]
         if let Some(backup) = &self.context().backup {
-            families.extend(super::backup::families(backup, self.handle()));
+            families.extend(super::backup::families(backup));
         }
         families
     }
@@ -256,6 +289,10 @@ impl Node for NodeAdapter {
 
     fn report(&self) -> Report {
         self.history.report(self.context(), self.status())
+    }
+
+    fn protection(&self) -> ferrolite_http::Protection {
+        super::protection::report(self.context())
     }
 
     fn statements(&self) -> Vec<StatementStats> {

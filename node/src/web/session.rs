@@ -17,9 +17,9 @@ use super::pool::{Pool, PooledSession};
 use crate::context::Context;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure;
-use crate::sessions::result_set::{self, Part, ResultSet};
+use crate::sessions::result_set::{self, FiniteResultSet, Part, ResultSet};
 use crate::sessions::staleness::Staleness;
-use crate::sessions::streaming::Client;
+use crate::sessions::streaming::{Client, RowFormat};
 use crate::sessions::text::{Text, explains, has_tail, may_have_tail};
 use crate::users::Subject;
 
@@ -37,6 +37,12 @@ pub(super) struct WebSession {
 /// Converts a failure for the HTTP crate.
 pub(super) fn http_failure(failure: failure::Failure) -> Failure {
     Failure::new(failure.code, failure.message)
+}
+
+/// Rejects an invalid database name as an error of the client. Opening it would report an I/O error, which invites retries.
+pub(super) fn check_name(name: &str) -> Result<(), Failure> {
+    let checked = ferrolite_pager::naming::file_name(name).map(drop);
+    checked.map_err(|error| Failure::new(ErrorCode::MISUSE, error.to_string()))
 }
 
 pub(super) fn staleness(reads: ReadConsistency) -> Option<Staleness> {
@@ -77,9 +83,11 @@ impl WebSession {
         let staleness = staleness(reads);
         let mut kept = match pool.take(name, permit) {
             Some(kept) => kept,
-            None => Self::begin(context, permit, name, staleness)
-                .await
-                .map_err(http_failure)?,
+            None => {
+                check_name(name)?;
+                let begun = Self::begin(context, permit, name, staleness).await;
+                begun.map_err(http_failure)?
+            }
         };
         kept.database.set_staleness(staleness);
         kept.assign(permit);
@@ -192,7 +200,7 @@ struct Reader<'r, R> {
     done: Option<result_set::ExecSummary>,
 }
 
-impl<R: Rows> Client<ResultSet> for Reader<'_, R> {
+impl<R: Rows, F: RowFormat<Part = Part>> Client<F> for Reader<'_, R> {
     async fn take(&mut self, part: Part) -> Result<(), failure::Failure> {
         if let Some(found) = &part.head {
             self.rows.begin(&head(found, self.explains));
@@ -244,9 +252,15 @@ impl Session for WebSession {
             if !is_alone {
                 database.expect_alone(&text).await?;
             }
-            database
-                .query::<ResultSet>(text, parameters, &mut reader)
-                .await
+            if reader.rows.accepts_infinity() {
+                database
+                    .query::<ResultSet>(text, parameters, &mut reader)
+                    .await
+            } else {
+                database
+                    .query::<FiniteResultSet>(text, parameters, &mut reader)
+                    .await
+            }
         };
         let ran = ran.await;
         self.is_busy = false;
@@ -319,6 +333,19 @@ impl Session for WebSession {
     fn in_transaction(&self) -> bool {
         let kept = self.kept.as_ref();
         kept.is_some_and(|kept| kept.database.in_transaction())
+    }
+
+    fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        let locked = self
+            .kept
+            .as_ref()
+            .and_then(|kept| kept.database.keeps_write_lock_of());
+        let locked = locked.as_ref().map(Arc::downgrade).unwrap_or_default();
+        Box::new(move || {
+            locked
+                .upgrade()
+                .is_some_and(|it| it.sql.write_queue().waiting() > 0)
+        })
     }
 
     fn interrupter(&self) -> Interrupter {

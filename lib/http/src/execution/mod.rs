@@ -5,6 +5,7 @@ pub(crate) mod discard_rows;
 pub(crate) mod named_parameters;
 pub(crate) mod read_only;
 pub(crate) mod retry_guard;
+pub(crate) mod script_progress;
 
 use std::sync::Arc;
 

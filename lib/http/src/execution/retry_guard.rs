@@ -4,16 +4,15 @@
 //! sequence, and a view can hide that call. The wrapper therefore records when a query turns out to write, and forbids
 //! all writes in a request that is resent after its response was lost.
 
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::ErrorCode;
 use hyper::HeaderMap;
 use hyper::header::HeaderName;
 use std::time::Duration;
 
 use crate::access::AccessLevel;
 use crate::execution::read_only::is_query;
-use crate::node::{
-    Description, ExecSummary, Failure, Interrupter, ResultHeader, Rows, Session, Statement,
-};
+use crate::execution::script_progress::Observer;
+use crate::node::{Description, ExecSummary, Failure, Interrupter, Rows, Session, Statement};
 use crate::permit::Permit;
 
 /// Marks a request that is sent again although an earlier attempt may have been executed.
@@ -56,23 +55,6 @@ impl<S> RetryGuard<S> {
     }
 }
 
-/// Forwards rows and records whether their statement writes.
-struct Observer<'a, R> {
-    rows: &'a mut R,
-    writes: &'a mut bool,
-}
-
-impl<R: Rows> Rows for Observer<'_, R> {
-    fn begin(&mut self, head: &ResultHeader) {
-        *self.writes |= !head.is_readonly && !head.is_explain;
-        self.rows.begin(head);
-    }
-
-    fn take(&mut self, values: Vec<Value>) -> impl Future<Output = Result<(), Failure>> + Send {
-        self.rows.take(values)
-    }
-}
-
 impl<S: Session> Session for RetryGuard<S> {
     async fn run(
         &mut self,
@@ -85,11 +67,7 @@ impl<S: Session> Session for RetryGuard<S> {
         if is_restricted {
             statement.extent = AccessLevel::Reads;
         }
-        let mut writes = false;
-        let mut rows = Observer {
-            rows,
-            writes: &mut writes,
-        };
+        let mut rows = Observer::new(rows);
         let ran = self.session.run(statement, &mut rows).await;
         let ran = ran.map_err(|failure| {
             if is_restricted && failure.code == ErrorCode::READONLY {
@@ -101,7 +79,7 @@ impl<S: Session> Session for RetryGuard<S> {
         });
         let is_unknown =
             matches!(&ran, Err(failure) if failure.code == ErrorCode::IOERR_LEADERSHIP_LOST);
-        self.has_hidden_write |= may_hide_write && (writes || is_unknown);
+        self.has_hidden_write |= may_hide_write && (rows.writes || is_unknown);
         ran
     }
 
@@ -130,6 +108,10 @@ impl<S: Session> Session for RetryGuard<S> {
 
     fn in_transaction(&self) -> bool {
         self.session.in_transaction()
+    }
+
+    fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        self.session.contention()
     }
 
     fn interrupter(&self) -> Interrupter {

@@ -1,5 +1,6 @@
 //! Request forwarding from a follower to the leader. Bodies are streamed in both directions.
 
+pub(crate) mod keepalive;
 mod pool;
 
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use hyper::header::{
 use hyper::http::{HeaderValue, request, uri};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
 
+use self::keepalive::Keepalives;
 use self::pool::{ConnectionPool, PooledConnection};
 use crate::access::Rights;
 use crate::body::Body;
@@ -50,9 +52,9 @@ pub(crate) fn user(headers: &HeaderMap) -> Option<&str> {
 }
 
 /// Forwards requests over pooled connections.
-#[derive(Default)]
 pub(crate) struct Forwarder {
     pool: ConnectionPool,
+    keepalives: Arc<Keepalives>,
 }
 
 /// Whether a request needs the leader.
@@ -88,15 +90,24 @@ pub(crate) fn only_reads(route: &str, body: &[u8]) -> bool {
 }
 
 impl Forwarder {
+    /// `stream_timeout` is how long the leader keeps an idle stream in a transaction.
+    pub(crate) fn new(stream_timeout: Duration) -> Self {
+        let pool = ConnectionPool::default();
+        Self {
+            keepalives: Arc::new(Keepalives::new(pool.clone(), stream_timeout)),
+            pool,
+        }
+    }
+
     /// Forwards a request to `leader`.
     pub(crate) async fn forward<N: Node>(
         &self,
-        node: &N,
+        node: &Arc<N>,
         leader: u64,
         sender: &Sender,
         request: Request<Body>,
     ) -> Result<Response<Body>, Refusal> {
-        let link = self.connect(node, leader).await?;
+        let link = self.connect(&**node, leader).await?;
         self.send(node, link, sender, request).await
     }
 
@@ -119,7 +130,7 @@ impl Forwarder {
     /// Forwards a request over an established connection to the leader.
     pub(crate) async fn send<N: Node>(
         &self,
-        node: &N,
+        node: &Arc<N>,
         link: PooledConnection,
         sender: &Sender,
         mut request: Request<Body>,
@@ -144,13 +155,17 @@ impl Forwarder {
         *request.version_mut() = Version::HTTP_11;
         *request.uri_mut() = path_of(request.uri());
         let leader = link.member;
+        let covered = self.keepalives.cover(node, leader, &mut request);
         let is_lost = async {
             node.leader(|now| now != Leader::At(leader)).await;
             // Unless it has crashed or is partitioned, the former leader reports the outcome itself.
             tokio::time::sleep(FORMER_LEADER_GRACE).await;
         };
         tokio::select! {
-            answer = self.exchange(node, link, request) => answer,
+            answer = self.exchange(&**node, link, request) => match covered {
+                Some(covered) => answer.map(|response| covered.relay(response)),
+                None => answer,
+            },
             () = is_lost => Err(Refusal::lost(
                 "leadership lost: whether the request took effect is unknown",
             )),
@@ -186,7 +201,7 @@ impl Forwarder {
     /// Sends queued writes to the leader and returns the response body.
     pub(crate) async fn post<N: Node>(
         &self,
-        node: &N,
+        node: &Arc<N>,
         leader: u64,
         path: &str,
         headers: HeaderMap,

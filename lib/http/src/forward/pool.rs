@@ -65,7 +65,7 @@ impl PooledConnection {
 }
 
 /// See the [module](self).
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct ConnectionPool(Arc<Mutex<Idle>>);
 
 #[derive(Default)]

@@ -58,13 +58,22 @@ fn is_next(condition: Option<&Condition>, ended: &Ended, session: &impl Session)
     condition.is_none_or(|condition| condition.holds(ended, !session.in_transaction()))
 }
 
+/// Completes the first error of a batch that has committed writes. Some clients send a script as a batch, and report
+/// only this message.
+fn with_progress<S>(mut error: StreamError, ended: &Ended, stream: &Stream<S>) -> StreamError {
+    if ended.iter().all(|end| *end == Some(true)) {
+        error.message.extend(stream.script.note(false));
+    }
+    error
+}
+
 /// Runs a batch, and writes its result as one object.
 pub(super) async fn write<S: Session>(
     stream: &mut Stream<S>,
     batch: &Batch,
     out: &mut Output,
 ) -> Result<(), RequestError> {
-    batch.check()?;
+    stream.begin_script();
     let mut ended = Vec::with_capacity(batch.steps.len());
     let mut errors: Vec<Option<StreamError>> = Vec::with_capacity(batch.steps.len());
     out.push(r#"{"step_results":["#);
@@ -78,7 +87,7 @@ pub(super) async fn write<S: Session>(
                 Ok(()) => (Some(true), None),
                 Err(RequestError::Statement(error)) => {
                     stream.discard_partial_result(out, start, &error)?;
-                    (Some(false), Some(error))
+                    (Some(false), Some(with_progress(error, &ended, stream)))
                 }
                 Err(request_error) => return Err(request_error),
             }
@@ -106,7 +115,7 @@ pub(super) async fn write_lines<S: Session>(
     batch: &Batch,
     out: &mut Output,
 ) -> Result<(), Refusal> {
-    batch.check()?;
+    stream.begin_script();
     let mut ended = Vec::with_capacity(batch.steps.len());
     for (nth, step) in batch.steps.iter().enumerate() {
         if !is_next(step.condition.as_ref(), &ended, &stream.session) {
@@ -124,12 +133,15 @@ pub(super) async fn write_lines<S: Session>(
                 ended.push(Some(true));
             }
             Err(RequestError::Statement(error)) => {
+                if stream.is_write(&step.stmt) {
+                    lines.fail();
+                }
                 let text = out.text();
                 json::number(
                     text,
                     format_args!(r#"{{"type":"step_error","step":{nth},"error":"#),
                 );
-                error.write(text);
+                with_progress(error, &ended, stream).write(text);
                 text.push_str("}\n");
                 ended.push(Some(false));
             }

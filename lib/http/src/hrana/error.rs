@@ -41,6 +41,24 @@ impl StreamError {
         }
     }
 
+    /// Adapts the error of a statement to its script, of which a part has taken effect as `note` describes. No code
+    /// or text may invite the client to send the script again.
+    pub(super) fn after_part(self, note: &str) -> Self {
+        match &*self.code {
+            "LEADER_CHANGED" => {
+                let message = format!("SQLite error: leadership lost{note}");
+                Self::new(ErrorCode::IOERR.name(), message)
+            }
+            "SQLITE_BUSY" | "SQLITE_LOCKED" | "STREAM_EXPIRED" => {
+                Self::new("SCRIPT_INCOMPLETE", self.message + note)
+            }
+            _ => Self {
+                message: self.message + note,
+                code: self.code,
+            },
+        }
+    }
+
     pub(super) fn write(&self, out: &mut String) {
         out.push_str(r#"{"message":"#);
         json::text(out, &self.message);

@@ -14,6 +14,7 @@ mod retry;
 pub(crate) mod socket;
 mod stream;
 mod stream_table;
+mod validation;
 
 use std::sync::Arc;
 
@@ -43,6 +44,11 @@ use crate::service::{Call, Service};
 /// Whether a route belongs to this protocol.
 pub(crate) fn handles(route: &str) -> bool {
     matches!(route.as_bytes(), [b'/', b'v', b'0'..=b'9', ..])
+}
+
+/// Whether the response to a request for `path` is useless without its end.
+pub(crate) fn ends_with_baton(path: &str) -> bool {
+    path.ends_with("/pipeline")
 }
 
 /// Handles a Hrana request.
@@ -127,7 +133,10 @@ async fn resume<N: Node>(
 async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
     let resent = Resent::of(&call.headers);
-    let may_retract = call.headers.contains_key(retraction::HEADER);
+    let (is_socket, delivery) = (
+        call.headers.contains_key(retraction::HEADER),
+        call.delivery.clone(),
+    );
     let (pipeline, held) = read::<_, Pipeline>(service, call).await?;
     let mut stream = resume(
         service,
@@ -138,7 +147,8 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
         resent,
     )
     .await?;
-    stream.may_retract = may_retract;
+    stream.validator().pipeline(&pipeline.requests)?;
+    stream.is_socket = is_socket;
     let streams = Arc::clone(&service.streams);
     let body = body::produce(move |mut out| async move {
         out.push(r#"{"results":["#);
@@ -147,20 +157,16 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
             if nth > 0 {
                 out.push(",");
             }
-            if !is_open {
-                return Err(Refusal::bad_request(
-                    "close must be the last request of a pipeline",
-                ));
-            }
             is_open = !matches!(request, Request::Close);
-            stream.answer(request, &mut out).await?;
+            let answered = stream.answer(request, &mut out).await;
+            answered.map_err(|refusal| stream.abort(refusal))?;
         }
         drop(held);
         out.push(r#"],"baton":"#);
         if is_open {
-            let baton = baton::new(stream.loss())?;
+            let baton = baton::new(stream.loss()).map_err(|refusal| stream.abort(refusal))?;
             json::text(out.text(), &baton);
-            streams.keep(baton, stream, permit);
+            streams.keep(baton, stream, permit, delivery);
         } else {
             // Dropped before the client sees the response, so that the write lock is already free.
             drop(stream);
@@ -175,6 +181,10 @@ async fn pipeline<N: Node>(service: &Service<N>, call: Call) -> Result<Response<
 async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
     let (database, permit) = (call.database.clone(), call.permit.clone());
     let resent = Resent::of(&call.headers);
+    let (is_socket, delivery) = (
+        call.headers.contains_key(retraction::HEADER),
+        call.delivery.clone(),
+    );
     let (cursor, held) = read::<_, Cursor>(service, call).await?;
     let first = cursor.batch.first();
     let mut stream = resume(
@@ -186,6 +196,8 @@ async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Bo
         resent,
     )
     .await?;
+    stream.validator().batch(&cursor.batch)?;
+    stream.is_socket = is_socket;
     let streams = Arc::clone(&service.streams);
     // A cursor sends the baton first, so the loss has to be predicted.
     let baton = baton::new(stream.loss_after(&cursor.batch))?;
@@ -194,10 +206,11 @@ async fn cursor<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Bo
             out.text(),
             format_args!("{{\"baton\":\"{baton}\",\"base_url\":null}}\n"),
         );
-        batch::write_lines(&mut stream, &cursor.batch, &mut out).await?;
+        let written = batch::write_lines(&mut stream, &cursor.batch, &mut out).await;
+        written.map_err(|refusal| stream.abort(refusal))?;
         drop(held);
         // The last lines are sent after this, so a client that has read them finds the stream.
-        streams.keep(baton, stream, permit);
+        streams.keep(baton, stream, permit, delivery);
         Ok(out)
     });
     Ok(reply(StatusCode::OK, "text/plain", body.await?))
@@ -238,8 +251,10 @@ async fn run_batch<N: Node>(service: &Service<N>, call: Call) -> Result<Response
     let resent = Resent::of(&call.headers);
     let (cursor, held) = read::<_, Cursor>(service, call).await?;
     let mut stream = resume(service, None, None, database, &permit, resent).await?;
+    stream.validator().batch(&cursor.batch)?;
     let written = single_result(move |mut out| async move {
-        batch::write(&mut stream, &cursor.batch, &mut out).await?;
+        let written = batch::write(&mut stream, &cursor.batch, &mut out).await;
+        written.map_err(|error| stream.abort(error.into()))?;
         drop(held);
         Ok(out)
     });

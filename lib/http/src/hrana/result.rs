@@ -7,6 +7,9 @@ use crate::body::Output;
 use crate::json;
 use crate::node::{Column, ExecSummary, Failure, ResultHeader, Rows};
 
+/// The error for an infinite real in a result that was not [checked by the node](Rows::accepts_infinity).
+pub(super) const INFINITY: &str = "cannot encode an infinite number as JSON; cast it to TEXT";
+
 /// Writes a value with its type.
 fn value(out: &mut String, value: &Value) {
     match value.as_ref() {
@@ -46,8 +49,7 @@ fn value(out: &mut String, value: &Value) {
 fn row(out: &mut String, prefix: &str, values: &[Value]) -> Result<(), Failure> {
     let is_infinite = |value: &Value| matches!(value, Value::Float(float) if float.is_infinite());
     if values.iter().any(is_infinite) {
-        let message = "cannot encode an infinite number as JSON; cast it to TEXT";
-        return Err(Failure::new(ErrorCode::MISMATCH, message));
+        return Err(Failure::new(ErrorCode::MISMATCH, INFINITY));
     }
     out.push_str(prefix);
     out.push('[');
@@ -88,6 +90,7 @@ pub(super) struct ResultWriter<'o> {
     layout: Layout,
     wants_rows: bool,
     columns: usize,
+    has_begun: bool,
     has_rows: bool,
 }
 
@@ -99,6 +102,7 @@ impl<'o> ResultWriter<'o> {
             layout,
             wants_rows,
             columns: 0,
+            has_begun: false,
             has_rows: false,
         };
         results.open(&[]);
@@ -135,6 +139,14 @@ impl<'o> ResultWriter<'o> {
         Ok(())
     }
 
+    /// Discards the beginning of a write that has failed before its result. libSQL's Rust and Python clients take
+    /// `step_begin` for success, unless the application fetches the rows.
+    pub(super) fn fail(self) {
+        if !self.has_begun {
+            self.out.rewind(self.start);
+        }
+    }
+
     /// Writes the row count and last rowid, and closes the result.
     pub(super) fn finish(self, done: ExecSummary) {
         let (before, after) = match self.layout {
@@ -153,7 +165,7 @@ impl<'o> ResultWriter<'o> {
 
 impl Rows for ResultWriter<'_> {
     fn begin(&mut self, head: &ResultHeader) {
-        self.columns = head.columns.len();
+        (self.columns, self.has_begun) = (head.columns.len(), true);
         // No rows have been written, so none of this result has been sent.
         self.out.rewind(self.start);
         self.open(&head.columns);
@@ -168,5 +180,9 @@ impl Rows for ResultWriter<'_> {
             self.out.flush_if_full().await?;
         }
         Ok(())
+    }
+
+    fn accepts_infinity(&self) -> bool {
+        !self.wants_rows
     }
 }

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use ferrolite_sql_text::{Parameters, statements};
 use ferrolite_wire::ErrorCode;
+use hyper::StatusCode;
 
 use super::baton::{self, Loss};
 use super::error::{RequestError, StreamError};
 use super::model::{Batch, Request, Stmt, Text, resolve_sql};
 use super::result::{self, Layout, ResultWriter};
+use super::validation::{MAX_STORED_SQL, MAX_STORED_SQL_BYTES, Validator};
 use super::{batch, retraction};
 use crate::access::AccessLevel;
 use crate::body::Output;
@@ -18,13 +20,11 @@ use crate::execution::discard_rows::DiscardRows;
 use crate::execution::named_parameters::Arguments;
 use crate::execution::read_only::Effect;
 use crate::execution::retry_guard::RetryGuard;
+use crate::execution::script_progress::{Observer, ScriptProgress};
 use crate::json;
 use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
 use crate::refusal::Refusal;
-
-/// Maximum number of SQL strings that a stream may store, and the maximum size of each.
-const MAX_STORED_SQL: usize = 50;
-const MAX_STORED_SQL_BYTES: usize = 5000;
+use crate::rqlite;
 
 /// See the [module](self).
 pub(crate) struct Stream<S> {
@@ -35,14 +35,16 @@ pub(crate) struct Stream<S> {
     stored: HashMap<i64, Arc<str>>,
     /// The current request may have committed a write, so it cannot be sent to another leader.
     pub(super) may_have_committed: bool,
-    /// The sender of the current pipeline accepts a [`retraction`].
-    pub(super) may_retract: bool,
+    /// The current request comes from a WebSocket, which accepts a [`retraction`] and cannot move to another node.
+    pub(super) is_socket: bool,
     /// The state that statements have left in the session.
     left: Loss,
     /// This stream replaces an expired one that had written.
     pub(super) has_lost_counts: bool,
     /// The open transaction was begun with `BEGIN READONLY`.
     only_reads: bool,
+    /// The progress of the latest script or batch.
+    pub(super) script: ScriptProgress,
 }
 
 impl<S: Session> Stream<S> {
@@ -53,10 +55,11 @@ impl<S: Session> Stream<S> {
             extent: AccessLevel::Reads,
             stored: HashMap::new(),
             may_have_committed: false,
-            may_retract: false,
+            is_socket: false,
             left: Loss::Nothing,
             has_lost_counts: false,
             only_reads: false,
+            script: ScriptProgress::new(false),
         }
     }
 
@@ -84,8 +87,30 @@ impl<S: Session> Stream<S> {
         steps.fold(self.loss(), Loss::max)
     }
 
+    pub(super) fn validator(&self) -> Validator {
+        Validator(self.stored.keys().copied().collect())
+    }
+
+    /// Adapts the failure of a whole request, which has no effect unless its error says otherwise.
+    pub(super) fn abort(&self, refusal: Refusal) -> Refusal {
+        if !self.may_have_committed && !self.session.has_hidden_write() {
+            return refusal;
+        }
+        let cause = refusal.message;
+        let message = format!(
+            "the request failed after a write: whether it took effect is unknown ({cause})"
+        );
+        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, message).with_code("RESPONSE_ABORTED")
+    }
+
     fn sql(&self, sql: Option<&str>, id: Option<i64>) -> Result<Arc<str>, Refusal> {
         resolve_sql(sql.map(Arc::from), id, |id| self.stored.get(&id).cloned())
+    }
+
+    /// Whether a statement changes rows or the schema, or commits.
+    pub(super) fn is_write(&self, stmt: &Stmt) -> bool {
+        let sql = self.sql(stmt.sql.as_deref(), stmt.sql_id);
+        sql.is_ok_and(|sql| rqlite::is_write(&sql) || Effect::of_first(&sql) == Effect::Commits)
     }
 
     /// Runs a single statement. SQL with a second statement is rejected.
@@ -138,7 +163,8 @@ impl<S: Session> Stream<S> {
         } else if self.only_reads && !baton::is_control(text) {
             statement.extent = AccessLevel::Reads;
         }
-        match self.session.run(statement, rows).await {
+        let mut rows = Observer::new(rows);
+        match self.session.run(statement, &mut rows).await {
             Err(failure) if self.is_undone(&failure) => Err(Refusal::no_leader().into()),
             ran => {
                 self.may_have_committed = self.may_have_committed
@@ -152,7 +178,17 @@ impl<S: Session> Stream<S> {
                     Loss::after(text)
                 };
                 self.left = self.left.max(left);
-                let done = ran?;
+                let done = ran.map_err(|mut failure| {
+                    // The node undoes writes to the database, but not those to temporary tables.
+                    if failure.message == result::INFINITY
+                        && Effect::of_first(text) == Effect::Writes
+                    {
+                        failure.message += "; whether the statement took effect is unknown";
+                    }
+                    failure
+                })?;
+                self.script
+                    .record(text, rows.writes, self.session.in_transaction());
                 // After an insert, the counters describe this stream's own writes.
                 self.has_lost_counts &= done.last_rowid == 0;
                 Ok(done)
@@ -180,6 +216,10 @@ impl<S: Session> Stream<S> {
         Ok(())
     }
 
+    pub(super) fn begin_script(&mut self) {
+        self.script = ScriptProgress::new(self.session.in_transaction());
+    }
+
     /// Runs all statements of a script, stopping at the first failure.
     async fn sequence(&mut self, text: &Text) -> Result<(), RequestError> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
@@ -188,11 +228,23 @@ impl<S: Session> Stream<S> {
         }
         let arguments = Arguments::default();
         let mut cursor = StatementCursor::new(sql, &arguments, self.extent);
-        loop {
-            let done = self.run_any(cursor.bind()?, &mut DiscardRows).await?;
-            if !cursor.advance(&done) {
-                return Ok(());
+        self.begin_script();
+        let running = async {
+            loop {
+                let done = self.run_any(cursor.bind()?, &mut DiscardRows).await?;
+                if !cursor.advance(&done) {
+                    return Ok(());
+                }
             }
+        };
+        match (
+            running.await,
+            self.script.note(self.session.in_transaction()),
+        ) {
+            (Err(RequestError::Statement(error)), Some(note)) => {
+                Err(error.after_part(&note).into())
+            }
+            (ran, _) => ran,
         }
     }
 
@@ -223,9 +275,6 @@ impl<S: Session> Stream<S> {
     }
 
     fn store(&mut self, id: i64, sql: &str) -> Result<(), RequestError> {
-        if self.stored.contains_key(&id) {
-            return Err(Refusal::bad_request(format!("sql_id {id} is already in use")).into());
-        }
         if self.stored.len() >= MAX_STORED_SQL {
             let message = format!("a stream can store at most {MAX_STORED_SQL} SQL strings");
             return Err(StreamError::new("SQL_STORE_TOO_MANY", message).into());
@@ -314,7 +363,7 @@ impl<S: Session> Stream<S> {
         if out.rewind(start) {
             return Ok(());
         }
-        if !self.may_retract {
+        if !self.is_socket {
             return Err(RequestError::Statement(error.clone()).into());
         }
         out.push(&retraction::marker(start));

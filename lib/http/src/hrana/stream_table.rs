@@ -4,6 +4,9 @@
 //! that is not resumed in time is closed, which rolls back its transaction and releases the write lock. Streams without
 //! a transaction block no other client and have a longer timeout.
 //!
+//! A transaction also ends when its baton cannot be [delivered](crate::delivery), or the node that forwarded it is lost.
+//! An HTTP client can continue through another node, so its transaction then lasts until it blocks another writer.
+//!
 //! A stream belongs to the user who opened it. It is closed when that user loses a right that it depends on.
 
 use std::collections::{HashMap, VecDeque};
@@ -17,6 +20,7 @@ use tokio::task::AbortHandle;
 use super::baton::{self, Loss};
 use super::stream::Stream;
 use crate::access::Rights;
+use crate::delivery::Delivery;
 use crate::node::Session;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
@@ -40,7 +44,7 @@ struct Waiting<S> {
     owner: Permit,
     /// The rights that its owner must keep.
     needed: Rights,
-    /// The task that closes the stream on timeout or revocation.
+    /// The task that closes the stream on timeout, revocation or loss of its client.
     timer: AbortHandle,
 }
 
@@ -119,7 +123,13 @@ impl<S: Session> StreamTable<S> {
     }
 
     /// Stores a stream for the client's next request, unless a new stream would be equivalent.
-    pub(super) fn keep(self: &Arc<Self>, baton: String, mut stream: Stream<S>, owner: Permit) {
+    pub(super) fn keep(
+        self: &Arc<Self>,
+        baton: String,
+        mut stream: Stream<S>,
+        owner: Permit,
+        delivery: Option<Arc<Delivery>>,
+    ) {
         stream.session.suspend();
         let timeout = match baton::loss(&baton) {
             Some(Loss::Nothing) => return,
@@ -134,11 +144,23 @@ impl<S: Session> StreamTable<S> {
             false => Rights::READ,
         };
         let permit = owner.clone();
+        let delivery = delivery.filter(|_| stream.session.in_transaction());
+        let (is_socket, is_contended) = (stream.is_socket, stream.session.contention());
+        let abandoned = async move {
+            match delivery {
+                Some(delivery) => delivery.abandoned(|| is_socket || is_contended()).await,
+                None => std::future::pending().await,
+            }
+        };
         // Held until the stream is in the table: the task may look for it at once.
         let mut waiting = self.waiting.lock();
         let timer = tokio::spawn(async move {
-            // Both outcomes close the stream.
-            let _ = tokio::time::timeout(timeout, permit.revoked(needed)).await;
+            tokio::select! {
+                _ = tokio::time::timeout(timeout, permit.revoked(needed)) => {}
+                () = abandoned => log::warn!(
+                    "transaction rolled back: its last response was not delivered, or the node that forwarded it is lost"
+                ),
+            }
             if let Some(streams) = streams.upgrade() {
                 let expired = streams.waiting.lock().remove(&name);
                 // Closing a session can be slow, so it happens outside the lock.

@@ -15,7 +15,7 @@ use tokio::task::AbortHandle;
 
 use super::{Permit, revocation};
 use crate::access::Rights;
-use crate::body::Body;
+use crate::body::{Body, CHUNK_BYTES};
 
 /// See the [module](self).
 pub(crate) struct Guarded {
@@ -33,7 +33,10 @@ struct Shared {
 impl Permit {
     /// Makes a body that is still being produced end when the sender loses one of the `needed` rights.
     pub(crate) fn guard(self, needed: Rights, body: Body) -> Body {
-        if self.authority.is_none() || body.size_hint().exact().is_some() {
+        let is_small = |length| length <= CHUNK_BYTES as u64;
+        let is_done =
+            matches!(body, Body::Whole(_)) || body.size_hint().exact().is_some_and(is_small);
+        if self.authority.is_none() || is_done {
             return body;
         }
         let shared = Arc::new(Mutex::new(Shared {

@@ -9,7 +9,7 @@ use ferrolite_wire::ErrorCode;
 use ferrolite_wire::changes::FullPosition;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use hyper::header::{HeaderName, HeaderValue};
+use hyper::header::{CONTENT_LENGTH, HeaderName, HeaderValue};
 use hyper::{Request, Response, StatusCode};
 
 use super::dump;
@@ -40,7 +40,16 @@ struct BackupWriter {
     compressed: Option<GzEncoder<Vec<u8>>>,
     /// Whether the header still has to be set to rollback journal mode.
     without_log: bool,
-    position: Arc<OnceLock<FullPosition>>,
+    headers: Arc<BackupHeaders>,
+    /// The latest chunk. It waits for the next one, so that only a successful export reaches the announced length.
+    last: Option<Bytes>,
+}
+
+/// The properties of a backup that are known when its first chunk is sent.
+#[derive(Default)]
+struct BackupHeaders {
+    position: OnceLock<FullPosition>,
+    length: OnceLock<u64>,
 }
 
 impl BackupWriter {
@@ -48,6 +57,9 @@ impl BackupWriter {
         if let Some(encoder) = self.compressed.take() {
             let rest = encoder.finish().map_err(|error| broken(&error))?;
             self.out.take(rest.into()).await?;
+        }
+        if let Some(last) = self.last {
+            self.out.take(last).await?;
         }
         Ok(self.out)
     }
@@ -59,7 +71,13 @@ fn broken(error: &std::io::Error) -> Failure {
 
 impl Chunks for BackupWriter {
     fn set_position(&mut self, position: FullPosition) {
-        self.position.get_or_init(|| position);
+        self.headers.position.get_or_init(|| position);
+    }
+
+    fn set_length(&mut self, bytes: u64) {
+        if self.compressed.is_none() {
+            self.headers.length.get_or_init(|| bytes);
+        }
     }
 
     async fn take(&mut self, mut chunk: Bytes) -> Result<(), Failure> {
@@ -71,7 +89,10 @@ impl Chunks for BackupWriter {
             chunk = first.freeze();
         }
         let Some(encoder) = &mut self.compressed else {
-            return self.out.take(chunk).await;
+            return match self.last.replace(chunk) {
+                Some(previous) => self.out.take(previous).await,
+                None => Ok(()),
+            };
         };
         encoder.write_all(&chunk).map_err(|error| broken(&error))?;
         let ready = std::mem::take(encoder.get_mut());
@@ -147,20 +168,26 @@ pub(super) async fn backup<N: Node>(
         return Ok(reply(StatusCode::OK, "application/sql", body.await?));
     }
     let compress = parameters.has("compress");
-    let position = Arc::new(OnceLock::new());
-    let reported = Arc::clone(&position);
+    let headers = Arc::new(BackupHeaders::default());
+    let reported = Arc::clone(&headers);
     let body = body::produce(move |out| async move {
         let mut parts = BackupWriter {
             out,
             compressed: compress.then(|| GzEncoder::new(Vec::new(), Compression::fast())),
             without_log: format == "delete",
-            position,
+            headers,
+            last: None,
         };
         node.export(&database, reads, &mut parts).await?;
         Ok(parts.end().await?)
     });
     let mut response = reply(StatusCode::OK, "application/octet-stream", body.await?);
-    let position = reported.get().map(FullPosition::to_string);
+    if let Some(length) = reported.length.get() {
+        response
+            .headers_mut()
+            .insert(CONTENT_LENGTH, (*length).into());
+    }
+    let position = reported.position.get().map(FullPosition::to_string);
     if let Some(position) = position.and_then(|text| HeaderValue::try_from(text).ok()) {
         response.headers_mut().insert(POSITION, position);
     }

@@ -8,6 +8,7 @@ mod change_count;
 mod cluster;
 mod decoder;
 mod dump;
+mod failure;
 mod files;
 pub(crate) mod foreign_keys;
 mod queue;
@@ -27,9 +28,10 @@ use hyper::header::{CONTENT_TYPE, HeaderName};
 use hyper::{Method, Response, StatusCode};
 
 pub(crate) use self::change_count::ChangeCounts;
+pub(crate) use self::failure::unknown_outcome;
 pub(crate) use self::files::rewrite_dump;
 pub(crate) use self::queue::Queue;
-pub(crate) use self::sql::{is_begin, pragma};
+pub(crate) use self::sql::{is_begin, is_write, pragma};
 
 use self::change_count::ChangeCount;
 use self::foreign_keys::ForeignKeys;

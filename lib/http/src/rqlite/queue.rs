@@ -8,21 +8,26 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
+use ferrolite_sql_text::lexer::tokens;
 use ferrolite_sql_text::statements;
 use http_body_util::BodyExt;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, watch};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::change_count::ChangeCount;
 use super::foreign_keys::{self, ForeignKeys};
 use super::request::{self, SqlRequest};
 use super::run::{self, RequestOptions};
 use super::state::State;
-use super::{DEFAULT_TIMEOUT, Submission, read_statements, sql};
+use super::{DEFAULT_TIMEOUT, Submission, failure, read_statements, sql};
 use crate::access::Rights;
 use crate::body::{self, Body};
+use crate::execution::retry_guard::{Resent, RetryGuard};
 use crate::forward::{FORWARDED, Forwarder};
 use crate::node::{Leader, Node, ReadConsistency};
 use crate::permit::Permit;
@@ -45,6 +50,17 @@ struct Item {
     sql_request: Submission,
     /// Its statements create session state, which must not reach those of other requests.
     is_stateful: bool,
+    /// Receives the response, without its closing brace, if the request fails.
+    failed: oneshot::Sender<String>,
+}
+
+/// The leader's response to a batch.
+#[derive(Default, Deserialize)]
+struct Written {
+    results: Vec<Box<RawValue>>,
+    error: Option<String>,
+    /// Whether the error can pass. Older leaders do not report that.
+    transient: Option<bool>,
 }
 
 /// The database, sender and options, which all requests in a batch must share.
@@ -133,6 +149,7 @@ impl Queue {
         origin: Origin,
         sql_request: Submission,
         is_stateful: bool,
+        failed: oneshot::Sender<String>,
     ) -> Result<u64, Refusal> {
         let slot = self.items.reserve().await;
         let slot =
@@ -149,6 +166,7 @@ impl Queue {
             origin,
             sql_request,
             is_stateful,
+            failed,
         });
         Ok(next.0)
     }
@@ -176,7 +194,7 @@ pub(super) async fn enqueue<N: Node>(
         transaction: call.parameters.has("transaction"),
     };
     let permit = call.permit.clone();
-    let sql_request = match read_statements(service, call).await {
+    let mut sql_request = match read_statements(service, call).await {
         // An empty request with `wait` waits for the earlier requests.
         Err(refusal) if wait && refusal.message == request::NO_STATEMENTS => Submission::default(),
         sql_request => sql_request?,
@@ -187,6 +205,9 @@ pub(super) async fn enqueue<N: Node>(
         .any(|sql_request| sql::is_disallowed(&sql_request.sql))
     {
         return Err(Refusal::bad_request(sql::DISALLOWED_PRAGMA));
+    }
+    if origin.transaction {
+        remove_own_transaction(&mut sql_request.statements);
     }
     origin.transaction &= needs_transaction(&sql_request.statements);
     // Errors can only be reported before the request is acknowledged.
@@ -200,9 +221,10 @@ pub(super) async fn enqueue<N: Node>(
         checked.map_err(|mismatch| Refusal::bad_request(mismatch.to_string()))?;
     }
     let is_stateful = state.is_stateful || origin.transaction;
+    let (failed, mut failure) = oneshot::channel();
     let pushed = service
         .queue
-        .push(service, origin, sql_request, is_stateful);
+        .push(service, origin, sql_request, is_stateful, failed);
     let number = pushed.await?;
     if wait {
         let written = tokio::time::timeout(timeout, service.queue.reach(number)).await;
@@ -210,7 +232,9 @@ pub(super) async fn enqueue<N: Node>(
         // The queue also moves past writes that it has discarded.
         permit.check(Rights::WRITE).await?;
     }
-    let mut response = reply::json(format!(r#"{{"results":[],"sequence_number":{number}}}"#));
+    let failure = failure.try_recv().ok().filter(|_| wait);
+    let results = failure.as_deref().unwrap_or(r#"{"results":[]"#);
+    let mut response = reply::json(format!(r#"{results},"sequence_number":{number}}}"#));
     foreign_keys::report(
         Some(state.leaves_foreign_keys_off()),
         response.headers_mut(),
@@ -223,7 +247,29 @@ pub(super) async fn enqueue<N: Node>(
 fn needs_transaction(request: &[SqlRequest]) -> bool {
     let all = || request.iter().flat_map(|it| statements(&it.sql));
     let first = all().find(|text| !sql::is_pragma(text));
-    all().nth(1).is_some() && !first.is_some_and(sql::is_begin)
+    // A script stops at its first error, so its own transaction is enough.
+    let has_own = first.is_some_and(sql::is_begin)
+        && request.iter().filter(|it| !sql::is_pragma(&it.sql)).count() <= 1;
+    // OR FAIL keeps a part of a statement.
+    let may_keep = |text: &str| tokens(text).any(|token| token.is_keyword(text, "fail"));
+    !has_own && (all().nth(1).is_some() || first.is_some_and(may_keep))
+}
+
+/// Removes a BEGIN and a COMMIT that enclose a request. They would commit the statements that follow an error.
+fn remove_own_transaction(request: &mut Vec<SqlRequest>) {
+    let is_statement = |it: &SqlRequest| !sql::is_pragma(&it.sql);
+    let first = request.iter().position(is_statement);
+    let (Some(first), Some(last)) = (first, request.iter().rposition(is_statement)) else {
+        return;
+    };
+    let is = |at: usize, keyword| {
+        let sql = request.get(at).map_or("", |it| &it.sql);
+        sql::starts_with(sql, keyword) && statements(sql).nth(1).is_none()
+    };
+    if is(first, "begin") && (is(last, "commit") || is(last, "end")) {
+        request.remove(last);
+        request.remove(first);
+    }
 }
 
 /// Whether a request is a batch from another node's queue. Only those are forwarded with the right to write but not to read.
@@ -237,6 +283,7 @@ async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwa
     while let Some(first) = next(&mut ahead, &mut start.items).await {
         let (origin, mut statements) = (first.origin, first.sql_request.statements);
         let mut held = vec![first.sql_request.held];
+        let mut requests = vec![(run::nonempty(&statements).count(), first.failed)];
         let mut last = first.number;
         let gathering = tokio::time::sleep(BATCH_DELAY);
         tokio::pin!(gathering);
@@ -247,6 +294,8 @@ async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwa
             };
             match item {
                 Some(item) if item.origin == origin && !item.is_stateful => {
+                    let results = run::nonempty(&item.sql_request.statements).count();
+                    requests.push((results, item.failed));
                     statements.extend(item.sql_request.statements);
                     held.push(item.sql_request.held);
                     last = item.number;
@@ -257,15 +306,25 @@ async fn write_all<N: Node>(mut start: Start, node: Arc<N>, forwarder: Arc<Forwa
                 }
             }
         }
-        while let Err(refusal) = write_permitted(&*node, &forwarder, &origin, &statements).await {
+        let mut may_have_run = false;
+        let written = loop {
+            let refusal = match write_permitted(&node, &forwarder, &origin, &statements).await {
+                Ok(written) => break written,
+                Err(refusal) => refusal,
+            };
             let reason = refusal.message.as_str();
+            may_have_run |= refusal.is_lost() || reason.contains("leadership lost");
             if refusal.status != StatusCode::SERVICE_UNAVAILABLE || start.items.is_closed() {
                 log::error!(reason; "queued writes lost: cannot commit them");
-                break;
+                break Written {
+                    error: Some(refusal.message),
+                    ..Written::default()
+                };
             }
             log::warn!(reason; "cannot commit queued writes; retrying");
             tokio::time::sleep(RETRY_DELAY).await;
-        }
+        };
+        report(&written, may_have_run, requests);
         drop(held);
         start.written.send_replace(last);
     }
@@ -278,30 +337,61 @@ async fn next(ahead: &mut Option<Item>, items: &mut mpsc::Receiver<Item>) -> Opt
     }
 }
 
+/// Sends each request of a batch its response, if it has failed. `requests` has the number of results of each.
+fn report(written: &Written, may_have_run: bool, requests: Vec<(usize, oneshot::Sender<String>)>) {
+    #[derive(Deserialize)]
+    struct Outcome {
+        error: Option<String>,
+    }
+    let error = |result: &&str| serde_json::from_str::<Outcome>(result).ok()?.error;
+    let mut results = written.results.iter().map(|result| result.get());
+    for (count, failed) in requests {
+        let own: Vec<&str> = results.by_ref().take(count).collect();
+        if failed.is_closed() || count == 0 {
+            continue;
+        }
+        let Some(error) = written.error.clone().or_else(|| own.iter().find_map(error)) else {
+            continue;
+        };
+        let response = if may_have_run {
+            let message = format!(
+                "leadership lost: whether the request took effect is unknown (its retry failed: {error})"
+            );
+            failure::response(count, &message, true)
+        } else if written.error.is_some() {
+            failure::response(count, &error, true)
+        } else {
+            format!(r#"{{"results":[{}]"#, own.join(","))
+        };
+        // The client may have stopped waiting.
+        let _ = failed.send(response);
+    }
+}
+
 /// Writes a batch, unless its sender has lost write access since it was queued.
 async fn write_permitted<N: Node>(
-    node: &N,
+    node: &Arc<N>,
     forwarder: &Forwarder,
     origin: &Origin,
     statements: &[SqlRequest],
-) -> Result<(), Refusal> {
+) -> Result<Written, Refusal> {
     origin.permit.check(Rights::WRITE).await?;
     let writing = pin!(write(node, forwarder, origin, statements));
     origin.permit.during(Rights::WRITE, writing).await
 }
 
-/// Writes a batch on the leader. Errors of individual statements are not reported.
+/// Writes a batch on the leader. Errors of individual statements do not fail it.
 async fn write<N: Node>(
-    node: &N,
+    node: &Arc<N>,
     forwarder: &Forwarder,
     origin: &Origin,
     statements: &[SqlRequest],
-) -> Result<(), Refusal> {
+) -> Result<Written, Refusal> {
     if statements.is_empty() {
-        return Ok(());
+        return Ok(Written::default());
     }
-    match node.leader(|leader| leader != Leader::Unknown).await {
-        Leader::Here => write_here(node, origin, statements.to_vec()).await,
+    let response = match node.leader(|leader| leader != Leader::Unknown).await {
+        Leader::Here => write_here(&**node, origin, statements.to_vec()).await?,
         Leader::At(leader) => {
             let mut path = route::path(&origin.database, "/db/execute");
             if origin.transaction {
@@ -310,49 +400,42 @@ async fn write<N: Node>(
             let mut headers = HeaderMap::new();
             headers.extend(origin.authorization.clone().map(|it| (AUTHORIZATION, it)));
             origin.foreign_keys.add_to(&mut headers);
-            let body = request::write(statements).into();
-            let answer = forwarder
-                .post(
-                    node,
-                    leader,
-                    &path,
-                    headers,
-                    origin.permit.user().cloned(),
-                    body,
-                )
-                .await?;
-            let answer = serde_json::from_slice::<serde_json::Value>(&answer);
-            let answer = answer.map_err(|error| Refusal::bad_request(error.to_string()))?;
-            match answer.get("error").and_then(|error| error.as_str()) {
-                // The transaction would fail again, and block the queue.
-                Some(error)
-                    if error == run::TRANSACTION_ENDED || error.contains("constraint failed") =>
-                {
-                    Err(Refusal::bad_request(error))
-                }
-                Some(error) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error)),
-                None => Ok(()),
-            }
+            let (user, body) = (origin.permit.user().cloned(), request::write(statements));
+            forwarder
+                .post(node, leader, &path, headers, user, body.into())
+                .await?
         }
-        Leader::Unknown => Err(Refusal::no_leader()),
-    }
+        Leader::Unknown => return Err(Refusal::no_leader()),
+    };
+    let written = serde_json::from_slice::<Written>(&response);
+    let written = written.map_err(|error| Refusal::bad_request(error.to_string()))?;
+    let Some(error) = written.error else {
+        return Ok(written);
+    };
+    // A transaction that would fail again must not block the queue.
+    let permanent = [run::TRANSACTION_ENDED, "constraint failed", "too large"];
+    let is_transient = || !permanent.iter().any(|text| error.contains(text));
+    Err(match written.transient.unwrap_or_else(is_transient) {
+        true => Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error),
+        false => Refusal::bad_request(error),
+    })
 }
 
 async fn write_here<N: Node>(
     node: &N,
     origin: &Origin,
     statements: Vec<SqlRequest>,
-) -> Result<(), Refusal> {
+) -> Result<Bytes, Refusal> {
     let session = node.open_for(&origin.permit, &origin.database, ReadConsistency::Newest);
-    let mut session = session.await?;
+    let mut session = RetryGuard::new(session.await?, Resent::default());
     let (options, mut count) = (origin.options(), ChangeCount::default());
     let body = body::produce(move |mut out| async move {
-        run::perform(&mut session, &statements, &options, &mut count, &mut out).await?;
+        run::answer(&mut session, &statements, &options, &mut count, &mut out).await?;
+        out.push("}");
         Ok(out)
     });
-    let mut body = body.await?;
-    while let Some(frame) = body.frame().await {
-        frame.map_err(|error| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, error.to_string()))?;
-    }
-    Ok(())
+    let response = body.await?.collect().await;
+    Ok(response
+        .map_err(|error| Refusal::lost(error.to_string()))?
+        .to_bytes())
 }

@@ -11,8 +11,10 @@ use std::time::{Duration, Instant};
 
 use ferrolite_sql_text::statements;
 use ferrolite_wire::ErrorCode;
+use hyper::StatusCode;
 
 use super::change_count::ChangeCount;
+use super::failure::{self, Progress};
 use super::foreign_keys::{self, ForeignKeys};
 use super::request::SqlRequest;
 use super::result::{Form, Kind, ResultWriter};
@@ -24,11 +26,14 @@ use crate::execution::control;
 use crate::execution::cursor::StatementCursor;
 use crate::execution::read_only::Effect;
 use crate::execution::retry_guard::RetryGuard;
+use crate::execution::script_progress::{Observer, ScriptProgress};
 use crate::json;
 use crate::node::{ExecSummary, Failure, Rows, Session, Statement};
 use crate::refusal::Refusal;
 
 pub(super) const TRANSACTION_ENDED: &str = "a statement ended the request's transaction";
+/// Delay before a queued statement waits for the write lock again.
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The options of a request.
 #[derive(Debug, Clone, Copy)]
@@ -82,6 +87,13 @@ impl RequestOptions {
             )
     }
 
+    /// Whether the node has aborted the request's read transaction, so that the request can be sent again.
+    fn has_lost_snapshot(&self, failure: &Failure) -> bool {
+        self.transaction
+            && self.extent == AccessLevel::Reads
+            && failure.code == ErrorCode::BUSY_SNAPSHOT
+    }
+
     pub(super) fn wrapping(&self) -> Wrapping {
         if self.transaction {
             Wrapping::Request
@@ -102,51 +114,54 @@ pub(super) async fn answer(
     let begun = Instant::now();
     out.push(r#"{"results":["#);
     let start = out.position();
-    let ran = perform(session, statements, options, count, out).await;
-    let ran = match ran {
-        Ok(()) if session.in_transaction() && !options.is_queued => Err(state::left_open()),
-        Ok(()) => Ok(()),
-        Err(failure) => {
-            let nothing_left = out.rewind(start);
+    let mut progress = Progress::new(out);
+    let ran = perform(session, statements, options, count, &mut progress, out).await;
+    let failure = match ran {
+        Ok(()) if !session.in_transaction() => None,
+        Ok(()) if progress.shows_error() => (!options.is_queued).then(state::left_open),
+        ran => {
+            let failure = ran.err().unwrap_or_else(state::left_open);
             let is_undone = failure.code == ErrorCode::IOERR_NOT_LEADER
                 || options.needs_leader(&failure)
                 || failure.is_leadership_error()
                     && !session.has_hidden_write()
                     && (options.extent == AccessLevel::Reads || !may_write(statements));
-            if nothing_left && is_undone {
+            if is_undone && out.rewind(start) {
                 return Err(Refusal::no_leader());
             }
-            if nothing_left && failure.code == ErrorCode::MISUSE {
-                refuse_each(statements, &failure, options, out).await?;
+            if options.has_lost_snapshot(&failure) && out.rewind(start) {
+                return Err(Refusal::new(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    failure.message,
+                ));
             }
-            Err(failure)
+            // As in rqlite, a stale read has no results.
+            if failure.code != ErrorCode::BUSY_TOO_STALE || !out.rewind(start) {
+                let has_null_count = options.transaction
+                    && options.form.kind != Kind::Query
+                    && failure.code != ErrorCode::MISUSE;
+                let message = rqlite_message(&failure, options.form.kind);
+                let result = failure::result(message, has_null_count);
+                progress
+                    .fail(nonempty(statements).count(), &result, out)
+                    .await?;
+            }
+            Some(failure)
         }
     };
     out.push("]");
-    if let Err(failure) = ran {
+    if let Some(failure) = failure {
         json::field(out.text(), "error");
         json::text(out.text(), rqlite_message(&failure, options.form.kind));
+        if options.is_queued {
+            let is_transient = Refusal::from(failure).status == StatusCode::SERVICE_UNAVAILABLE;
+            json::field(out.text(), "transient");
+            json::number(out.text(), is_transient);
+        }
     }
     if options.timings {
         json::field(out.text(), "time");
         json::float(out.text(), begun.elapsed().as_secs_f64());
-    }
-    Ok(())
-}
-
-/// Repeats the refusal of a request as the result of each statement, because some clients ignore the top-level error.
-async fn refuse_each(
-    statements: &[SqlRequest],
-    failure: &Failure,
-    options: &RequestOptions,
-    out: &mut Output,
-) -> Result<(), Failure> {
-    for (nth, _) in nonempty(statements).enumerate() {
-        if nth > 0 {
-            out.push(",");
-        }
-        ResultWriter::new(out, options.form).finish(Err(&failure.message), None);
-        out.flush_if_full().await?;
     }
     Ok(())
 }
@@ -159,18 +174,19 @@ pub(super) fn may_write(statements: &[SqlRequest]) -> bool {
 }
 
 /// Skips empty SQL strings, which have no result.
-fn nonempty(statements: &[SqlRequest]) -> impl Iterator<Item = &SqlRequest> {
+pub(super) fn nonempty(statements: &[SqlRequest]) -> impl Iterator<Item = &SqlRequest> {
     statements
         .iter()
         .filter(|sql_request| !sql_request.sql.trim().is_empty())
 }
 
 /// Runs the statements. An error fails the whole request.
-pub(super) async fn perform(
+async fn perform(
     session: &mut impl Session,
     statements: &[SqlRequest],
     options: &RequestOptions,
     count: &mut ChangeCount,
+    progress: &mut Progress,
     out: &mut Output,
 ) -> Result<(), Failure> {
     if statements
@@ -186,7 +202,7 @@ pub(super) async fn perform(
     let state = match State::after(options.foreign_keys, statements, options.wrapping()) {
         // Queues of older nodes do not check what they accept.
         Err(_) if options.is_queued => {
-            return run_each(session, statements, options, count, out)
+            return run_each(session, statements, options, count, progress, out)
                 .await
                 .map(drop);
         }
@@ -216,11 +232,11 @@ pub(super) async fn perform(
             .iter()
             .all(|sql_request| sql::is_write(&sql_request.sql))
     {
-        let before = *count;
-        match run_in_transaction(session, statements, options, count, out).await {
+        let before = (*count, *progress);
+        match run_in_transaction(session, statements, options, count, progress, out).await {
             // After a timeout on the write lock, running them separately would wait that long for each statement.
             Err(failure) if !is_fatal(&failure) && !failure.code.is_busy() && out.rewind(start) => {
-                *count = before;
+                (*count, *progress) = before;
                 if session.in_transaction() {
                     control(session, "ROLLBACK").await?;
                 }
@@ -229,9 +245,9 @@ pub(super) async fn perform(
         }
     }
     if options.transaction {
-        return run_in_transaction(session, statements, options, count, out).await;
+        return run_in_transaction(session, statements, options, count, progress, out).await;
     }
-    run_each(session, statements, options, count, out)
+    run_each(session, statements, options, count, progress, out)
         .await
         .map(drop)
 }
@@ -242,6 +258,7 @@ async fn run_in_transaction(
     statements: &[SqlRequest],
     options: &RequestOptions,
     count: &mut ChangeCount,
+    progress: &mut Progress,
     out: &mut Output,
 ) -> Result<(), Failure> {
     let begin = if options.form.kind == Kind::Query {
@@ -250,40 +267,49 @@ async fn run_in_transaction(
         "BEGIN IMMEDIATE"
     };
     control(session, begin).await?;
-    let is_complete = run_each(session, statements, options, count, out).await?;
+    let is_complete = run_each(session, statements, options, count, progress, out).await?;
     if !session.in_transaction() {
+        if options.transaction && progress.shows_error() {
+            // The failed statement has rolled back, and its result has the reason.
+            return Ok(());
+        }
         return Err(Failure::new(ErrorCode::ABORT, TRANSACTION_ENDED));
     }
     let end = if is_complete { "COMMIT" } else { "ROLLBACK" };
     control(session, end).await
 }
 
-/// Runs the statements in order, and returns whether all ran. With `transaction`, it stops at the first failure.
+/// Runs the statements in order, and returns whether all ran. With `transaction`, it stops at the first failure. It also
+/// stops when a transaction around the statements has ended, because later ones would be committed.
 async fn run_each(
     session: &mut impl Session,
     statements: &[SqlRequest],
     options: &RequestOptions,
     count: &mut ChangeCount,
+    progress: &mut Progress,
     out: &mut Output,
 ) -> Result<bool, Failure> {
+    let is_wrapped = session.in_transaction();
     for (nth, sql_request) in nonempty(statements).enumerate() {
         if nth > 0 {
             out.push(",");
         }
         let has_succeeded = run_one(session, sql_request, options, count, out).await;
+        progress.record(has_succeeded == Ok(true));
         // Earlier statements may have taken effect, so the request cannot count as undone.
         let has_succeeded = has_succeeded.map_err(|failure| {
-            if nth > 0 && !options.transaction && options.extent > AccessLevel::Reads {
+            if nth > 0 && !is_wrapped && options.extent > AccessLevel::Reads {
                 after_others(failure)
             } else {
                 failure
             }
         })?;
-        if !has_succeeded && options.transaction {
+        if !has_succeeded && options.transaction || is_wrapped && !session.in_transaction() {
             return Ok(false);
         }
         // Uncommitted results are held back.
         if !session.in_transaction() {
+            progress.settle(out);
             out.flush_if_full().await?;
         }
     }
@@ -309,6 +335,7 @@ async fn run_one(
     );
     match ran {
         Err(failure) if is_fatal(&failure) || options.needs_leader(&failure) => Err(failure),
+        Err(failure) if options.has_lost_snapshot(&failure) => Err(failure),
         ran => Ok(ran.is_ok()),
     }
 }
@@ -332,17 +359,45 @@ async fn run_sql(
         sql_request.arguments.check(&sql)?;
     }
     let mut cursor = StatementCursor::new(sql, &sql_request.arguments, options.extent);
+    let mut script = ScriptProgress::new(session.in_transaction());
     loop {
         let statement = cursor.bind()?;
         if is_single {
             cursor.check_positional()?;
         }
         let text = sql_request.sql.get(statement.at..).unwrap_or_default();
-        let ran = run_with_timeout(session, statement, rows, options).await;
+        let mut rows = Observer::new(rows);
+        let ran = match options.is_queued {
+            true => run_queued(session, statement, &mut rows).await,
+            false => run_with_timeout(session, statement, &mut rows, options).await,
+        };
         match ran.map(|done| count.report(text, done)) {
-            Ok(done) if cursor.advance(&done) => {}
-            Err(failure) if !cursor.is_first() => return Err(after_others(failure)),
+            Ok(done) if cursor.advance(&done) => {
+                script.record(text, rows.writes, session.in_transaction());
+            }
+            Err(mut failure) if !cursor.is_first() && !options.transaction => {
+                failure
+                    .message
+                    .extend(script.note(session.in_transaction()));
+                return Err(after_others(failure));
+            }
             last => return last,
+        }
+    }
+}
+
+/// Runs a queued statement. It has been acknowledged, so it waits for the write lock without a limit.
+async fn run_queued(
+    session: &mut impl Session,
+    statement: Statement,
+    rows: &mut impl Rows,
+) -> Result<ExecSummary, Failure> {
+    loop {
+        match session.run(statement.clone(), rows).await {
+            Err(failure) if failure.code == ErrorCode::BUSY && !session.in_transaction() => {
+                tokio::time::sleep(LOCK_RETRY_DELAY).await;
+            }
+            ran => return ran,
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::body_budget::Reservation;
 use crate::execution::control;
 use crate::execution::discard_rows::DiscardRows;
 use crate::execution::named_parameters::Arguments;
+use crate::execution::script_progress::{Observer, ScriptProgress};
 use crate::node::{ExecSummary, Failure, Session, Statement};
 use crate::refusal::Refusal;
 use crate::upload::Upload;
@@ -53,6 +54,7 @@ pub(super) struct Script<S> {
     has_set_foreign_keys: bool,
     /// The outcome of the last statement.
     last: Option<ExecSummary>,
+    progress: ScriptProgress,
 }
 
 impl<S: Session> Script<S> {
@@ -68,12 +70,37 @@ impl<S: Session> Script<S> {
             has_set_foreign_keys: false,
             loader: Loader::default(),
             last: None,
+            progress: ScriptProgress::new(false),
         }
     }
 
     /// Runs the uploaded script and returns the outcome of its last statement. A failure rolls back the transaction.
     pub(super) async fn run(
         mut self,
+        upload: &mut Upload,
+        held: Reservation,
+    ) -> Result<Result<ExecSummary, Failure>, Refusal> {
+        let mut ran = self.run_upload(upload, held).await;
+        // A script with transactions of its own may have committed some of them.
+        let note = self.progress.note(false).unwrap_or_default();
+        // Release the write lock, then drain the upload: clients read the response only after they have sent everything.
+        drop(self);
+        if let Ok(Err(failure)) = &mut ran {
+            failure.message += &note;
+            let drained = async {
+                while upload.next().await?.is_some() {}
+                Ok(())
+            };
+            ran = drained.await.and(ran);
+        }
+        ran.map_err(|mut refusal| {
+            refusal.message += &note;
+            refusal
+        })
+    }
+
+    async fn run_upload(
+        &mut self,
         upload: &mut Upload,
         mut held: Reservation,
     ) -> Result<Result<ExecSummary, Failure>, Refusal> {
@@ -106,10 +133,6 @@ impl<S: Session> Script<S> {
             line = rest;
             let ran = self.run_whole(&mut splitter, is_last).await;
             if let Err(failure) = ran {
-                // Release the write lock, then drain the upload: clients read the response only after they have sent
-                // everything.
-                drop(self);
-                while upload.next().await?.is_some() {}
                 return Ok(Err(failure));
             }
             if is_last {
@@ -222,7 +245,11 @@ impl<S: Session> Script<S> {
             extent: self.extent,
             alone: true,
         };
-        let mut done = self.session.run(statement, &mut DiscardRows).await?;
+        let mut rows = DiscardRows;
+        let mut rows = Observer::new(&mut rows);
+        let mut done = self.session.run(statement, &mut rows).await?;
+        self.progress
+            .record(text, rows.writes, self.session.in_transaction());
         if !classify(text).counts_changes {
             // As in SQLite, the count of the last INSERT, UPDATE or DELETE is reported.
             done.changes = self.last.map_or(0, |last| last.changes);

@@ -60,7 +60,7 @@ pub(super) fn is_disallowed(sql: &str) -> bool {
 }
 
 /// Whether the statement is a write that can share a transaction with others.
-pub(super) fn is_write(sql: &str) -> bool {
+pub(crate) fn is_write(sql: &str) -> bool {
     let kind = classify(sql);
     kind.counts_changes || kind.changes_schema
 }

@@ -41,7 +41,7 @@ impl<N: Node> Service<N> {
             Leader::At(leader) if !head.headers.contains_key(FORWARDED) => {
                 let request = Request::from_parts(head, Body::Whole(Bytes::new()));
                 self.forwarder
-                    .forward(&*self.node, leader, sender, request)
+                    .forward(&self.node, leader, sender, request)
                     .await
             }
             Leader::At(_) | Leader::Unknown if reconnects && !is_foreign => {
@@ -95,7 +95,7 @@ impl<N: Node> Service<N> {
                     let request = Body::Whole(body.bytes.clone());
                     let request = Request::from_parts(head.clone(), request);
                     self.forwarder
-                        .forward(&*self.node, leader, &authorized.sender, request)
+                        .forward(&self.node, leader, &authorized.sender, request)
                         .await
                 }
             };
@@ -150,7 +150,7 @@ impl<N: Node> Service<N> {
                         let request = Request::from_parts(head, Body::Forwarded(body));
                         let sent =
                             self.forwarder
-                                .send(&*self.node, link, &authorized.sender, request);
+                                .send(&self.node, link, &authorized.sender, request);
                         return sent.await;
                     }
                     Err(refusal) => refusal,

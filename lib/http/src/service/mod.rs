@@ -22,6 +22,8 @@ use crate::changes::event_source;
 use crate::compatibility::Compatibility;
 use crate::cross_origin::Browsers;
 use crate::cross_origin::OriginGuard;
+use crate::delivery::{Delivery, Forwarders};
+use crate::forward::keepalive::KEEPALIVE;
 use crate::forward::{self, Forwarder, Sender, UNDONE};
 use crate::metrics::Requests;
 use crate::node::Node;
@@ -43,6 +45,7 @@ pub(crate) struct Service<N: Node> {
     pub(crate) node: Arc<N>,
     pub(crate) options: Options,
     pub(crate) forwarder: Arc<Forwarder>,
+    pub(crate) forwarders: Forwarders,
     pub(crate) queue: rqlite::Queue,
     pub(crate) streams: Arc<hrana::StreamTable<N::Session>>,
     /// The node's client URL.
@@ -70,6 +73,8 @@ pub(crate) struct Call {
     pub(crate) parameters: QueryString,
     pub(crate) headers: HeaderMap,
     pub(crate) upload: Upload,
+    /// `None` for the requests of this node's WebSockets, which close their streams themselves.
+    pub(crate) delivery: Option<Arc<Delivery>>,
 }
 
 /// A request that has passed authorization.
@@ -99,6 +104,7 @@ impl AuthorizedRequest<'_> {
             user: self.sender.user.clone(),
             permit: self.permit.clone(),
             parameters: self.parameters.clone(),
+            delivery: head.extensions.get().cloned(),
             headers: head.headers,
             upload,
         }
@@ -123,9 +129,10 @@ impl<N: Node> Service<N> {
             response_budget: BodyBudget::for_responses(&options.limits),
             change_counts: Arc::default(),
             compatibility,
+            forwarder: Arc::new(Forwarder::new(options.limits.stream)),
+            forwarders: Forwarders::new(node.latency()),
             node,
             options,
-            forwarder: Arc::default(),
             queue: rqlite::Queue::new(),
             streams: Arc::new(streams),
             page: status_page::Page::default(),
@@ -161,6 +168,7 @@ impl<N: Node> Service<N> {
         let reconnects = target.route.is_some_and(|route| {
             event_source::reconnects(route, request.method(), request.headers(), &parameters)
         });
+        let is_keepalive = uri.path() == "/version" && request.headers().contains_key(KEEPALIVE);
         let cors = self.guard.cors(request.method(), request.headers());
         let answered = if request.method() == Method::OPTIONS {
             Ok(reply::empty(StatusCode::OK))
@@ -196,7 +204,9 @@ impl<N: Node> Service<N> {
         if is_pretty {
             indent(&mut response);
         }
-        self.requests.count(target.route, response.status());
+        if !is_keepalive {
+            self.requests.count(target.route, response.status());
+        }
         let headers = response.headers_mut();
         if let Some(scope) = scope {
             foreign_keys.update(scope, headers);
@@ -325,8 +335,18 @@ impl<N: Node> Service<N> {
             }
         }
         let leader_timeout = leader_timeout.saturating_sub(begun.elapsed());
-        self.answer_at_leader(&authorized, head, body, leader_timeout)
-            .await
+        let answer = self.answer_at_leader(&authorized, head, body.clone(), leader_timeout);
+        match answer.await {
+            Err(lost) if lost.is_lost() && matches!(route, "/db/execute" | "/db/request") => {
+                let is_transaction = authorized.parameters.has("transaction");
+                Ok(rqlite::unknown_outcome(
+                    &body.bytes,
+                    is_transaction,
+                    &lost.message,
+                ))
+            }
+            answer => answer,
+        }
     }
 
     async fn answer_here(&self, call: Call) -> Result<Response<Body>, Refusal> {

@@ -147,6 +147,22 @@ async fn linearizable_reads_fall_back() {
     }
 }
 
+/// A stale read transaction that loses its snapshot states the cause, with a status on which clients retry.
+#[tokio::test]
+async fn a_lost_snapshot_can_be_retried() {
+    let (_leader, follower, mut client) = pair().await;
+    let failure = Outcome {
+        failure: Some((ErrorCode::BUSY_SNAPSHOT, "lost its snapshot")),
+        ..Outcome::default()
+    };
+    follower.on("first", Outcome::default());
+    follower.on("second", failure);
+    let head = "POST /db/query?transaction&level=none";
+    let answer = client.ask(head, r#"["first", "second"]"#).await;
+    assert_eq!(answer.status, 503);
+    assert!(answer.text().contains("lost its snapshot"));
+}
+
 /// `redirect` returns the leader's URL with the original path and query.
 #[tokio::test]
 async fn redirects() {
@@ -248,8 +264,11 @@ async fn a_leader_that_is_lost() {
     }
     follower.set_leader(Leader::Unknown);
     let answer = asked.await.unwrap();
-    assert_eq!(answer.status, 503);
-    assert!(answer.text().contains("unknown"));
+    let error = r#""error":"leadership lost: whether the request took effect is unknown""#;
+    assert_eq!(
+        answer.text(),
+        format!(r#"{{"results":[{{{error}}}],{error}}}"#)
+    );
     leader.idle().await;
 }
 

@@ -28,6 +28,8 @@ pub struct Outcome {
     pub failure: Option<(ErrorCode, &'static str)>,
     /// The statement runs until it is interrupted or its session is dropped.
     pub endless: bool,
+    /// Its failure ends the transaction.
+    pub rolls_back: bool,
 }
 
 pub struct Mock {
@@ -42,6 +44,8 @@ pub struct Mock {
     /// Silences the connections to its peers. Each open one has a receiver.
     silence: watch::Sender<()>,
     is_next_silent: AtomicBool,
+    /// Another writer waits for each open transaction.
+    pub is_contended: Arc<AtomicBool>,
     /// Additional voters, besides voter 1 and standby 2.
     pub members: Mutex<Vec<u64>>,
     pub checks: Mutex<Vec<Check>>,
@@ -74,6 +78,7 @@ impl Mock {
             members: Mutex::default(),
             silence: watch::Sender::new(()),
             is_next_silent: AtomicBool::new(false),
+            is_contended: Arc::default(),
             checks: Mutex::default(),
             users: Mutex::default(),
             shown: Mutex::default(),
@@ -137,6 +142,7 @@ pub struct MockSession {
     in_transaction: bool,
     last_rowid: i64,
     interrupted: Arc<Notify>,
+    is_contended: Arc<AtomicBool>,
     sessions: Arc<AtomicU64>,
     changed: Arc<Notify>,
 }
@@ -213,6 +219,7 @@ impl Session for MockSession {
             return Err(Failure::new(ErrorCode::INTERRUPT, "interrupted"));
         }
         if let Some((code, message)) = outcome.failure {
+            self.in_transaction &= !outcome.rolls_back;
             return Err(Failure::new(code, message));
         }
         match sql {
@@ -259,6 +266,11 @@ impl Session for MockSession {
 
     fn in_transaction(&self) -> bool {
         self.in_transaction
+    }
+
+    fn contention(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        let is_contended = Arc::clone(&self.is_contended);
+        Box::new(move || is_contended.load(Ordering::SeqCst))
     }
 
     fn interrupter(&self) -> Interrupter {
@@ -317,6 +329,7 @@ impl Node for Mock {
             in_transaction: false,
             last_rowid: 0,
             interrupted: Arc::default(),
+            is_contended: Arc::clone(&self.is_contended),
             sessions: Arc::clone(&self.sessions),
             changed: Arc::clone(&self.changed),
         })
@@ -403,6 +416,7 @@ impl Node for Mock {
                 "there is no such database",
             ));
         }
+        file.set_length(content.len() as u64);
         for chunk in content.chunks(1000) {
             file.take(Bytes::copy_from_slice(chunk)).await?;
         }

@@ -130,7 +130,7 @@ async fn errors_stand_in_their_place() {
         client
             .post("/db/execute", r#"["PRAGMA journal_mode=DELETE"]"#)
             .await,
-        r#"{"results":[],"error":"disallowed pragma"}"#
+        r#"{"results":[{"error":"disallowed pragma"}],"error":"disallowed pragma"}"#
     );
 }
 
@@ -189,7 +189,11 @@ async fn writes_that_come_together() {
     };
     node.on("BEGIN IMMEDIATE", busy);
     let answer = client.post("/db/execute", batch).await;
-    assert_eq!(answer, r#"{"results":[],"error":"database is locked"}"#);
+    let locked = r#"{"error":"database is locked"}"#;
+    assert_eq!(
+        answer,
+        format!(r#"{{"results":[{locked},{locked},{locked}],"error":"database is locked"}}"#)
+    );
     assert_eq!(node.ran(), ["BEGIN IMMEDIATE"]);
 }
 

@@ -108,7 +108,17 @@ async fn writes_are_not_retried() {
         follower.silence_connections();
         let answer = timeout(4 * SECOND, client.ask(request, body.clone())).await;
         let answer = answer.unwrap();
-        assert_eq!(answer.status, 503, "{body}");
+        if matches!(request, "POST /db/execute" | "POST /db/request") {
+            // rqlite's clients would resend the write after an error status.
+            assert_eq!(answer.status, 200, "{body}");
+            assert!(
+                answer
+                    .text()
+                    .starts_with(r#"{"results":[{"error":"leader lost"#)
+            );
+        } else {
+            assert_eq!(answer.status, 503, "{body}");
+        }
         assert!(answer.text().contains("unknown"), "{}", answer.text());
         assert_eq!(answer.header("x-ferrolite-undone"), "");
         client.post("/db/execute", r#"["INSERT"]"#).await;

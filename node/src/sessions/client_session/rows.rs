@@ -3,8 +3,11 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use ferrolite_sql::error::code;
 use ferrolite_sql::{Error, Step};
 
+use super::super::params::{self, control};
+use super::super::result_set::may_change_rows;
 use super::super::statements::CachedStatement;
 use super::super::streaming::RowFormat;
 use super::{ClientSession, Effect};
@@ -46,6 +49,37 @@ impl ClientSession {
         &mut self,
         cached: &mut CachedStatement,
     ) -> Result<Vec<F::Part>, Error> {
+        let statement = &mut cached.statement;
+        let has_rows = |_: &_| may_change_rows(statement) && !statement.columns().names.is_empty();
+        let Some(check) = F::CHECK.filter(has_rows) else {
+            return self.hold::<F>(cached);
+        };
+        // The engine cannot undo a statement that has completed, so it runs in a transaction or a savepoint.
+        if !self.sql.in_transaction() {
+            control(&self.sql, "BEGIN IMMEDIATE")?;
+            let held = self.hold::<F>(cached);
+            return match held.and_then(|parts| parts.iter().try_for_each(check).map(|()| parts)) {
+                // OR FAIL keeps the rows before the one that violates a constraint.
+                Err(error)
+                    if error.code() & 0xff == code::CONSTRAINT && self.sql.in_transaction() =>
+                {
+                    params::end(&self.sql, Ok(())).and(Err(error))
+                }
+                held => params::end(&self.sql, held),
+            };
+        }
+        control(&self.sql, "SAVEPOINT ferrolite_rows")?;
+        let held = self.hold::<F>(cached);
+        let checked = held.iter().flatten().try_for_each(check);
+        if checked.is_err() && control(&self.sql, "ROLLBACK TO ferrolite_rows").is_err() {
+            self.sql.abort_transaction();
+        }
+        // The savepoint is gone if an error has ended the transaction.
+        let _ = control(&self.sql, "RELEASE ferrolite_rows");
+        checked.and(held)
+    }
+
+    fn hold<F: RowFormat>(&mut self, cached: &mut CachedStatement) -> Result<Vec<F::Part>, Error> {
         let mut held = Vec::new();
         let mut held_bytes = 0;
         let overflows = Arc::clone(&self.result_overflowed);

@@ -42,12 +42,14 @@ fn join(mut chunks: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-/// Sends `METHOD PATH`, and returns the connection for reading the response.
+/// Sends `METHOD PATH`, with a header on each further line, and returns the connection for reading the response.
 pub async fn send(address: &str, request: &str, body: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let length = body.len();
+    let (request, headers) = request.split_at(request.find('\n').unwrap_or(request.len()));
+    let headers = headers.replace('\n', "\r\n");
     let head = format!(
-        "{request} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n"
+        "{request} HTTP/1.1{headers}\r\nHost: {address}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n"
     );
     stream.write_all(head.as_bytes()).await.unwrap();
     stream.write_all(body).await.unwrap();

@@ -1,0 +1,55 @@
+//! Checks a request for protocol violations before any of it runs, so that the status 400 means "no effect".
+
+use std::collections::HashSet;
+
+use super::model::{Batch, Request, resolve_sql};
+use crate::refusal::Refusal;
+
+/// Maximum number of SQL strings that a stream may store, and the maximum size of each.
+pub(super) const MAX_STORED_SQL: usize = 50;
+pub(super) const MAX_STORED_SQL_BYTES: usize = 5000;
+
+/// The IDs of the SQL that a stream will have stored at a point in its request.
+pub(super) struct Validator(pub(super) HashSet<i64>);
+
+impl Validator {
+    pub(super) fn pipeline(mut self, requests: &[Request]) -> Result<(), Refusal> {
+        for (nth, request) in requests.iter().enumerate() {
+            match request {
+                Request::Execute { stmt } => self.sql(stmt.sql.as_deref(), stmt.sql_id)?,
+                Request::Batch { batch } => self.batch(batch)?,
+                Request::Sequence(text) | Request::Describe(text) => {
+                    self.sql(text.sql.as_deref(), text.sql_id)?;
+                }
+                Request::StoreSql { sql_id, .. } if self.0.contains(sql_id) => {
+                    let message = format!("sql_id {sql_id} is already in use");
+                    return Err(Refusal::bad_request(message));
+                }
+                Request::StoreSql { sql_id, sql } => {
+                    if self.0.len() < MAX_STORED_SQL && sql.len() <= MAX_STORED_SQL_BYTES {
+                        self.0.insert(*sql_id);
+                    }
+                }
+                Request::CloseSql { sql_id } => {
+                    self.0.remove(sql_id);
+                }
+                Request::Close if nth + 1 < requests.len() => {
+                    let message = "close must be the last request of a pipeline";
+                    return Err(Refusal::bad_request(message));
+                }
+                Request::Close | Request::GetAutocommit => {}
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn batch(&self, batch: &Batch) -> Result<(), Refusal> {
+        batch.check()?;
+        let mut statements = batch.steps.iter().map(|step| &step.stmt);
+        statements.try_for_each(|stmt| self.sql(stmt.sql.as_deref(), stmt.sql_id))
+    }
+
+    fn sql(&self, sql: Option<&str>, id: Option<i64>) -> Result<(), Refusal> {
+        resolve_sql(sql.map(drop), id, |id| self.0.get(&id).map(drop))
+    }
+}

@@ -1,0 +1,104 @@
+//! Reports the failure of a whole request in its results too, because most clients ignore the top-level error.
+
+use hyper::Response;
+
+use super::{request, run};
+use crate::body::{Body, Output};
+use crate::json;
+use crate::node::Failure;
+use crate::reply;
+
+/// The results that have been written, and which of them are final.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Progress {
+    written: usize,
+    /// The number of results that do not depend on an open transaction, and the position after them.
+    settled: usize,
+    settled_at: usize,
+    /// One of the other results is an error.
+    has_unsettled_error: bool,
+}
+
+impl Progress {
+    /// The first result will begin at the current position.
+    pub(super) fn new(out: &Output) -> Self {
+        Self {
+            written: 0,
+            settled: 0,
+            settled_at: out.position(),
+            has_unsettled_error: false,
+        }
+    }
+
+    /// A result has been written.
+    pub(super) fn record(&mut self, has_succeeded: bool) {
+        self.written += 1;
+        self.has_unsettled_error |= !has_succeeded;
+    }
+
+    /// All results so far are final.
+    pub(super) fn settle(&mut self, out: &Output) {
+        (self.settled, self.settled_at) = (self.written, out.position());
+        self.has_unsettled_error = false;
+    }
+
+    /// Whether a result shows that the open transaction has failed.
+    pub(super) fn shows_error(&self) -> bool {
+        self.has_unsettled_error
+    }
+
+    /// Replaces the results that are not final with `result`, up to `total`. If some of them have been sent, it follows
+    /// them instead. At least one is written.
+    pub(super) async fn fail(
+        self,
+        total: usize,
+        result: &str,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        let kept = match out.rewind(self.settled_at) {
+            true => self.settled,
+            false => self.written,
+        };
+        for nth in kept..total.max(kept + 1) {
+            if nth > 0 {
+                out.push(",");
+            }
+            out.push(result);
+            out.flush_if_full().await?;
+        }
+        Ok(())
+    }
+}
+
+/// The result of a statement whose request has failed.
+///
+/// pyrqlite's `executemany`, which always asks for a transaction, only logs errors. It raises one for a count that is `null`.
+pub(super) fn result(message: &str, has_null_count: bool) -> String {
+    let mut out = r#"{"error":"#.to_owned();
+    json::text(&mut out, message);
+    if has_null_count {
+        out.push_str(r#","rows_affected":null"#);
+    }
+    out.push('}');
+    out
+}
+
+/// The response to a request of `statements` that has failed as a whole, without its closing brace.
+pub(super) fn response(statements: usize, message: &str, has_null_count: bool) -> String {
+    let result = result(message, has_null_count);
+    let mut out = r#"{"results":["#.to_owned();
+    json::list(&mut out, 0..statements.max(1), |out, _| {
+        out.push_str(&result)
+    });
+    out.push(']');
+    json::field(&mut out, "error");
+    json::text(&mut out, message);
+    out
+}
+
+/// The response to a forwarded write whose outcome is unknown. It has the form that the leader uses, because rqlite's
+/// clients resend a request after an error status, which would apply it twice.
+pub(crate) fn unknown_outcome(body: &[u8], is_transaction: bool, message: &str) -> Response<Body> {
+    let statements = request::parse(body).map_or(1, |all| run::nonempty(&all).count());
+    reply::json(response(statements, message, is_transaction) + "}")
+}
