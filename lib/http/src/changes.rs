@@ -5,6 +5,7 @@
 //! [`MAX_DURATION`].
 
 pub(crate) mod event_source;
+pub(crate) mod relay;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -130,7 +131,10 @@ fn from(text: Option<&str>) -> Result<(ChangesFrom, Option<History>), Refusal> {
 
 /// Whether the request needs the leader, to resolve the start position or to enable change capture.
 pub(crate) fn needs_leader(position: Option<&str>) -> bool {
-    matches!(from(position), Ok((ChangesFrom::Now | ChangesFrom::First, _)))
+    matches!(
+        from(position),
+        Ok((ChangesFrom::Now | ChangesFrom::First, _))
+    )
 }
 
 struct Events {

@@ -167,6 +167,7 @@ impl<N: Node> Server<N> {
     /// their transactions, and writes the queued writes. To limit the wait, apply a timeout to the future.
     pub async fn end(&self) {
         self.is_ending.send_replace(true);
+        self.service.relayed_feeds.end();
         self.is_ending.closed().await;
         self.service.streams.close();
         self.service.queue.drain().await;

@@ -19,6 +19,7 @@ use crate::access::{Credentials, Forwarded, Rights};
 use crate::body::Body;
 use crate::body_budget::BodyBudget;
 use crate::changes::event_source;
+use crate::changes::relay::{RelayedFeeds, is_endless};
 use crate::compatibility::Compatibility;
 use crate::cross_origin::Browsers;
 use crate::cross_origin::OriginGuard;
@@ -46,6 +47,7 @@ pub(crate) struct Service<N: Node> {
     pub(crate) options: Options,
     pub(crate) forwarder: Arc<Forwarder>,
     pub(crate) forwarders: Forwarders,
+    pub(crate) relayed_feeds: RelayedFeeds,
     pub(crate) queue: rqlite::Queue,
     pub(crate) streams: Arc<hrana::StreamTable<N::Session>>,
     /// The node's client URL.
@@ -133,6 +135,7 @@ impl<N: Node> Service<N> {
             forwarders: Forwarders::new(node.latency()),
             node,
             options,
+            relayed_feeds: RelayedFeeds::default(),
             queue: rqlite::Queue::new(),
             streams: Arc::new(streams),
             page: status_page::Page::default(),
@@ -261,6 +264,7 @@ impl<N: Node> Service<N> {
             };
             return status_page::disclose(self, route, &head, &parameters, viewer).await;
         }
+        let is_endless = is_endless(route, &parameters);
         let authorized = AuthorizedRequest {
             route,
             database: &target.database,
@@ -268,10 +272,13 @@ impl<N: Node> Service<N> {
             permit: &permit,
             parameters,
         };
-        let response = {
+        let mut response = {
             let answering = pin!(self.dispatch(authorized, head, body));
             permit.during(needed, answering).await?
         };
+        if is_endless {
+            response = self.relayed_feeds.add(response).await?;
+        }
         Ok(response.map(|body| permit.guard(needed, body)))
     }
 
