@@ -32,18 +32,16 @@ async function run({ method, statements, node }, mayCommit) {
 }
 
 // Whether the documentation promises that a request with this error had no effect.
-function hadNoEffect(method, { code = "", message }) {
-    if (/leadership lost|unknown/.test(message)) return false;
-    if (["NOT_LEADER", "LEADER_CHANGED", "STREAM_EXPIRED"].includes(code)) return true;
-    // A statement's error does not undo the earlier statements of a sequence.
-    return method !== "sequence" && (code.startsWith("SQLITE_") || code === "TRANSACTION_CLOSED");
+function hadNoEffect({ code = "", message }) {
+    if (/leadership lost|unknown|partly applied/.test(message)) return false;
+    return code.startsWith("SQLITE_") || ["NOT_LEADER", "LEADER_CHANGED", "STREAM_EXPIRED", "TRANSACTION_CLOSED"].includes(code);
 }
 
 async function serve(request) {
     let mayHaveCommitted = false;
     const report = await run(request, () => (mayHaveCommitted = true)).then(
         (values) => ({ outcome: "ok", values }),
-        (error) => ({ outcome: !mayHaveCommitted || hadNoEffect(request.method, error) ? "failed" : "unknown", error: String(error) }),
+        (error) => ({ outcome: !mayHaveCommitted || hadNoEffect(error) ? "failed" : "unknown", error: String(error) }),
     );
     console.log(JSON.stringify({ id: request.id, ...report }));
 }
