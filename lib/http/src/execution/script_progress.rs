@@ -34,7 +34,7 @@ impl ScriptProgress {
         let is = |keyword| first.as_ref().is_some_and(|it| it.is_keyword(sql, keyword));
         self.executed += 1;
         self.has_pending_write |= match Effect::of_first(sql) {
-            // The engine does not count writes to temporary tables.
+            // Most PRAGMAs only change the session.
             Effect::Writes => writes || !is("pragma"),
             Effect::Reads => writes && (is("select") || is("values") || is("with")),
             Effect::Commits => false,

@@ -7,9 +7,6 @@ use crate::body::Output;
 use crate::json;
 use crate::node::{Column, ExecSummary, Failure, ResultHeader, Rows};
 
-/// The error for an infinite real in a result that was not [checked by the node](Rows::accepts_infinity).
-pub(super) const INFINITY: &str = "cannot encode an infinite number as JSON; cast it to TEXT";
-
 /// Writes a value with its type.
 fn value(out: &mut String, value: &Value) {
     match value.as_ref() {
@@ -49,7 +46,8 @@ fn value(out: &mut String, value: &Value) {
 fn row(out: &mut String, prefix: &str, values: &[Value]) -> Result<(), Failure> {
     let is_infinite = |value: &Value| matches!(value, Value::Float(float) if float.is_infinite());
     if values.iter().any(is_infinite) {
-        return Err(Failure::new(ErrorCode::MISMATCH, INFINITY));
+        let message = "cannot encode an infinite number as JSON; cast it to TEXT";
+        return Err(Failure::new(ErrorCode::MISMATCH, message));
     }
     out.push_str(prefix);
     out.push('[');

@@ -178,15 +178,7 @@ impl<S: Session> Stream<S> {
                     Loss::after(text)
                 };
                 self.left = self.left.max(left);
-                let done = ran.map_err(|mut failure| {
-                    // The node undoes writes to the database, but not those to temporary tables.
-                    if failure.message == result::INFINITY
-                        && Effect::of_first(text) == Effect::Writes
-                    {
-                        failure.message += "; whether the statement took effect is unknown";
-                    }
-                    failure
-                })?;
+                let done = ran?;
                 self.script
                     .record(text, rows.writes, self.session.in_transaction());
                 // After an insert, the counters describe this stream's own writes.
