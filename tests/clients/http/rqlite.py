@@ -68,6 +68,17 @@ def errors():
                 raise AssertionError(f"{sql} succeeded")
 
 
+def a_failed_commit_of_many_rows():
+    with connect(SERVERS[2]).cursor() as cursor:
+        cursor.execute("CREATE TABLE child(parent REFERENCES py DEFERRABLE INITIALLY DEFERRED)")
+        try:
+            cursor.executemany("INSERT INTO child VALUES (?)", [(1,), (99,)])
+        except TypeError:  # executemany only logs errors, but cannot add up the null row counts.
+            assert cursor.execute("SELECT * FROM child").fetchall() == []
+        else:
+            raise AssertionError("executemany succeeded")
+
+
 def session_state_is_refused() -> None:
     for server in SERVERS:
         with connect(server).cursor() as cursor:
@@ -81,7 +92,7 @@ def session_state_is_refused() -> None:
                     raise AssertionError(f"{sql} succeeded")
 
 
-for check in (tables_and_rows, any_node, declared_types, errors, session_state_is_refused):
+for check in (tables_and_rows, any_node, declared_types, errors, a_failed_commit_of_many_rows, session_state_is_refused):
     name = "rqlite's python client: " + check.__name__.replace("_", " ")
     try:
         check()
