@@ -1,15 +1,17 @@
 //! Prints the engine's results for randomly generated SQL as JSON. `tests/workloads/beside-sqlite` compares them with
 //! stock SQLite's.
 //!
-//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --views | --plans] SEEDS STEPS [FIRST-SEED]`. Each seed is one
+//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --rich | --views | --plans] SEEDS STEPS [FIRST-SEED]`. Each seed is one
 //! client with a new database; the option chooses another [generator](ferrolite_workloads::grammar). Each line is an
-//! object with `seed`, the statement in the format of `ferrolite_workloads::grammar::json`, and either `rows` and
-//! `instructions` or `error`. A query also runs with the optimizer off; if that result is not the same, it is in
+//! object with `seed`, the statement in the format of `ferrolite_workloads::grammar::json`, and either `names`,
+//! `types`, `rows` and `instructions`, or `error`. A query also runs with the optimizer off; if that result is not the same, it is in
 //! `unoptimized`. When a statement in a transaction fails, a ROLLBACK follows and the rest of the transaction is
 //! skipped. A panic is an error that begins with `panic:`, and ends its seed.
 //!
 //! With `--plans`, every step also runs with the optimizer off, and without each optimization that has changed it. The
 //! results that are not the same are in `without`, by the name of the rule.
+//!
+//! With `--rich`, the statements are only printed, so that they can be respelled and then replayed.
 //!
 //! With `--replay` as the only argument, the statements come from standard input in the same format, and only their
 //! results are printed. An empty line starts a new database.
@@ -29,7 +31,7 @@ use tempfile::TempDir;
 
 type Fallible<T> = Result<T, Box<dyn std::error::Error>>;
 
-/// The rows of a statement as JSON and the number of instructions executed, or an error message.
+/// The columns and rows of a statement as JSON members and the number of instructions executed, or an error message.
 type Answer = Result<(String, u64), String>;
 
 fn lend(value: &Value) -> ValueRef<'_> {
@@ -52,10 +54,11 @@ fn keep(value: ValueRef<'_>) -> Value {
     }
 }
 
-/// Runs a statement. Returns its rows as JSON and the number of instructions executed.
+/// Runs a statement. Returns its columns and rows as JSON members, and the number of instructions executed.
 fn run(session: &mut Session, sql: &str, params: &[Value]) -> Result<(String, u64), Error> {
     let mut rows = Vec::new();
     let mut instructions = 0;
+    let (mut names, mut types) = (Vec::new(), Vec::new());
     let ran = session.prepare(sql).and_then(|statement| {
         let Some(mut statement) = statement else {
             return Ok(());
@@ -77,15 +80,21 @@ fn run(session: &mut Session, sql: &str, params: &[Value]) -> Result<(String, u6
             rows.push(format!("[{}]", row.join(", ")));
         }
         instructions = statement.instructions();
+        let columns = statement.columns();
+        names.extend(columns.names.iter().map(|name| json::text(name)));
+        let declared = columns.declared.iter().map(Option::as_deref);
+        types.extend(declared.map(|it| it.map_or_else(|| "null".to_owned(), json::text)));
         Ok(())
     });
     session.settle(drop);
-    ran.map(|()| (rows.join(", "), instructions))
+    let [names, types, rows] = [names, types, rows].map(|list| list.join(", "));
+    let result = format!("\"names\": [{names}], \"types\": [{types}], \"rows\": [{rows}]");
+    ran.map(|()| (result, instructions))
 }
 
 fn members(answer: &Answer) -> String {
     match answer {
-        Ok((rows, instructions)) => format!("\"instructions\": {instructions}, \"rows\": [{rows}]"),
+        Ok((result, instructions)) => format!("\"instructions\": {instructions}, {result}"),
         Err(error) => format!("\"error\": {}", json::text(error)),
     }
 }
@@ -242,6 +251,13 @@ fn typed(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
         .collect()
 }
 
+fn rich(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
+    let mut generator = Typed::rich(rng);
+    (0..steps)
+        .map(|_| generator.next_step().statements)
+        .collect()
+}
+
 fn views(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
     let mut layers = Layers::new(rng);
     let mut statements = layers.schema();
@@ -292,12 +308,12 @@ fn main() -> Fallible<()> {
     // The message of a panic is printed as its statement's error.
     std::panic::set_hook(Box::new(|_| {}));
     let mut args = std::env::args().skip(1).peekable();
-    let usage =
-        "usage: answers [--typed | --views | --plans] SEEDS STEPS [FIRST-SEED] | answers --replay";
+    let usage = "usage: answers [--typed | --rich | --views | --plans] SEEDS STEPS [FIRST-SEED] | answers --replay";
     let mode = args.next_if(|arg| arg.starts_with("--"));
     let generate: Generate = match mode.as_deref() {
         None => general,
         Some("--typed") => typed,
+        Some("--rich") => rich,
         Some("--views") => views,
         Some("--plans") => plans,
         Some("--replay") => return replay(),
@@ -312,6 +328,12 @@ fn main() -> Fallible<()> {
     let steps = usize::try_from(steps)?;
     let mut out = BufWriter::new(stdout().lock());
     for seed in first..first + seeds {
+        if mode.as_deref() == Some("--rich") {
+            for statement in generate(Rng::with_seed(seed), steps).concat() {
+                writeln!(out, "{{\"seed\": {seed}, {}}}", statement.json_members())?;
+            }
+            continue;
+        }
         let mut client = Client::new()?;
         for (nth, step) in generate(Rng::with_seed(seed), steps).iter().enumerate() {
             match mode.as_deref() {
@@ -324,5 +346,5 @@ fn main() -> Fallible<()> {
         // If the next seed aborts the process, the reader can tell which one it was.
         out.flush()?;
     }
-    Ok(())
+    Ok(out.flush()?)
 }

@@ -26,12 +26,12 @@ LISTED_SEEDS = {
 
 
 def is_listed(statement: dict, found: str) -> bool:
-    return LISTED_SEEDS.get(statement["seed"]) == symptom(found) or any(re.fullmatch(pattern, f"{statement['sql']}\n{found}") for pattern in LISTED)
+    return LISTED_SEEDS.get(statement["seed"] if statement["grammar"] == "typed" else None) == symptom(found) or any(re.fullmatch(pattern, f"{statement['sql']}\n{found}") for pattern in LISTED)
 
 
 def symptom(found: str) -> str:
     """A difference without the rows, names and numbers that vary between its occurrences."""
-    found = re.sub(r"(other rows|slow): .*", r"\1", found, flags=re.DOTALL)
+    found = re.sub(r"(other rows|other names|other types|slow): .*", r"\1", found, flags=re.DOTALL)
     return re.sub(r"[\w.]*(\d|\bid\b|\bsu\b)[\w.]*", "_", found.replace('"', ""))[:160]
 
 
@@ -86,7 +86,7 @@ class Report:
         groups = collections.defaultdict(list)
         for statement, found in self.differences:
             cause = symptom(found)
-            if cause.endswith(("other rows", "slow")):
+            if cause.endswith(("other rows", "other names", "other types", "slow")):
                 rates = [(differed[cause, name] / drawn[name], name) for name in productions(statement)]
                 cause += f": {max(rates, default=(0, 'unknown'))[1]}"
             groups[cause].append((statement, found))

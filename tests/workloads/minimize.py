@@ -49,6 +49,12 @@ def without_parameters(statement: dict) -> dict:
     return statement | {"sql": re.sub(r"\?", lambda _: literal(next(values)), statement["sql"]), "params": []}
 
 
+def changes(history: list[dict]) -> list[dict]:
+    """The statements that are not queries, without the writes that are known to be rolled back before the last transaction."""
+    ended = max((at for at, statement in enumerate(history) if statement["sql"] == "ROLLBACK"), default=-1)
+    return [it for at, it in enumerate(history) if it["kind"] != "Read" and not (it.get("is_rolled_back") and at < ended)]
+
+
 def indivisible(tokens: list[re.Match]) -> list[tuple[int, int]]:
     """The positions of the GROUP BY clauses and of the aggregates' names with their parentheses. Without a part of them, a query may have bare columns."""
     spans = []
@@ -109,9 +115,12 @@ class Minimizer:
 
     def run(self, history: list[dict], found: str) -> tuple[str, str]:
         """Returns a script whose last statement has the same symptom as that of `history`, and its difference."""
-        self.script = [{key: statement[key] for key in ("sql", "params", "kind", "ordered", "grammar")} for statement in history]
+        self.script, shorter = (
+            [{key: statement[key] for key in ("sql", "params", "kind", "ordered", "grammar")} for statement in script]
+            for script in (history, changes(history[:-1]) + history[-1:])
+        )
         self.found = found
-        self.attempt([statement for statement in self.script[:-1] if statement["kind"] != "Read"] + self.script[-1:])
+        self.attempt(shorter)
         self.remove_statements()
         self.attempt(list(map(without_parameters, self.script)))
         self.attempt([*self.script[:-1], self.script[-1] | {"ordered": False}])

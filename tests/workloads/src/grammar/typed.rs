@@ -18,6 +18,7 @@ mod expression;
 mod model;
 mod objects;
 mod query;
+mod rich;
 mod tables;
 mod window;
 mod write;
@@ -37,6 +38,8 @@ pub struct Typed {
     schema: Schema,
     /// Whether names are written in double quotes.
     quotes: bool,
+    /// Whether it was created by [`Typed::rich`].
+    is_rich: bool,
     /// The number in the last generated name.
     last_name: u32,
     /// The finished statements of the current step.
@@ -67,6 +70,7 @@ impl Typed {
     pub fn new(mut rng: Rng) -> Self {
         Self {
             quotes: rng.u8(0..4) == 0,
+            is_rich: false,
             builder: StatementBuilder::new(rng, Profile::mixed()),
             schema: Schema::default(),
             last_name: 10,
@@ -74,6 +78,16 @@ impl Typed {
             limits: Limits::default(),
             common_tables: Vec::new(),
             unused_common_tables: Vec::new(),
+        }
+    }
+
+    /// Like [`new`](Self::new), with many more RIGHT and FULL joins, recursive common table expressions and window
+    /// functions, and with bare columns beside `min()` and `max()`.
+    #[must_use]
+    pub fn rich(rng: Rng) -> Self {
+        Self {
+            is_rich: true,
+            ..Self::new(rng)
         }
     }
 
@@ -85,7 +99,7 @@ impl Typed {
         } else if transactional {
             self.rolled_back();
         } else {
-            match self.weighted(&[52, 24, 24]) {
+            match self.weighted(&[self.rate(52, 170), 24, 24]) {
                 0 => self.query_statement(),
                 1 => self.write(),
                 _ => self.change_schema(),
@@ -164,6 +178,11 @@ impl Typed {
 
     fn percent(&mut self, percent: u32) -> bool {
         self.builder.percent(percent)
+    }
+
+    /// Chooses between the usual probability or weight of a production, and that of a rich generator.
+    fn rate(&self, usual: u32, rich: u32) -> u32 {
+        if self.is_rich { rich } else { usual }
     }
 
     fn weighted(&mut self, weights: &[u32]) -> usize {

@@ -81,7 +81,7 @@ impl Typed {
     }
 
     /// Returns a column that may be compared with a value of any type.
-    fn with_affinity(&mut self, scope: &Scope) -> String {
+    pub(super) fn with_affinity(&mut self, scope: &Scope) -> String {
         let term = self.term(scope, |term| term.has_affinity && term.of != Type::Json);
         term.map_or_else(|| self.literal(Type::Mixed).to_owned(), |term| term.sql)
     }

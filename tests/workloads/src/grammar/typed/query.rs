@@ -9,7 +9,7 @@ pub(super) struct Query {
     pub(super) sql: String,
     pub(super) columns: Vec<Column>,
     /// Whether it ends with an ORDER BY on all columns.
-    is_ordered: bool,
+    pub(super) is_ordered: bool,
 }
 
 /// Where a query is used.
@@ -25,7 +25,7 @@ pub(super) enum Place {
 }
 
 /// The column at `position` of a result that is computed.
-fn computed(position: usize, of: Type) -> Column {
+pub(super) fn computed(position: usize, of: Type) -> Column {
     Column {
         name: format!("{}{}", of.prefix(), position + 1),
         of,
@@ -34,7 +34,7 @@ fn computed(position: usize, of: Type) -> Column {
     }
 }
 
-fn select_list(results: &[(String, Column)]) -> String {
+pub(super) fn select_list(results: &[(String, Column)]) -> String {
     let each = results
         .iter()
         .map(|(sql, column)| format!("{sql} AS {}", column.name));
@@ -66,7 +66,7 @@ impl Typed {
     /// Returns a complete query. `outer` has the terms of the enclosing queries.
     pub(super) fn query(&mut self, outer: &Scope, types: &[Type], place: Place) -> Query {
         let defined = self.common_tables.len();
-        let with = match self.limits.sources > 1 && self.percent(12) {
+        let with = match self.limits.sources > 1 && self.percent(self.rate(12, 30)) {
             true => self.with_clause(),
             false => String::new(),
         };
@@ -111,7 +111,7 @@ impl Typed {
     }
 
     /// Returns an ORDER BY clause on all columns.
-    fn order_by(&mut self, columns: &[Column]) -> String {
+    pub(super) fn order_by(&mut self, columns: &[Column]) -> String {
         let by_name = self.percent(40);
         let mut terms = Vec::new();
         for (position, column) in columns.iter().enumerate() {
@@ -137,7 +137,9 @@ impl Typed {
     pub(super) fn with_clause(&mut self) -> String {
         self.note(Production::CommonTable);
         let name = self.new_name("w");
-        let (sql, columns) = if self.percent(15) {
+        let (sql, columns) = if self.is_rich && self.percent(55) {
+            self.recursive_table(&name)
+        } else if self.percent(15) {
             self.note(Production::Recursive);
             let last = self.number(1..=5);
             let step = format!("SELECT i1 + 1 FROM {name} WHERE i1 < {last}");
@@ -193,12 +195,19 @@ impl Typed {
 
     /// Returns a single SELECT. If it `may_widen`, it may pass on a further column of any type.
     fn select(&mut self, outer: &Scope, types: &[Type], may_widen: bool) -> Query {
+        if self.is_rich
+            && types.len() > 1
+            && types.first() == Some(&Type::Integer)
+            && self.percent(8)
+        {
+            return self.bare_columns(outer, types);
+        }
         if self.percent(25) {
             let is_grouped = self.percent(70);
             return self.aggregate_select(outer, types, is_grouped);
         }
         let (from, mut scope) = self.sources(outer);
-        scope.has_windows = self.percent(16);
+        scope.has_windows = self.percent(self.rate(16, 35));
         let condition = self.correlated_where(&scope);
         let mut results = self.results(&scope, types);
         if let (Some([key]), Some((sql, column))) = (scope.keys.as_deref(), results.first_mut())
@@ -227,7 +236,7 @@ impl Typed {
         }
     }
 
-    fn results(&mut self, scope: &Scope, types: &[Type]) -> Vec<(String, Column)> {
+    pub(super) fn results(&mut self, scope: &Scope, types: &[Type]) -> Vec<(String, Column)> {
         let mut results = Vec::new();
         for (position, of) in types.iter().copied().enumerate() {
             let sql = match scope.has_windows && self.percent(60) {
@@ -269,7 +278,7 @@ impl Typed {
             outer: rows.outer.clone(),
             keys: Some(keys),
             rows: Some(Box::new(rows.clone())),
-            has_windows: self.percent(16),
+            has_windows: self.percent(self.rate(16, 30)),
         };
         let mut results = Vec::new();
         if let (false, Some(of)) = (is_grouped, types.first()) {
@@ -291,7 +300,7 @@ impl Typed {
         }
     }
 
-    fn grouping_terms(&mut self, rows: &Scope) -> Vec<Term> {
+    pub(super) fn grouping_terms(&mut self, rows: &Scope) -> Vec<Term> {
         // A subquery may use these terms, so their columns are qualified.
         let qualified = Scope {
             local: rows.uncorrelated().nested().outer,
@@ -315,7 +324,8 @@ impl Typed {
     /// Returns the contents of a FROM clause, and the scope that it opens.
     fn sources(&mut self, outer: &Scope) -> (String, Scope) {
         // In an outer join, SQLite 3.40 does not replace a subquery's column by NULL if it comes from an enclosing query.
-        let is_join = self.limits.sources > 1 && self.percent(40);
+        let is_join =
+            self.limits.sources > u8::from(!self.is_rich) && self.percent(self.rate(40, 50));
         let uncorrelated = Scope::default();
         let (mut sql, mut scope) = self.source(if is_join { &uncorrelated } else { outer });
         scope.outer.clone_from(&outer.outer);
@@ -331,12 +341,14 @@ impl Typed {
                 ..Scope::default()
             };
             let right_term = self.operand(&right, Type::Integer);
+            let using = self.using_clause(&scope, &right);
             scope.local.extend(right.local);
             scope.keys = scope
                 .keys
                 .zip(right.keys)
                 .map(|(left, right)| [left, right].concat());
-            let (join, production) = match self.weighted(&[9, 9, 1, 1, 1]) {
+            let outer_joins = self.rate(1, 12);
+            let (join, production) = match self.weighted(&[9, 9, 1, outer_joins, outer_joins]) {
                 0 => ("JOIN", Production::Join),
                 1 => ("LEFT JOIN", Production::LeftJoin),
                 2 => ("CROSS JOIN", Production::Join),
@@ -344,8 +356,17 @@ impl Typed {
                 _ => ("FULL JOIN", Production::FullJoin),
             };
             self.note(production);
+            if let Some(using) = using {
+                sql = format!("{sql} {join} {right_sql} {using}");
+                continue;
+            }
             let operator = self.one(&["=", "=", "=", "=", "=", "<", "IS"]);
-            let rest = self.where_clause(&scope, 25).replacen(" WHERE", " AND", 1);
+            let connective = match self.is_rich && self.percent(30) {
+                true => " OR",
+                false => " AND",
+            };
+            let rest = self.where_clause(&scope, self.rate(25, 35));
+            let rest = rest.replacen(" WHERE", connective, 1);
             sql = format!("{sql} {join} {right_sql} ON {right_term} {operator} {left_term}{rest}");
         }
         (sql, scope)
