@@ -295,7 +295,8 @@ async fn a_statement_that_rolls_back() {
             assert_eq!(transaction.commit().await.is_ok(), is_credited, "{context}");
             fixture.check_client(&db, context).await;
             check_ledger(fixture, context).await;
-            result.map(|result| Ok(assert!(result.is_err() && !is_credited)))
+            assert!(result?.is_err() && !is_credited);
+            Some(Ok(()))
         })
         .await;
     })
@@ -382,7 +383,10 @@ async fn administration_transfers_and_reads_from_any_node() {
             db.set_weight(&db.servers()[0], 1).await?;
             {
                 let mut node = db.node(&db.servers()[0]).await?;
-                (node.leader().await?, node.cluster().await?, node.describe().await?, node.set_weight(0).await?);
+                node.leader().await?;
+                node.cluster().await?;
+                node.describe().await?;
+                node.set_weight(0).await?;
                 (node.status().await?, node.typed_status().await?)
             };
             answered(db.add(1, &db.servers()[0]).await)?;
@@ -416,9 +420,13 @@ async fn administration_transfers_and_reads_from_any_node() {
             };
             db.with_database("small").end_changes().await?;
             for reads in [db.stale(Staleness::Unlimited), db.follower_reads()] {
-                (reads.query::<Wide>(ROWS, ()).await?, reads.query_one::<i64>(ONE, ()).await?);
-                (reads.query_optional::<i64>(ONE, ()).await?, reads.query_stream(ROWS, ()).await?);
-                (reads.session().await?, reads.databases().await?, reads.export().await?);
+                reads.query::<Wide>(ROWS, ()).await?;
+                reads.query_one::<i64>(ONE, ()).await?;
+                reads.query_optional::<i64>(ONE, ()).await?;
+                reads.query_stream(ROWS, ()).await?;
+                reads.session().await?;
+                reads.databases().await?;
+                reads.export().await?;
             };
         };
         cancel_on_clients(&fixture, cases).await;
