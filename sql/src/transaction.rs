@@ -8,15 +8,12 @@
 //!   errors of such a statement to its caller, and a query has nothing to undo.
 //! - A write that calls functions gets a statement journal, even where the engine would omit it because only one row
 //!   changes. Other writes, including the ordinary INSERT, avoid that cost because only their constraints can fail.
-//! - A transaction that has not changed anything yet is restarted.
+//! - A transaction that has not changed anything yet is restarted, unless that could give it another snapshot.
 //! - The remaining errors (failed I/O, a full disk, a schema change that leaves the engine's schema stale) abort the
-//!   transaction, which is then called *lost*. It is rolled back but remains open for the client, and accepts only
-//!   ROLLBACK. COMMIT fails and also ends it, because drivers consider a transaction finished once they have sent
-//!   COMMIT, whatever the response, and reuse the connection. A lost transaction has no state that another writer could
-//!   disturb, so it releases the write lock at once.
-//! - A read-only transaction whose snapshot has expired is over, and its client gets an error that requests a restart.
-//!   Later reads see the current data, but the client cannot write until it has acknowledged the end with BEGIN,
-//!   ROLLBACK or COMMIT.
+//!   transaction, which is then called *lost*. So does the expiry of its snapshot. It is rolled back but remains open
+//!   for the client, whose statements [fail until it ends the transaction](ferrolite_sql_text::transaction). A lost
+//!   transaction has no state that another writer could disturb, so it releases the write lock at once.
+//! - The error for a lost snapshot requests a restart, so BEGIN also ends such a transaction, and begins the next.
 //!
 //! As in SQLite, an error ends the transaction only if the client has requested that with `OR ROLLBACK` or
 //! `RAISE(ROLLBACK)`.
@@ -24,8 +21,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use ferrolite_sql_text::transaction::{Control, Savepoints};
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Connection, LimboError, PreparedProgram, Statement, TEMP_DB_ID};
+use parking_lot::Mutex;
 use turso_parser::ast::ResolveType;
 
 use crate::engine::programs::{self, Handle};
@@ -35,14 +34,15 @@ use crate::guard::Kind;
 /// The state of a client's transaction that the engine does not track.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
-    /// An error has rolled the transaction back, and its client has not ended it yet.
+    /// The transaction was rolled back, and its client has not ended it yet.
     lost: AtomicBool,
-    /// The snapshot has expired, and the client has not acknowledged that yet.
-    outdated: AtomicBool,
-    /// The client has received the error about the expired snapshot.
-    is_notified: AtomicBool,
+    /// The error for the statements of a transaction that has lost its snapshot.
+    expiry: Mutex<Option<Error>>,
     /// Only queries have succeeded since the transaction began.
     unchanged: AtomicBool,
+    /// The transaction can be restarted if the engine rolls it back during the running statement.
+    may_restart: AtomicBool,
+    pub(crate) savepoints: Mutex<Savepoints>,
 }
 
 /// The effect of an error on a transaction.
@@ -63,25 +63,32 @@ impl Transaction {
         self.lost.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn is_outdated(&self) -> bool {
-        self.outdated.load(Ordering::Relaxed)
+    /// Whether the transaction is lost because its snapshot is.
+    pub(crate) fn is_expired(&self) -> bool {
+        self.is_lost() && self.expiry.lock().is_some()
     }
 
-    /// Records a rollback because of an error.
-    pub(crate) fn lose(&self) {
+    pub(crate) fn is_unchanged(&self) -> bool {
+        self.unchanged.load(Ordering::Relaxed)
+    }
+
+    /// Records a rollback that the client has not requested. `expiry` is the error if the snapshot was lost.
+    pub(crate) fn lose(&self, expiry: Option<Error>) {
+        *self.expiry.lock() = expiry;
         self.lost.store(true, Ordering::Relaxed);
-    }
-
-    /// Records a rollback because the snapshot has expired.
-    pub(crate) fn outdate(&self, is_notified: bool) {
-        self.is_notified.store(is_notified, Ordering::Relaxed);
-        self.outdated.store(true, Ordering::Relaxed);
     }
 
     /// Records that the client has ended the transaction or has disconnected.
     pub(crate) fn end(&self) {
         self.lost.store(false, Ordering::Relaxed);
-        self.outdated.store(false, Ordering::Relaxed);
+    }
+
+    pub(crate) fn may_restart(&self) -> bool {
+        self.may_restart.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn allow_restart(&self, is_allowed: bool) {
+        self.may_restart.store(is_allowed, Ordering::Relaxed);
     }
 
     /// Records that a statement has run. `began` is whether it began the transaction.
@@ -91,39 +98,47 @@ impl Transaction {
         }
     }
 
-    /// Decides whether a statement may run. It may not if it continues a transaction that was rolled back.
-    pub(crate) fn admit(&self, kind: Kind, writes: bool) -> Result<Admitted, Error> {
-        let (is_lost, is_outdated) = (self.is_lost(), self.is_outdated());
-        if !is_lost && !is_outdated {
+    /// Whether the statement `sql` commits the transaction.
+    pub(crate) fn commits(&self, sql: &str) -> bool {
+        Control::of(sql).is_some_and(|(control, _)| self.savepoints.lock().commits(&control))
+    }
+
+    /// Records a transaction control statement that has run. `was_open` is whether a transaction was open before it.
+    pub(crate) fn controlled(&self, kind: Kind, sql: &str, was_open: bool) {
+        let control = match kind {
+            Kind::Control => Control::of(sql),
+            _ => None,
+        };
+        match control {
+            Some((control, _)) => self.savepoints.lock().ran(&control, was_open),
+            None => *self.savepoints.lock() = Savepoints::default(),
+        }
+    }
+
+    /// Decides whether the statement `sql` may run in a lost transaction.
+    #[cold]
+    pub(crate) fn admit(&self, sql: &str) -> Result<Admitted, Error> {
+        let control = Control::of(sql).map(|(control, _)| control);
+        let expiry = self.expiry.lock().clone();
+        if expiry.is_some() && control == Some(Control::Begin) {
+            self.end();
             return Ok(Admitted::Run);
         }
-        let message = match kind {
-            Kind::Rollback => {
-                self.end();
-                return Ok(Admitted::Done);
-            }
-            Kind::Begin | Kind::BeginWrite if is_outdated => {
-                self.end();
-                return Ok(Admitted::Run);
-            }
-            Kind::Commit => {
-                self.end();
-                "cannot commit - the transaction was rolled back when one of its statements failed, and none of its \
-                 changes were kept; retry the transaction"
-            }
-            _ if is_outdated && !writes && self.is_notified.swap(true, Ordering::Relaxed) => {
-                return Ok(Admitted::Run);
-            }
-            _ => {
-                "the transaction was rolled back when one of its statements failed, and none of its changes were kept; \
-                 send ROLLBACK and retry the transaction"
-            }
-        };
-        Err(if is_outdated {
-            Error::SnapshotTooOld
+        let outcome = self.savepoints.lock().in_aborted(control.as_ref());
+        if outcome.ends {
+            self.end();
+        }
+        if outcome.succeeds {
+            return Ok(Admitted::Done);
+        }
+        let message = if outcome.ends {
+            "cannot commit - the transaction was rolled back when one of its statements failed, and none of its \
+             changes were kept; retry the transaction"
         } else {
-            Error::statement(code::ABORT_ROLLBACK, message)
-        })
+            "the transaction was rolled back when one of its statements failed, and none of its changes were kept; \
+             send ROLLBACK and retry the transaction"
+        };
+        Err(expiry.unwrap_or_else(|| Error::statement(code::ABORT_ROLLBACK, message)))
     }
 
     /// Returns the effect of `error` on an open transaction. `is_open` is whether the engine still has the transaction
@@ -158,7 +173,7 @@ impl Transaction {
             (true, true) => ErrorEffect::Open,
             _ if matches!(kind, Kind::Commit | Kind::Rollback) => ErrorEffect::Over,
             (false, _) if error.code() & 0xff == code::CONSTRAINT => ErrorEffect::Over,
-            (false, _) if self.unchanged.load(Ordering::Relaxed) => ErrorEffect::Restart,
+            (false, _) if self.may_restart() => ErrorEffect::Restart,
             _ => ErrorEffect::Lost,
         }
     }

@@ -73,6 +73,8 @@ pub(crate) struct LiveDatabase {
     pub(crate) name: String,
     pub(crate) sql: Arc<Database>,
     pub(crate) commits: CommitWatermark,
+    /// A quorum is known to have the schema versions below this one.
+    committed_schemas: AtomicU64,
     pages: AtomicU64,
     /// The number of committed runs of entries whose page positions the log view has not received yet.
     unbound: AtomicU64,
@@ -100,6 +102,7 @@ impl LiveDatabase {
             name,
             sql,
             commits: CommitWatermark::default(),
+            committed_schemas: AtomicU64::new(0),
             pages: AtomicU64::new(0),
             unbound: AtomicU64::new(0),
             unwritten: Mutex::default(),
@@ -146,6 +149,17 @@ impl LiveDatabase {
             });
         }
         self.commits.advance(number);
+    }
+
+    /// Whether a quorum is known to have this version of the schema.
+    pub(crate) fn is_schema_committed(&self, version: u32) -> bool {
+        u64::from(version) < self.committed_schemas.load(Ordering::Acquire)
+    }
+
+    /// Records that a quorum has this version of the schema.
+    pub(crate) fn note_schema_committed(&self, version: u32) {
+        self.committed_schemas
+            .fetch_max(u64::from(version) + 1, Ordering::AcqRel);
     }
 
     /// The current commit position.

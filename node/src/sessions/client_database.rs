@@ -16,7 +16,9 @@
 //! acknowledgements. A transaction with many statements thus needs one round trip to the quorum, for its COMMIT, during
 //! which the next transaction already runs.
 
+mod aborted;
 mod attachments;
+mod compilation;
 mod deletion;
 mod eviction;
 mod execution;
@@ -34,6 +36,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_sql::Settings;
+use ferrolite_sql_text::transaction::Savepoints;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
 
@@ -46,10 +49,9 @@ use super::failure::Failure;
 use super::group_commit::queue::{self, WriteOutcome, WriteRequest};
 use super::interrupts::Interrupts;
 use super::params::Params;
-use super::result_set::ResultHeader;
 use super::staleness::{Setting, Staleness};
 use super::statements::Statements;
-use super::text::{Text, has_tail};
+use super::text::Text;
 use crate::databases::live::{DeletionWatch, LiveDatabase};
 use crate::metrics::Client;
 use crate::replica::drain::Ticket;
@@ -77,6 +79,8 @@ pub(crate) struct ClientDatabase {
     pub(crate) level: Level,
     /// The user name that the change feed reports for the client's writes.
     user: Option<Arc<str>>,
+    /// The savepoints of a transaction that has [lost its session](aborted), until the client ends it.
+    aborted: Option<Savepoints>,
     /// The current transaction [deletes](deletion) the database.
     deletes: bool,
     /// The running statement may commit a write.
@@ -187,17 +191,28 @@ impl ClientDatabase {
         self.client_busy_timeout = Some(timeout.clamp(MIN_BUSY_TIMEOUT, MAX_BUSY_TIMEOUT));
     }
 
+    /// Whether the client has begun a transaction and not ended it, even if it was aborted since.
     pub(crate) fn in_transaction(&self) -> bool {
+        self.aborted.is_some() || self.session_has_transaction()
+    }
+
+    fn session_has_transaction(&self) -> bool {
         matches!(&self.state, SessionState::Open(session) if session.sql.in_transaction())
+    }
+
+    /// The SQL that begins with a statement.
+    fn sql_of<'a>(&'a self, text: &'a Text) -> &'a str {
+        match (text, &self.state) {
+            (Text::Sql { sql, at }, _) => sql.get(*at..).unwrap_or_default(),
+            (Text::Prepared(id), SessionState::Open(session)) => session.statements.sql(*id),
+            (Text::Prepared(id), SessionState::Parked(parked)) => parked.statements.sql(*id),
+            (Text::Prepared(_), SessionState::Away) => "",
+        }
     }
 
     /// Whether a statement begins with one of these keywords.
     pub(super) fn begins_with(&self, text: &Text, keywords: &[&str]) -> bool {
-        let sql = match text {
-            Text::Sql { sql, at } => sql.get(*at..).unwrap_or_default(),
-            Text::Prepared(_) => self.prepared_text(text),
-        };
-        reuse::begins_with(sql, keywords)
+        reuse::begins_with(self.sql_of(text), keywords)
     }
 
     pub(crate) fn set_staleness(&mut self, staleness: Option<Staleness>) {
@@ -207,8 +222,14 @@ impl ClientDatabase {
         }
     }
 
-    /// Closes the session, keeping the client's prepared statements, settings and change counters.
+    /// Closes the session, keeping the client's prepared statements, settings and change counters. An open transaction is
+    /// [aborted].
     pub(crate) fn park(&mut self) {
+        if let SessionState::Open(session) = &self.state
+            && session.sql.in_transaction()
+        {
+            self.aborted = Some(session.sql.savepoints());
+        }
         self.is_placeholder = false;
         self.attachments.park();
         self.state = match std::mem::replace(&mut self.state, SessionState::Away) {
@@ -293,78 +314,6 @@ impl ClientDatabase {
                 Err(Failure::engine_failed())
             }
         }
-    }
-
-    /// Prepares a statement. Returns its ID, its number of parameters, and the offset after it.
-    pub(crate) async fn prepare(&mut self, sql: String) -> Result<(u32, u64, usize), Failure> {
-        if let Some((setting, tail)) = Setting::read(&sql)? {
-            return Ok((self.statements()?.keep_setting(setting)?, 0, tail));
-        }
-        let sql: Arc<str> = Arc::from(sql);
-        self.prepare_with_retries(move |session| {
-            let statement = session.sql.prepare(&sql)?;
-            let statement =
-                statement.ok_or_else(|| Failure::new(ErrorCode::ERROR, "empty statement"))?;
-            let (params, tail) = (statement.parameter_count() as u64, statement.tail());
-            Ok((session.statements.keep(statement, &sql)?, params, tail))
-        })
-        .await
-    }
-
-    /// Describes a statement without running it. Also returns the offset after it.
-    pub(crate) async fn describe(&mut self, text: &Text) -> Result<(ResultHeader, usize), Failure> {
-        let text = text.clone();
-        self.prepare_with_retries(move |session| session.describe(&text))
-            .await
-    }
-
-    /// Runs `work`, which compiles a statement, and retries it in a new session if the database was closed.
-    async fn prepare_with_retries<T: Send + 'static>(
-        &mut self,
-        work: impl Fn(&mut ClientSession) -> Result<T, Failure> + Clone + Send + 'static,
-    ) -> Result<T, Failure> {
-        let attempt = self.attempt();
-        // The statement is confirmed when it runs, so only an error can be the effect of an old schema.
-        let mut is_unconfirmed =
-            self.uses_read_index() && self.is_usable() && !attempt.in_transaction;
-        loop {
-            if !is_unconfirmed {
-                self.ensure_session(&attempt).await?;
-            }
-            if !self.attachments.is_empty() {
-                Box::pin(self.ensure_attachments(None, &attempt)).await?;
-            }
-            let work = work.clone();
-            let prepared = self.run_with_permit(move |session| {
-                // Preparing has no effect, so it is safe to retry.
-                session.only_read = true;
-                work(session)
-            });
-            match prepared.await? {
-                Err(_) if std::mem::take(&mut is_unconfirmed) || self.may_retry(&attempt) => {}
-                prepared => return prepared,
-            }
-        }
-    }
-
-    /// Fails unless `text` is exactly one statement.
-    pub(crate) async fn expect_alone(&mut self, text: &Text) -> Result<(), Failure> {
-        let Text::Sql { sql, .. } = text else {
-            return Ok(());
-        };
-        if let Some((_, tail)) = Setting::read(sql)? {
-            return if has_tail(sql, tail) {
-                Err(Failure::new(ErrorCode::ERROR, "nonempty statement tail"))
-            } else {
-                Ok(())
-            };
-        }
-        // Only single statements are cached.
-        if self.statements()?.get(text).is_some() {
-            return Ok(());
-        }
-        let text = text.clone();
-        Box::pin(self.prepare_with_retries(move |session| session.prepare_alone(&text))).await
     }
 
     /// Runs a write in a group commit if possible. Returns the parameters if the client's own session has to run it.

@@ -202,6 +202,20 @@ impl ClientSession {
         HeldSnapshot::new(&self.database, &self.began).with(self.links.held())
     }
 
+    /// Whether the open transaction may hold a snapshot that can be revoked.
+    pub(super) fn may_hold_snapshot(&self) -> bool {
+        let sql = &self.sql;
+        sql.in_transaction()
+            && !sql.is_aborted()
+            && (sql.has_snapshot() && !sql.has_write_lock() || sql.has_attachments())
+    }
+
+    /// Whether the open transaction will take no further snapshot of this database.
+    pub(super) fn needs_no_freshness(&self) -> bool {
+        // The first condition implies that a statement of this transaction has met the bound.
+        self.transaction.has_snapshot && self.sql.has_snapshot() || self.sql.is_aborted()
+    }
+
     fn has_revoked_snapshot(&self) -> bool {
         is_too_old(&self.database, &self.began) || self.links.has_revoked_snapshot()
     }
@@ -262,6 +276,10 @@ impl ClientSession {
         text: &Text,
         mode: ExecutionMode,
     ) -> Result<Result<Box<CachedStatement>, Error>, Failure> {
+        let allowance = self.allowance(mode);
+        if let Err(error) = (self.statements).repair(text, &self.sql, allowance) {
+            return Ok(Err(error));
+        }
         if let Some(cached) = self.statements.take(text)? {
             return Ok(Ok(cached));
         }
@@ -269,7 +287,7 @@ impl ClientSession {
             return Err(Failure::new(ErrorCode::INTERNAL, "no such statement"));
         };
         let sql = sql.get(*at..).unwrap_or_default();
-        match self.sql.prepare_within(sql, self.allowance(mode)) {
+        match self.sql.prepare_within(sql, allowance) {
             Ok(Some(statement)) => Ok(Ok(CachedStatement::new(statement, sql))),
             Ok(None) => Err(Failure::new(ErrorCode::ERROR, "empty statement")),
             Err(error) => Ok(Err(error)),
@@ -290,6 +308,10 @@ impl ClientSession {
 
     /// Describes a statement without running it. Also returns the offset after it.
     pub(super) fn describe(&mut self, text: &Text) -> Result<(ResultHeader, usize), Failure> {
+        if matches!(text, Text::Sql { .. }) {
+            // A cached statement has the columns of the schema with which it last ran.
+            self.statements.take(text)?;
+        }
         let mut cached = self.statement(text, ExecutionMode::Blocking)??;
         let described = (
             ResultHeader::of(&mut cached.statement),
@@ -351,13 +373,21 @@ impl ClientSession {
     }
 
     /// Starts the bookkeeping for a new transaction, unless one is open.
-    fn begin(&mut self) {
-        if self.sql.in_transaction() && self.has_revoked_snapshot() {
+    pub(super) fn begin(&mut self) {
+        if self.sql.in_transaction() && self.has_revoked_snapshot() && self.may_hold_snapshot() {
             self.sql.expire_snapshot(false);
+            self.sql.settle(drop);
         }
         self.note_attached_snapshots(true);
-        if !self.sql.in_transaction() {
-            self.transaction = Transaction::default();
+        let is_open = self.sql.in_transaction();
+        if !is_open || self.sql.is_aborted() {
+            // The statement may begin the next transaction.
+            self.transaction = Transaction {
+                is_write: is_open && self.transaction.is_write,
+                ..Transaction::default()
+            };
+        }
+        if !is_open || !self.sql.has_snapshot() {
             // A statement that exceeded its inline allowance has kept the write lock.
             let began = if self.sql.has_write_lock() {
                 WRITES
@@ -422,6 +452,7 @@ impl ClientSession {
         } else if by_itself {
             result = params::end(&self.sql, result);
         }
+        self.transaction.may_have_changed_schema |= !cached.statement.is_ordinary();
         let changes_schema = cached.statement.may_change_schema();
         if changes_schema {
             self.shared.schema_changed();
@@ -486,8 +517,10 @@ impl ClientSession {
         let ended = self.ended(result, offset, mode, control);
         match &ended.result {
             Err(Error::Busy) => Err(Blocked::Retry),
-            // A new schema has been replicated and is not parsed yet.
-            Err(error) if error.is_schema() && self.attached.is_some() => Err(Blocked::Retry),
+            // New schemas were replicated faster than the statement could be compiled.
+            Err(error) if error.is_schema() && self.attached.is_some() && !in_transaction => {
+                Err(Blocked::Retry)
+            }
             _ => Ok(ended),
         }
     }

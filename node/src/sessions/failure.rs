@@ -103,7 +103,7 @@ impl Failure {
     pub(super) fn snapshot_lost() -> Self {
         Self::new(
             ErrorCode::BUSY_SNAPSHOT,
-            "database is locked: this transaction lost its snapshot because the node reopened the database; retry the transaction",
+            "database is locked: this transaction lost its snapshot because the node reopened the database; roll back and retry the transaction",
         )
     }
 

@@ -15,7 +15,6 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use super::client_database::{Attempt, ClientDatabase, REOPEN_PAUSE};
 use super::failure::Failure;
 use super::staleness::Staleness;
-use super::text::Text;
 use crate::databases::read_index::{RETRY_INTERVAL, Step};
 use crate::replica::event::Event;
 
@@ -37,13 +36,6 @@ impl ClientDatabase {
         self.staleness == Some(Staleness::LINEARIZABLE)
     }
 
-    /// Whether a statement can run unconfirmed, because it only begins or ends a transaction. BEGIN takes no snapshot.
-    pub(super) fn skips_read_index(&self, text: &Text) -> bool {
-        self.uses_read_index()
-            && self.is_usable()
-            && self.begins_with(text, &["begin", "commit", "end", "rollback"])
-    }
-
     /// Ensures that there is a session whose next snapshot has every commit from before the statement arrived.
     pub(super) async fn ensure_current(&mut self, attempt: &Attempt) -> Result<(), Failure> {
         loop {
@@ -51,9 +43,7 @@ impl ClientDatabase {
                 if !self.is_usable() {
                     return Err(self.abort_transaction());
                 }
-                // The first condition implies that a statement of this transaction was confirmed.
-                let session = self.session()?;
-                if session.transaction.has_snapshot && session.sql.has_snapshot() {
+                if self.session()?.needs_no_freshness() {
                     return Ok(());
                 }
             }

@@ -3,7 +3,8 @@
 //! A snapshot keeps all later writes in the log. Beyond [`reader_log_bytes`](crate::Options::reader_log_bytes), the
 //! checkpointer revokes all snapshots. A running statement notices that and fails. But a reader can also be stalled, on
 //! a client that does not read its result or between two statements of a transaction. It is then woken
-//! ([`HeldSnapshot::revoked`]) and releases its snapshot at once. The client gets the error when it continues.
+//! ([`HeldSnapshot::revoked`]) and releases its snapshot at once. The client's statements then fail until it ends the
+//! transaction.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -133,17 +134,12 @@ impl ClientDatabase {
     /// The snapshot of the open transaction, if that is read-only or may have read attached databases.
     pub(crate) fn held(&self) -> Option<HeldSnapshot> {
         match &self.state {
-            SessionState::Open(session)
-                if session.sql.in_transaction()
-                    && (!session.sql.has_write_lock() || session.sql.has_attachments()) =>
-            {
-                Some(session.held())
-            }
+            SessionState::Open(session) if session.may_hold_snapshot() => Some(session.held()),
             _ => None,
         }
     }
 
-    /// Ends an idle transaction whose snapshot was revoked. The next statement reports the error.
+    /// Aborts an idle transaction whose snapshot was revoked.
     pub(crate) fn end_if_revoked(&mut self) {
         if self.held().is_some_and(|held| held.is_too_old())
             && let SessionState::Open(session) = &mut self.state

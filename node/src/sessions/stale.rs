@@ -24,6 +24,7 @@ use super::client_database::{Attempt, ClientDatabase, REOPEN_PAUSE, Source};
 use super::failure::Failure;
 use super::linearizable::LAGGING;
 use super::staleness::Staleness;
+use super::text::Text;
 use crate::databases::follower_reads::{Attached, Unopened};
 use crate::databases::freshness::{MIN_QUERY_INTERVAL, Question};
 use crate::replica::event::Event;
@@ -51,7 +52,18 @@ impl ClientDatabase {
         Ok(())
     }
 
-    /// Ends a transaction whose database was closed, and returns the error for the client.
+    /// Whether a statement can run however stale this node is, because it takes no snapshot. BEGIN checks a bound other
+    /// than zero, which usually needs no round trip.
+    pub(super) fn skips_freshness(&self, text: &Text) -> bool {
+        let ends =
+            || self.in_transaction() && self.begins_with(text, &["commit", "end", "rollback"]);
+        let is_control = || self.begins_with(text, &["begin", "commit", "end", "rollback"]);
+        self.staleness.is_some()
+            && self.is_usable()
+            && (ends() || self.uses_read_index() && is_control())
+    }
+
+    /// Aborts a transaction whose database was closed, and returns the error for the client.
     pub(super) fn abort_transaction(&mut self) -> Failure {
         let has_followed = self
             .session()
@@ -166,7 +178,7 @@ impl ClientDatabase {
         let Staleness::Within(bound) = staleness else {
             return Ok(true);
         };
-        if session.transaction.has_snapshot || session.sql.has_write_lock() {
+        if session.needs_no_freshness() || session.sql.has_write_lock() {
             return Ok(true);
         }
         let database = Arc::clone(&session.database);

@@ -96,10 +96,8 @@ enum Slot {
     Prepared(Box<CachedStatement>),
     /// A PRAGMA that the node handles without the engine.
     Setting(Setting),
-    /// The session has ended. The next one prepares the statement again.
+    /// The session has ended, or the statement has failed to compile in the next one. It is prepared again on its next use.
     Released(Arc<str>),
-    /// The statement failed to compile after the database was reopened.
-    Broken(Arc<str>, Error),
 }
 
 /// See the [module](self).
@@ -153,7 +151,7 @@ impl Statements {
     pub(crate) fn parameter_count(&mut self, number: u32) -> Option<usize> {
         match self.slot(number)? {
             Slot::Prepared(cached) => Some(cached.statement.parameter_count()),
-            Slot::Released(sql) | Slot::Broken(sql, _) => Some(Parameters::of(sql).count()),
+            Slot::Released(sql) => Some(Parameters::of(sql).count()),
             Slot::Free | Slot::Taken | Slot::Setting(_) => None,
         }
     }
@@ -189,11 +187,11 @@ impl Statements {
         let again = |sql: Arc<str>| match prepare(&sql) {
             Ok(Some(statement)) => Slot::Prepared(CachedStatement::new(statement, &sql)),
             Ok(None) => Slot::Free,
-            Err(error) => Slot::Broken(sql, error),
+            Err(_) => Slot::Released(sql),
         };
         let slots = self.prepared.into_iter().map(|slot| match slot {
             Slot::Prepared(cached) => again(cached.sql),
-            Slot::Released(sql) | Slot::Broken(sql, _) => again(sql),
+            Slot::Released(sql) => again(sql),
             other => other,
         });
         Self {
@@ -202,18 +200,30 @@ impl Statements {
         }
     }
 
-    /// Prepares the statements again that have failed to compile in this session.
-    pub(super) fn retry_broken(&mut self, session: &Session) {
-        for slot in &mut self.prepared {
-            if let Slot::Broken(sql, reason) = slot {
-                match session.prepare(sql) {
-                    Ok(Some(statement)) => {
-                        *slot = Slot::Prepared(CachedStatement::new(statement, sql))
-                    }
-                    Ok(None) => {}
-                    Err(error) => *reason = error,
-                }
-            }
+    /// Prepares a statement that has failed to compile in this session, for example during a migration.
+    pub(super) fn repair(
+        &mut self,
+        text: &Text,
+        session: &Session,
+        allowance: Option<u64>,
+    ) -> Result<(), Error> {
+        if let Text::Prepared(number) = text
+            && let Some(slot) = self.slot(*number)
+            && let Slot::Released(sql) = slot
+            && let Some(statement) = session.prepare_within(sql, allowance)?
+        {
+            *slot = Slot::Prepared(CachedStatement::new(statement, sql));
+        }
+        Ok(())
+    }
+
+    /// The SQL of a prepared statement, or an empty string if there is none.
+    pub(super) fn sql(&self, number: u32) -> &str {
+        let slot = usize::try_from(number).ok();
+        match slot.and_then(|slot| self.prepared.get(slot)) {
+            Some(Slot::Prepared(cached)) => &cached.sql,
+            Some(Slot::Released(sql)) => sql,
+            _ => "",
         }
     }
 
@@ -257,12 +267,8 @@ impl Statements {
                 match std::mem::replace(slot, Slot::Taken) {
                     Slot::Prepared(cached) => Ok(Some(cached)),
                     other => {
-                        let failure = match &other {
-                            Slot::Broken(_, error) => error.clone().into(),
-                            _ => unknown(),
-                        };
                         *slot = other;
-                        Err(failure)
+                        Err(unknown())
                     }
                 }
             }

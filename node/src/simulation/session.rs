@@ -160,6 +160,36 @@ impl Session {
         Ok(rows(gathered.0.freeze())?)
     }
 
+    /// Prepares a statement, as PREPARE does, and returns its ID.
+    ///
+    /// # Errors
+    /// Returns the failure that a client would receive.
+    pub async fn prepare(&mut self, sql: &str) -> Result<u32, Refused> {
+        Ok(self.database.prepare(sql.to_owned()).await?.0)
+    }
+
+    /// Runs a prepared statement without parameters, as EXEC does.
+    ///
+    /// # Errors
+    /// Returns the failure that a client would receive.
+    pub async fn execute_prepared(&mut self, id: u32) -> Result<(), Refused> {
+        self.database.exec(Text::Prepared(id), Vec::new()).await?;
+        Ok(())
+    }
+
+    /// Returns the names of a statement's columns, as Hrana's `describe` does.
+    ///
+    /// # Errors
+    /// Returns the failure that a client would receive.
+    pub async fn describe(&mut self, sql: &str) -> Result<Vec<String>, Refused> {
+        let text = Text::Sql {
+            sql: Arc::from(sql),
+            at: 0,
+        };
+        let (header, _) = self.database.describe(&text).await?;
+        Ok(header.columns.names.clone())
+    }
+
     /// Whether a transaction is open.
     #[must_use]
     pub fn in_transaction(&self) -> bool {

@@ -88,6 +88,16 @@ impl Attachment {
         self.link.as_ref().ok().map(|link| link.id)
     }
 
+    /// The error for a transaction whose snapshot of this database has another schema than its statements.
+    pub(crate) fn changed(&self) -> Error {
+        let message = format!(
+            "database is locked: the schema of the attached database {} changed during this transaction; retry the \
+             transaction",
+            self.alias
+        );
+        Error::statement(code::BUSY_SNAPSHOT, message)
+    }
+
     pub(crate) fn read_only(&self) -> Error {
         let Self { alias, name, .. } = self;
         let message = format!(

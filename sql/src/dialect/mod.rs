@@ -73,9 +73,10 @@ pub(crate) use crate::foreign_keys::mismatch::{
 pub(crate) use crate::foreign_keys::parent_affinity::{is_internal, may_miss_children};
 pub(crate) use crate::foreign_keys::self_referencing::Orphans;
 pub(crate) use crate::functions::guard_functions;
+pub(crate) use attached::Usage;
 pub(crate) use nested_query::for_virtual_table as compile_nested;
 pub(crate) use pipeline::rules;
-pub(crate) use recompile::step as step_guarded;
+pub(crate) use recompile::{lacks_schema_of_snapshot, step as step_guarded};
 pub(crate) use replay::replaying;
 pub(crate) use stages::edit_input;
 pub(crate) use statement_info::StatementInfo;

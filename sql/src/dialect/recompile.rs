@@ -14,8 +14,8 @@ use std::sync::atomic::Ordering;
 use limbo_core::alloc::TryClone;
 use limbo_core::schema::Schema;
 use limbo_core::{
-    Dialect as _, LimboError, MAIN_DB_ID, PreparedProgram, QueryMode, SqliteDialect, Statement,
-    StepResult, Value,
+    Connection, Dialect as _, LimboError, MAIN_DB_ID, PreparedProgram, QueryMode, SqliteDialect,
+    Statement, StepResult, Value,
 };
 use turso_parser::ast::Cmd;
 
@@ -70,10 +70,10 @@ pub(crate) fn step(
         let program = Arc::clone(statement.get_program().prepared());
         let count = statement.parameters_count();
         // A writer has the newest schema, and a reference would make a schema change copy it.
-        let only_reads_main =
-            program.readonly || program.change_cnt_on && !program.write_databases.get(MAIN_DB_ID);
-        let of_snapshot = (only_reads_main && statement.get_pager().holds_read_lock())
-            .then(|| client.connection.current_schema());
+        let pager = statement.get_pager();
+        let is_reader = !program.write_databases.get(MAIN_DB_ID) && !pager.holds_write_lock();
+        let of_snapshot =
+            (is_reader && pager.holds_read_lock()).then(|| client.connection.current_schema());
         let restore = Restore(STEPPING.replace(Some((text, count))));
         // The pipeline does not run for this text, so there is no result to collect.
         let stepped = client.enter(text, || statement.step());
@@ -81,9 +81,14 @@ pub(crate) fn step(
         if Arc::ptr_eq(&program, statement.get_program().prepared()) {
             return stepped;
         }
+        let reads_main = is_reader && program.read_databases.get(MAIN_DB_ID);
         let recompiled = restore_program(statement, program, count).and_then(|parameters| {
             let restored = of_snapshot.map_or(Ok(()), |it| restore_schema(client, &it));
             let recompiled = match restored.and(stepped) {
+                // The session has to load the schema first.
+                Ok(_) if reads_main && lacks_schema_of_snapshot(&client.connection) => {
+                    Err(LimboError::SchemaUpdated)
+                }
                 Ok(StepResult::Row) => recompile(client, statement),
                 Ok(_) => Err(LimboError::Interrupt),
                 Err(error) => Err(error),
@@ -109,6 +114,21 @@ pub(crate) fn step(
         }
     }
     Err(LimboError::SchemaUpdated)
+}
+
+/// Whether a connection is in a read transaction, and has another schema than its snapshot.
+pub(crate) fn lacks_schema_of_snapshot(connection: &Connection) -> bool {
+    if connection.get_auto_commit() {
+        return false;
+    }
+    let pager = connection.get_pager();
+    if !pager.holds_read_lock() || pager.holds_write_lock() {
+        return false;
+    }
+    let version = connection.current_schema().schema_version;
+    // The statement itself reports a header that cannot be read.
+    pager.get_schema_cookie_cached() != Some(version)
+        && (connection.read_schema_version()).is_ok_and(|stored| stored != version)
 }
 
 /// Gives a transaction the schema of its snapshot again. The engine adopts the newest one before it recompiles.

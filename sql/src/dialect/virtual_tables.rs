@@ -59,7 +59,11 @@ pub(super) fn connect_function() -> Result<Func> {
         // An interrupt must not leave an unusable table in the schema.
         stored.into_inner().transpose()?;
         let text = module::reference(&hosted);
-        *State::of(connection)?.loading.lock() = Some(hosted);
+        let state = State::of(connection)?;
+        if let Some(collected) = &mut *state.collected.lock() {
+            collected.push(Arc::clone(&hosted));
+        }
+        *state.loading.lock() = Some(hosted);
         Ok(Value::build_text(text))
     })
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::{Insn, Subprogram};
-use limbo_core::{LimboError, PreparedProgram, Statement};
+use limbo_core::{Connection, LimboError, PreparedProgram, Statement};
 
 type Result<T = ()> = std::result::Result<T, LimboError>;
 
@@ -69,6 +69,25 @@ pub(crate) fn with_program<S: Handle>(
     drop(statement);
     let program = edit(prepared)?.bind(connection);
     Ok(Statement::new(program, pager, mode, tail).into())
+}
+
+/// Runs a sequence of instructions that no statement compiles to. Fails with `SchemaUpdated` if one of them does.
+pub(crate) fn run(
+    connection: &Arc<Connection>,
+    instructions: impl IntoIterator<Item = Insn>,
+) -> Result {
+    let mut statement = with_program(connection.prepare("VALUES (0)")?, |mut shared| {
+        let program = Arc::make_mut(&mut shared);
+        replace(program, 0, goto(program.insns.len()))?;
+        let halt = super::instructions::halt(0, String::new());
+        append(program, instructions.into_iter().chain([halt]));
+        Ok(shared)
+    })?;
+    // After that error, the engine compiles the text again and runs it instead.
+    match statement.run_collect_rows()?.is_empty() {
+        true => Ok(()),
+        false => Err(LimboError::SchemaUpdated),
+    }
 }
 
 /// Applies `edit` to a program and to each program that it calls.

@@ -4,6 +4,7 @@
 //! and attaches an engine that is already open, through the engine's registry. That is a new
 //! [private database](PrivateDatabase), or one that the caller has [offered](Session::offer_attachment).
 
+mod pinning;
 mod snapshots;
 
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use limbo_core::{PrepareContext, Value};
 
 use super::{Session, Statement, Step};
 use crate::budget;
-use crate::context::attached::{Attachment, Link, SEPARATOR};
+use crate::context::attached::{Attachment, Ids, Link, SEPARATOR};
 use crate::database::{Database, PrivateDatabase};
 use crate::engine::reader::{self, Readers, Snapshot};
 use crate::error::{Error, code};
@@ -41,12 +42,16 @@ pub(super) struct Sources {
     open: Vec<(usize, Source)>,
     offered: Option<(String, Arc<Database>)>,
     requested: Option<String>,
+    /// The databases whose schemas the transaction has [pinned](pinning).
+    pinned: Option<Ids>,
 }
 
 enum Source {
     Shared {
         snapshot: Snapshot,
         companion: Box<Session>,
+        /// The schema version that the session's last read transaction has pinned.
+        last_pinned: Option<u32>,
     },
     Private {
         database: PrivateDatabase,
@@ -245,6 +250,7 @@ impl Session {
         let source = Source::Shared {
             snapshot: Snapshot::new(&companion.connection)?,
             companion: session,
+            last_pinned: None,
         };
         let id = self.link(alias, &database.registry_path(), source)?;
         Ok(Link { id, companion })

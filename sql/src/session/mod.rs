@@ -14,10 +14,10 @@ mod limits;
 pub(crate) mod migrate_without_rowid;
 mod registration;
 mod rule_trace;
-mod savepoints;
 mod schema_change;
 mod self_referencing;
 mod settings;
+mod snapshot_schema;
 mod snapshot_upgrade;
 mod statement;
 mod statement_fk_check;
@@ -45,7 +45,6 @@ use crate::error_messages::{self, unique};
 use crate::guard::{self, Inspected, Kind, Marks};
 use crate::parameters;
 use crate::transaction::{self, Admitted, Nested, Transaction};
-use savepoints::Savepoints;
 use settings::Versions;
 
 pub use crate::step::Step;
@@ -66,8 +65,7 @@ pub struct Session {
     /// The schema version after the session's last CREATE or DROP.
     last_schema_change: AtomicU32,
     lock: Option<WriteLock>,
-    transaction: Transaction,
-    savepoints: Savepoints,
+    transaction: Box<Transaction>,
     versions: Versions,
     readers: Mutex<Option<reader::Readers>>,
     sources: Box<Mutex<attach::Sources>>,
@@ -96,8 +94,7 @@ impl Session {
             client,
             database,
             lock: None,
-            transaction: Transaction::default(),
-            savepoints: Savepoints::default(),
+            transaction: Box::default(),
             readers: Mutex::default(),
             sources: Box::default(),
             abandoned: false,
@@ -147,7 +144,12 @@ impl Session {
         let Inspected { kind, marks, place } = guard::inspect(sql)?;
         let start = place.start;
         let sql = sql.get(place).unwrap_or_default();
+        if self.transaction.is_lost() && !kind.is_transaction_control() {
+            // The statement would be compiled for a newer schema than that of the transaction.
+            self.transaction.admit(sql)?;
+        }
         self.admit_text(sql, is_urgent)?;
+        self.match_schema_to_snapshot(kind, || is_urgent)?;
         let edited = dialect::edit_input(&self.client, sql)?;
         let sql = edited.as_ref().map_or(sql, |edited| &edited.text);
         let compile = || {
@@ -254,17 +256,15 @@ impl Session {
     /// Returns whether the session must be given the write lock before it can run the statement.
     #[must_use]
     pub fn lacks_write_lock(&self, statement: &Statement) -> bool {
-        let refused = self.transaction.is_lost()
-            || self.is_query_only()
-            || self.transaction.is_outdated() && statement.kind != Kind::BeginWrite;
+        let begins_again = || statement.kind == Kind::BeginWrite && self.transaction.is_expired();
+        let refused = self.transaction.is_lost() && !begins_again() || self.is_query_only();
         self.lock.is_none() && !refused && statement.needs_write_lock()
     }
 
-    /// Returns whether the client must end a transaction, or acknowledge that its snapshot has expired, before it can
-    /// write in autocommit mode.
+    /// Returns whether the client must end a transaction before it can run statements in autocommit mode.
     #[must_use]
     pub fn is_bound(&self) -> bool {
-        self.in_transaction() || self.transaction.is_outdated()
+        self.in_transaction()
     }
 
     /// Returns whether the open transaction has read, and therefore has a snapshot.
@@ -282,8 +282,9 @@ impl Session {
     /// [aborted](Self::abort_transaction).
     pub fn step(&self, statement: &mut Statement) -> Result<Step, Error> {
         let needs_lock = statement.needs_write_lock();
-        let admitted = self.transaction.admit(statement.kind, needs_lock)?;
-        if admitted == Admitted::Done {
+        if self.transaction.is_lost()
+            && self.transaction.admit(statement.inner.get_sql())? == Admitted::Done
+        {
             return Ok(Step::Done);
         }
         if needs_lock && self.is_query_only() {
@@ -297,13 +298,24 @@ impl Session {
         }
         self.cache.wake(&self.connection);
         let _current = self.enter();
-        let begins_write = needs_lock && statement.inner.row().is_none();
-        let stepped = match self.has_attachments() && statement.inner.row().is_none() {
+        let is_first = statement.inner.row().is_none();
+        if !self.connection.get_auto_commit() {
+            // Only the write lock preserves the snapshot from which the earlier rows were read.
+            self.transaction.allow_restart(match is_first {
+                true => self.is_restartable(),
+                false => needs_lock && self.transaction.may_restart(),
+            });
+        }
+        let advance = |statement: &mut Statement| match is_first && self.has_attachments() {
             true => self.start_attached(statement, needs_lock),
             false => self.step_admitted(statement, needs_lock),
         };
-        let stepped = match stepped {
-            Err(error) if begins_write => self.retry_after_checkpoint(statement, error),
+        let stepped = match advance(statement) {
+            Err(error) if is_first && needs_lock => self.retry_after_checkpoint(statement, error),
+            // The statement has taken the snapshot, and was compiled for another schema.
+            Err(_) if is_first && self.stop().is_none() && self.lacks_schema_of_snapshot() => {
+                advance(statement)
+            }
             stepped => stepped,
         };
         if !matches!(stepped, Ok(Step::Row)) {
@@ -316,6 +328,7 @@ impl Session {
         let is_first = statement.inner.row().is_none();
         let was_open = self.in_transaction();
         if is_first {
+            self.match_schema_to_snapshot(statement.kind, || self.budget.has_allowance())?;
             budget::unstoppable(|| {
                 self.before(statement)?;
                 self.keep_last_rowid(statement)
@@ -328,10 +341,6 @@ impl Session {
             return Err(budget::unstoppable(|| {
                 self.fail(statement, error, was_open)
             }));
-        }
-        // Only transaction control statements read or create savepoints.
-        if !was_open && statement.is_transaction_control() {
-            self.savepoints.forget();
         }
         if let Some(triggers) = &statement.findings.triggers {
             return self.uncounted(|| self.run_view_trigger_ddl(triggers, statement.kind));
@@ -370,9 +379,11 @@ impl Session {
             Ok(step) => {
                 let began = !was_open && !is_query && self.in_transaction();
                 self.transaction.ran(statement.kind, began);
-                if statement.kind == Kind::Control {
-                    self.savepoints.ran(statement.inner.get_sql(), was_open);
-                } else if statement.kind == Kind::Rollback {
+                if statement.is_transaction_control() {
+                    let sql = statement.inner.get_sql();
+                    self.transaction.controlled(statement.kind, sql, was_open);
+                }
+                if statement.kind == Kind::Rollback {
                     self.discard_table_writes();
                 }
                 Ok(step)
@@ -460,7 +471,7 @@ impl Session {
             self.prepare_commit()?;
             return self.commit(statement);
         }
-        if statement.kind == Kind::Control && self.savepoints.ends_with(statement.inner.get_sql()) {
+        if statement.kind == Kind::Control && self.transaction.commits(statement.inner.get_sql()) {
             self.prepare_commit()?;
             self.check_pending_keys()?;
         }

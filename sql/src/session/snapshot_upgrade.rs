@@ -31,6 +31,14 @@ impl Session {
         Err(error)
     }
 
+    /// Whether no other session has committed since the snapshot was taken. The session holds the write lock.
+    pub(super) fn has_newest_snapshot(&self) -> bool {
+        let (pager, view) = (self.connection.get_pager(), self.database.view());
+        // Other sessions submit their frames before they release the write lock. The WAL cannot restart while it has a reader.
+        let submitted_frames = || view.frame_count().saturating_sub(view.staged_frames());
+        pager.holds_write_lock() || pager.wal_pos().1 >= submitted_frames()
+    }
+
     /// Replaces the snapshot with the current one, if both have the same content. Returns whether the session can now write.
     fn renew_snapshot(&self) -> bool {
         let pager = self.connection.get_pager();
@@ -39,11 +47,7 @@ impl Session {
         }
         // A new snapshot empties the page cache, which would end the cursors of a query that is still open.
         let is_in_use = pager.holds_write_lock() || self.connection.has_active_root_statement();
-        let view = self.database.view();
-        let (_, snapshot_frames) = pager.wal_pos();
-        // Other sessions submit their frames before they release the write lock. The WAL cannot restart while it has a reader.
-        let submitted_frames = view.frame_count().saturating_sub(view.staged_frames());
-        if is_in_use || snapshot_frames < submitted_frames {
+        if is_in_use || !self.has_newest_snapshot() {
             return false;
         }
         pager.end_read_tx();

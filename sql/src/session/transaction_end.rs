@@ -1,6 +1,8 @@
 //! The end of a transaction, whether by the client, by an error or by the node, and the handover of its pages and the
 //! write lock.
 
+use ferrolite_sql_text::literal;
+use ferrolite_sql_text::transaction::Savepoints;
 use ferrolite_wal::view::TakenTransaction;
 use limbo_core::LimboError;
 
@@ -23,13 +25,43 @@ impl Session {
                 self.end_in_engine();
                 false
             }
-            ErrorEffect::Restart => self.connection.execute("BEGIN").is_err(),
+            ErrorEffect::Restart => self.restart().is_err(),
             ErrorEffect::Lost => true,
         };
         if is_lost {
             self.end_in_engine();
-            self.transaction.lose();
+            self.transaction.lose(None);
         }
+    }
+
+    /// Whether a restart of the open transaction would lose neither a change nor a snapshot.
+    pub(super) fn is_restartable(&self) -> bool {
+        self.transaction.is_unchanged()
+            && (!self.has_snapshot() || self.has_write_lock() && self.has_newest_snapshot())
+            && !self.has_read_shared()
+    }
+
+    /// Begins a [restartable](Self::is_restartable) transaction again, after the engine has rolled it back.
+    pub(super) fn restart(&self) -> Result<(), LimboError> {
+        self.release_attached();
+        self.client.attached.forget_reads();
+        let outermost = self.savepoints().outermost().map(literal::identifier);
+        match outermost {
+            Some(name) => self.connection.execute(format!("SAVEPOINT {name}")),
+            None => self.connection.execute("BEGIN"),
+        }
+    }
+
+    /// Returns the savepoints of the open transaction.
+    #[must_use]
+    pub fn savepoints(&self) -> Savepoints {
+        self.transaction.savepoints.lock().clone()
+    }
+
+    /// Returns whether the open transaction was rolled back, and only waits for its client to end it.
+    #[must_use]
+    pub fn is_aborted(&self) -> bool {
+        self.transaction.is_lost()
     }
 
     /// A schema change that fails midway can leave the engine with a stale schema. Rolling back the whole transaction
@@ -45,19 +77,19 @@ impl Session {
     /// Rolls back an open transaction that cannot continue. For the client it stays open and accepts only ROLLBACK, or
     /// COMMIT, which fails. The next [`settle`](Self::settle) releases the write lock.
     pub fn abort_transaction(&self) {
-        if !self.connection.get_auto_commit() {
-            self.end_in_engine();
-            self.transaction.lose();
-        }
+        self.abort_with(None);
     }
 
-    /// Rolls back a read-only transaction because its snapshot has expired. The next statement reports
-    /// [`Error::SnapshotTooOld`], unless `is_notified` indicates that the client has already received that error. The
-    /// client must begin again before it can write.
-    pub fn expire_snapshot(&self, is_notified: bool) {
+    /// [Aborts](Self::abort_transaction) a transaction because its snapshot has expired. Its statements fail with
+    /// [`Error::SnapshotTooOld`], even if the client is notified already, until ROLLBACK, COMMIT or BEGIN ends it.
+    pub fn expire_snapshot(&self, _is_notified: bool) {
+        self.abort_with(Some(Error::SnapshotTooOld));
+    }
+
+    pub(super) fn abort_with(&self, expiry: Option<Error>) {
         if !self.connection.get_auto_commit() {
             self.end_in_engine();
-            self.transaction.outdate(is_notified);
+            self.transaction.lose(expiry);
             self.release_attached();
         }
     }

@@ -31,6 +31,8 @@ pub(crate) struct State {
     generation: AtomicUsize,
     /// The table that the engine is about to load into a schema.
     pub(crate) loading: Mutex<Option<Arc<Hosted>>>,
+    /// All such tables, while the engine reads every row of a schema before it loads the first.
+    pub(crate) collected: Mutex<Option<Vec<Arc<Hosted>>>>,
     pub(crate) run: Mutex<Run>,
     is_flush_deferred: AtomicBool,
     /// No other statement can be running when the current write halts.

@@ -100,12 +100,13 @@ async fn old_snapshots_expire() {
         (status.first > seen).then_some(())
     })
     .await;
-    // The reader's transaction has ended, so it sees the current state.
+    let refused = reader.query("SELECT count(*) FROM t").await;
+    assert_eq!(refused, Err(ErrorCode::BUSY_SNAPSHOT));
+    failure(reader.exec("COMMIT").await);
     assert_eq!(
         reader.query("SELECT count(*) FROM t").await,
         Ok(vec![vec![Value::from(rows)]])
     );
-    failure(reader.exec("COMMIT").await);
 }
 
 /// The log is truncated despite a reader that is idle in a transaction and one that does not fetch its rows. Both get
@@ -144,7 +145,8 @@ async fn snapshots_of_idle_readers_expire() {
     assert_eq!(told, Err(ErrorCode::BUSY_SNAPSHOT));
     let code = eventually("the query ends", async || stalled.rows().await.err()).await;
     assert_eq!(code, ErrorCode::BUSY_SNAPSHOT);
-    // Their transactions have ended, so both see the current state.
+    assert_eq!(silent.query(count).await, Err(ErrorCode::BUSY_SNAPSHOT));
+    assert!(is_done(&silent.exec("ROLLBACK").await));
     let now = writer.query(count).await;
     assert_eq!(silent.query(count).await, now);
     assert_eq!(stalled.query(count).await, now);

@@ -194,10 +194,7 @@ impl ClientDatabase {
             let database = link.clone().map(|link| Arc::clone(&link.database.sql));
             self.run_with_permit(move |session| {
                 let database = database.as_ref().map_err(Error::clone);
-                session.sql.set_attachment(&alias, &name, database)?;
-                // A prepared statement may have failed to compile without the attachment.
-                session.statements.retry_broken(&session.sql);
-                Ok::<_, Error>(())
+                session.sql.set_attachment(&alias, &name, database)
             })
             .await??;
         }

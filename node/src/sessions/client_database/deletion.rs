@@ -38,8 +38,8 @@ impl ClientDatabase {
     /// If this statement commits a transaction that deletes the database, performs the deletion and returns the offset
     /// after the statement.
     pub(super) async fn commit_deletion(&mut self, text: &Text) -> Result<Option<usize>, Failure> {
-        // The transaction may have ended since it was marked.
-        self.deletes &= self.in_transaction();
+        // The transaction may have ended or been aborted since it was marked.
+        self.deletes &= self.in_transaction() && self.has_write_lock();
         if !self.deletes {
             return Ok(None);
         }
@@ -64,7 +64,7 @@ impl ClientDatabase {
             self.run(|session| session.sql.roll_back()).await?;
             return Err(error.into());
         }
-        self.park();
+        self.park_without_abort();
         Ok(end)
     }
 }

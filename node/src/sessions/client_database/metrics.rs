@@ -34,7 +34,7 @@ impl ClientDatabase {
         (writes, known.is_some_and(|known| known.cost == Cost::Light))
     }
 
-    fn has_write_lock(&self) -> bool {
+    pub(super) fn has_write_lock(&self) -> bool {
         matches!(&self.state, SessionState::Open(session) if session.sql.has_write_lock())
     }
 
@@ -53,10 +53,7 @@ impl ClientDatabase {
         let (writes, is_small) = self.knows(text);
         let is_noted = in_transaction || !is_small;
         if is_noted {
-            match text {
-                Text::Sql { sql, at } => self.client.begins(sql.get(*at..).unwrap_or_default()),
-                Text::Prepared(_) => self.client.begins(self.prepared_text(text)),
-            }
+            self.client.begins(self.sql_of(text));
         }
         let writes = writes.map(|writes| writes || self.has_write_lock());
         self.may_commit = self.level >= Level::Write && writes != Some(false);
@@ -65,16 +62,6 @@ impl ClientDatabase {
             writes,
             is_noted,
         })
-    }
-
-    pub(super) fn prepared_text(&self, text: &Text) -> &str {
-        match &self.state {
-            SessionState::Open(session) => {
-                let known = session.statements.get(text);
-                known.map_or("", |known| &*known.sql)
-            }
-            _ => "",
-        }
     }
 
     pub(super) fn record_end(

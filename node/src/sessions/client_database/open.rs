@@ -70,6 +70,7 @@ impl ClientDatabase {
             staleness: options.staleness,
             level: options.level,
             user: None,
+            aborted: None,
             deletes: false,
             may_commit: false,
             is_placeholder: false,

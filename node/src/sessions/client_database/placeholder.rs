@@ -61,7 +61,7 @@ impl ClientDatabase {
         if has_read && exists {
             return Err(Error::stale_snapshot().into());
         }
-        self.park();
+        self.park_without_abort();
         if in_transaction {
             self.restart_transaction(has_read)
                 .await

@@ -25,6 +25,7 @@ pub(crate) const REOPEN_PAUSE: Duration = Duration::from_millis(5);
 pub(crate) struct Attempt {
     pub(crate) arrived: Instant,
     pub(crate) deadline: Instant,
+    /// The statement is bound to its session by a transaction.
     pub(crate) in_transaction: bool,
     /// Set for a [linearizable](crate::sessions::linearizable) session.
     pub(crate) ticket: Ticket,
@@ -46,7 +47,7 @@ impl ClientDatabase {
         Attempt {
             arrived,
             deadline: arrived + self.busy_timeout.max(wait),
-            in_transaction: self.in_transaction(),
+            in_transaction: self.session_has_transaction(),
             ticket,
         }
     }

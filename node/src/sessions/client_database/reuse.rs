@@ -52,6 +52,7 @@ impl ClientDatabase {
         };
         let is_clean = self.is_stateless
             && !self.is_placeholder
+            && self.aborted.is_none()
             && !session.sql.is_bound()
             && !session.sql.has_write_lock()
             && session.counters.shares()
@@ -65,11 +66,7 @@ impl ClientDatabase {
 
     /// Whether the client's next statement would certainly run outside a transaction.
     pub(crate) fn is_autocommit(&self) -> bool {
-        match &self.state {
-            SessionState::Open(session) => !session.sql.is_bound(),
-            SessionState::Parked(_) => !self.in_transaction(),
-            SessionState::Away => false,
-        }
+        !self.in_transaction() && !matches!(self.state, SessionState::Away)
     }
 
     /// Whether the engine still counts the writes of earlier clients.

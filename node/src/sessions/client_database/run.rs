@@ -108,10 +108,19 @@ impl ClientDatabase {
         {
             return delivery.setting(text, None, end).await;
         }
-        let (attempt, mut params) = (self.attempt(), Arc::new(Params::new(params)));
+        let (mut attempt, mut params) = (self.attempt(), Arc::new(Params::new(params)));
         loop {
-            if !self.touch_leader_session() && !self.skips_read_index(text) {
-                Box::pin(self.ensure_session(&attempt)).await?;
+            if self.abort_if_closed() {
+                if let Some(end) = self.run_in_aborted(text)? {
+                    return delivery.setting(text, None, end).await;
+                }
+                attempt.in_transaction = false;
+            }
+            if !self.touch_leader_session() && !self.skips_freshness(text) {
+                match Box::pin(self.ensure_session(&attempt)).await {
+                    Err(failure) if !failure.close && self.abort_if_closed() => continue,
+                    ensured => ensured?,
+                }
             }
             if !self.attachments.is_empty() {
                 Box::pin(self.ensure_attachments(Some(text), &attempt)).await?;
@@ -133,6 +142,11 @@ impl ClientDatabase {
                 continue;
             }
             match done {
+                Err(failure) if !failure.close && self.abort_if_closed() => {
+                    if delivery.has_output() {
+                        return Err(Failure::snapshot_lost());
+                    }
+                }
                 Err(_) if !delivery.has_output() && self.may_retry(&attempt) => {}
                 done => return done,
             }

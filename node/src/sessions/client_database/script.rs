@@ -88,7 +88,11 @@ impl ClientDatabase {
         if Setting::read(sql.get(at..).unwrap_or_default())?.is_some() {
             return Ok(0);
         }
-        self.prepare_with_retries(move |session| {
+        let text = Text::Sql {
+            sql: Arc::clone(&sql),
+            at,
+        };
+        self.prepare_with_retries(&text, move |session| {
             let statement = session.sql.prepare(sql.get(at..).unwrap_or_default())?;
             Ok(statement.map_or(0, |statement| statement.parameter_count()))
         })

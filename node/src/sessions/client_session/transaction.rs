@@ -7,6 +7,8 @@ pub(crate) struct Transaction {
     pub(super) instructions: u64,
     /// The transaction has taken its snapshot.
     pub(crate) has_snapshot: bool,
+    /// The transaction has run a statement other than queries, row changes and transaction control.
+    pub(crate) may_have_changed_schema: bool,
     /// The transaction holds the write lock, or held it until it ended.
     pub(super) is_write: bool,
     /// The transaction has already waited for the write lock before it needed it.

@@ -7,7 +7,7 @@ use super::Usage;
 use crate::ast::visit::Result;
 use crate::context::SessionContext;
 use crate::engine::programs::{self, Handle};
-use crate::error::{Error, code};
+use crate::error::Error;
 use crate::transaction;
 
 /// Ensures that a statement neither writes nor locks a database of the cluster, and that the engine has compiled it
@@ -36,7 +36,7 @@ pub(in crate::dialect) fn check<S: Handle>(
         if programs::any(program, &|it| it.write_databases.get(id)) {
             return Err(attached.refuse(attachment.read_only()));
         }
-        // The engine always uses the newest schema of an attached database, whatever the transaction's snapshot.
+        // Unless the transaction has pinned the schema of its snapshot, the engine uses the newest one.
         let version = attachment.schema.schema_version;
         if !programs::instructions(program).any(
             |it| matches!(*it, Insn::Transaction { db, schema_cookie, .. } if db == id && schema_cookie != version),
@@ -46,12 +46,7 @@ pub(in crate::dialect) fn check<S: Handle>(
         if session.connection.get_auto_commit() || !attached.has_read(id) {
             return Err(attached.refuse(Error::Busy));
         }
-        let message = format!(
-            "database is locked: the schema of the attached database {} changed during this transaction; retry the \
-             transaction",
-            attachment.alias
-        );
-        return Err(attached.refuse(Error::statement(code::BUSY_SNAPSHOT, message)));
+        return Err(attached.refuse(attachment.changed()));
     }
     Ok(statement)
 }

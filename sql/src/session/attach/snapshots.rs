@@ -14,6 +14,7 @@ use limbo_core::{PrepareContext, Value};
 
 use super::Source;
 use crate::context::attached::{Attachment, has_relation};
+use crate::dialect::Usage;
 use crate::error::{Error, code};
 use crate::guard::Kind;
 use crate::parser::schema_text;
@@ -23,15 +24,36 @@ use crate::transaction::Nested;
 use crate::{budget, dialect};
 
 /// How often a statement is compiled while other sessions keep changing the schema of an attached database.
-const MAX_ATTEMPTS: usize = 20;
+pub(super) const MAX_ATTEMPTS: usize = 20;
+
+impl Statement {
+    /// The attached databases that the statement uses, as of its last compilation.
+    pub(super) fn attached_usage(&self) -> Usage {
+        let mut usage = self.findings.attached;
+        let program = self.inner.get_program().prepared();
+        let ids = program.read_databases.iter();
+        for id in ids.chain(program.write_databases.iter()) {
+            usage.databases.insert(id);
+        }
+        usage
+    }
+}
 
 impl Session {
+    /// Whether the transaction has read a database of the cluster other than its own.
+    pub(in crate::session) fn has_read_shared(&self) -> bool {
+        let attached = &self.client.attached;
+        let is_read = |it: &Attachment| it.id().is_some_and(|id| attached.has_read(id));
+        self.has_attachments() && (attached.list().iter()).any(|it| !it.is_private() && is_read(it))
+    }
+
     /// Runs `compile` with the current schemas.
     pub(in crate::session) fn compile_attached<T>(
         &self,
         kind: Kind,
         compile: impl Fn() -> Result<T, Error>,
     ) -> Result<T, Error> {
+        self.release_attached();
         for _ in 0..MAX_ATTEMPTS {
             let compiled = self.refresh_attached(kind).and_then(|()| compile());
             self.release_attached();
@@ -54,15 +76,11 @@ impl Session {
             attached.forget_reads();
         }
         self.refresh_attached(statement.kind)?;
+        self.pin_before(statement)?;
         *attached.home.lock() = statement.findings.attached.home;
         let stepped = self.step_admitted(statement, needs_lock);
         *attached.home.lock() = None;
-        let mut usage = statement.findings.attached;
-        let program = statement.inner.get_program().prepared();
-        let ids = program.read_databases.iter();
-        for id in ids.chain(program.write_databases.iter()) {
-            usage.databases.insert(id);
-        }
+        let usage = statement.attached_usage();
         if let Some(id) = usage.home.filter(|_| statement.may_change_schema()) {
             attached.update(id, |it| it.is_changed = true);
         }
@@ -72,12 +90,17 @@ impl Session {
             Err(error) if error.is_schema() && !self.database.has_stale_schema() => {
                 return Err(Error::Busy);
             }
+            // The transaction was restarted, or the statement has not begun to read.
+            Err(_) if !self.connection.get_auto_commit() && !self.has_snapshot() => {}
             _ => attached.note_reads(usage.databases),
+        }
+        if stepped.is_ok() {
+            self.pin_after(statement);
         }
         stepped
     }
 
-    fn refresh_attached(&self, kind: Kind) -> Result<(), Error> {
+    pub(super) fn refresh_attached(&self, kind: Kind) -> Result<(), Error> {
         let attached = &self.client.attached;
         let is_autocommit = self.connection.get_auto_commit();
         let is_control = kind.is_transaction_control();
@@ -95,6 +118,7 @@ impl Session {
                 Source::Shared {
                     snapshot,
                     companion,
+                    ..
                 } => {
                     match budget::unstoppable(|| snapshot.take()).map_err(Error::from) {
                         Err(_) if companion.database.is_closed() => return Err(closed(known)),
@@ -178,6 +202,9 @@ impl Session {
             return;
         }
         let is_autocommit = self.connection.get_auto_commit();
+        if is_autocommit {
+            self.unpin();
+        }
         for (id, source) in &mut self.sources.lock().open {
             let is_used = self.client.attached.has_read(*id);
             match source {

@@ -178,7 +178,7 @@ fn a_lost_transaction_releases_the_write_lock() {
     assert_eq!(run(&mut session, "SELECT a FROM t").unwrap(), "");
 }
 
-/// The writes of a client that has not noticed the loss of its snapshot are not autocommitted.
+/// After the loss of its snapshot, a transaction neither reads newer data nor writes in autocommit mode.
 #[test]
 fn a_client_without_its_snapshot_begins_again() {
     for again in ["ROLLBACK", "BEGIN", "BEGIN IMMEDIATE", "COMMIT"] {
@@ -188,22 +188,43 @@ fn a_client_without_its_snapshot_begins_again() {
             run(&mut session, "BEGIN").unwrap();
             run(&mut session, "SELECT a FROM t").unwrap();
             session.expire_snapshot(is_told);
-            if !is_told {
-                let error = run(&mut session, "SELECT a FROM t").unwrap_err();
-                assert_eq!(error, Error::SnapshotTooOld);
-            }
-            run(&mut session, "SELECT a FROM t").unwrap();
             let insert = "INSERT INTO t VALUES (1)";
-            assert_eq!(
-                run(&mut session, insert).unwrap_err(),
-                Error::SnapshotTooOld
-            );
+            for sql in ["SELECT 1", "SELECT a FROM t", insert, "SELECT a FROM t"] {
+                assert_eq!(run(&mut session, sql), Err(Error::SnapshotTooOld), "{sql}");
+            }
             assert!(session.is_bound());
             assert_eq!(run(&mut session, again).is_err(), again == "COMMIT");
             run(&mut session, insert).unwrap();
             assert_eq!(session.in_transaction(), again.starts_with("BEGIN"));
         }
     }
+}
+
+/// The engine rolls a transaction back after some errors. It may continue only on the same snapshot.
+#[test]
+fn a_restart_keeps_the_snapshot() {
+    let (_directory, database, mut session) = open();
+    let mut writer = database.connect().unwrap();
+    run(&mut writer, "CREATE TABLE t AS SELECT 1 AS a").unwrap();
+    run(&mut session, "BEGIN").unwrap();
+    assert_eq!(run(&mut session, "SELECT a FROM t").unwrap(), "1");
+    run(&mut writer, "UPDATE t SET a = 2").unwrap();
+    run(&mut session, "ATTACH json('{') AS aux").unwrap_err();
+    let error = run(&mut session, "SELECT a FROM t").unwrap_err();
+    assert_eq!(error.code(), code::ABORT_ROLLBACK);
+    run(&mut session, "ROLLBACK").unwrap();
+
+    // The write lock preserves the snapshot, and the savepoint still ends the transaction.
+    run(&mut session, "SAVEPOINT \"a b\"").unwrap();
+    let interrupts = std::sync::atomic::AtomicU32::new(0);
+    session.interrupt_when(move || {
+        interrupts.fetch_add(1, std::sync::atomic::Ordering::Relaxed) == 50
+    });
+    let endless = "INSERT INTO t SELECT value FROM generate_series(1, 1e12)";
+    assert_eq!(run(&mut session, endless), Err(Error::Interrupted));
+    assert_eq!(run(&mut session, "SELECT a FROM t").unwrap(), "2");
+    run(&mut session, "RELEASE \"a b\"").unwrap();
+    assert!(!session.in_transaction());
 }
 
 /// Foreign keys cannot be switched off inside a transaction, or by merely preparing a statement.

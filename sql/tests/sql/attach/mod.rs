@@ -213,6 +213,12 @@ fn transactions_keep_their_snapshot() {
         SELECT * FROM n => 5
         DETACH aux => !database Aux is locked
         @DROP TABLE n
+        SELECT * FROM w => a|2 b|1
+        SELECT * FROM n => 5
+        COMMIT
+        BEGIN IMMEDIATE
+        SELECT count(*) FROM w => 2
+        @CREATE INDEX ByV ON w(v)
         SELECT * FROM w => !changed during this transaction
         COMMIT
         SELECT * FROM n => !no such table
@@ -316,6 +322,38 @@ fn virtual_tables_read_their_own_database() {
         EXPLAIN SELECT * FROM aux.f => ~Transaction|2",
         tables.concat()
     ));
+}
+
+#[test]
+fn a_read_transaction_keeps_the_schema_of_its_snapshot() {
+    for (begin, end) in [("BEGIN", "COMMIT"), ("SAVEPOINT s", "ROLLBACK")] {
+        for first in ["SELECT 1 FROM aux.w LIMIT 0", "PRAGMA aux.index_info(none)"] {
+            play(&format!(
+                "{TABLES}
+                {begin}
+                {first}
+                @CREATE TABLE u(a)
+                SELECT count(*) FROM aux.t => 3
+                @DROP VIEW v
+                @ALTER TABLE w ADD COLUMN x
+                @DROP INDEX ByB
+                @DELETE FROM t WHERE id = 3
+                @VACUUM
+                SELECT * FROM aux.v => Y y
+                SELECT * FROM aux.w => a|2 b|1
+                SELECT id FROM aux.t INDEXED BY ByB WHERE b = 'y' => 2 3
+                SELECT * FROM aux.u => !no such table
+                {end}
+                SELECT * FROM aux.w => a|2|NULL b|1|NULL
+                BEGIN
+                SELECT json(b) FROM aux.t => !malformed JSON
+                SELECT json(b) FROM aux.t => !malformed JSON
+                SELECT count(*) FROM aux.u, aux.t => 0
+                COMMIT
+                DETACH aux"
+            ));
+        }
+    }
 }
 
 /// A prepared statement follows schema changes, suspension, replacement and DETACH.

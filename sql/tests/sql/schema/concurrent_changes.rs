@@ -36,3 +36,49 @@ fn an_outdated_statement_is_compiled_for_the_schema_of_the_snapshot() {
     run(&mut reader, "INSERT INTO t VALUES (4, 5)").unwrap();
     assert_eq!(run(&mut writer, "SELECT * FROM t").unwrap(), "2|3 4|5");
 }
+
+#[test]
+fn no_statement_moves_a_transaction_to_a_newer_schema() {
+    for sql in [
+        "SELECT DISTINCT a FROM t WHERE a IN (SELECT a FROM t) ORDER BY 1",
+        "EXPLAIN QUERY PLAN SELECT 1",
+        "SAVEPOINT s",
+    ] {
+        let (_directory, database, mut writer) = open();
+        let mut reader = database.connect().unwrap();
+        let mut change = |sql| run(&mut writer, sql).unwrap();
+        change("CREATE TABLE t AS SELECT 1 AS a");
+        let mut outdated = reader.prepare(sql).unwrap().unwrap();
+        change("CREATE TABLE u(a)");
+        run(&mut reader, "BEGIN").unwrap();
+        run(&mut reader, "SELECT * FROM u").unwrap();
+        change("DROP TABLE t");
+
+        while reader.step(&mut outdated).unwrap() == Step::Row {}
+        assert_eq!(run(&mut reader, "SELECT * FROM t").unwrap(), "1", "{sql}");
+    }
+}
+
+#[test]
+fn a_pragma_that_shows_the_schema_takes_the_snapshot() {
+    for pragma in [
+        "PRAGMA table_info(t)",
+        "PRAGMA table_list",
+        "PRAGMA index_list(t)",
+        "SELECT name FROM pragma_table_info('t')",
+    ] {
+        let (_directory, database, mut writer) = open();
+        let mut reader = database.connect().unwrap();
+        run(&mut writer, "CREATE TABLE t AS SELECT 1 AS a").unwrap();
+        run(&mut reader, "BEGIN").unwrap();
+        let before = run(&mut reader, pragma).unwrap();
+        run(&mut writer, "ALTER TABLE t ADD COLUMN b").unwrap();
+        run(&mut writer, "CREATE INDEX i ON t(b)").unwrap();
+        assert_eq!(
+            run(&mut reader, "SELECT * FROM t").unwrap(),
+            "1",
+            "{pragma}"
+        );
+        assert_eq!(run(&mut reader, pragma).unwrap(), before);
+    }
+}

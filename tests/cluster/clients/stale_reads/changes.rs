@@ -183,13 +183,16 @@ async fn old_snapshots_expire() {
         {
             match reader.query("SELECT count(*) FROM t").await {
                 Err(code) => assert_eq!(code, ErrorCode::BUSY_SNAPSHOT),
-                Ok(found) => assert!(found == integer(0) || rows > 10, "{found:?}"),
+                Ok(found) => assert_eq!(found, integer(0)),
             }
         }
         (status.first > seen).then_some(())
     })
     .await;
     cluster.caught_up(follower).await;
+    let refused = reader.query("SELECT count(*) FROM t").await;
+    assert_eq!(refused, Err(ErrorCode::BUSY_SNAPSHOT));
+    assert!(is_done(&reader.exec("ROLLBACK").await));
     assert_eq!(
         reader.query("SELECT count(*) FROM t").await,
         Ok(integer(rows))

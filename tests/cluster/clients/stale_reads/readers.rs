@@ -232,6 +232,8 @@ async fn a_snapshot_under_readers() {
         Err(ErrorCode::BUSY_SNAPSHOT),
         "its snapshot is gone"
     );
+    assert_eq!(in_transaction.query(sql).await, refused);
+    assert!(is_done(&in_transaction.exec("ROLLBACK").await));
     assert_eq!(in_transaction.query(sql).await, Ok(integer(rows)));
     run(&client, INSERT).await;
     cluster.caught_up(away).await;
