@@ -11,6 +11,9 @@
 //! | the outcome of a write is unknown | transaction lost, unless the statement ended it; report | report |
 //! | anything else | report | report |
 //!
+//! A lost transaction stays open as an [aborted](crate::sql::transaction) one, so that its remaining statements do not
+//! run on the new connection.
+//!
 //! An idle connection is probed with a small read before a statement is sent, so that a dead connection causes a
 //! reconnect instead of a write with an unknown outcome.
 //!
@@ -28,8 +31,8 @@ use tokio::time::Instant;
 use crate::cluster;
 use crate::error::{Error, Result};
 use crate::servers::Access;
-use crate::sql::lexer::tokens;
-use crate::sql::{TransactionEffect, classify};
+use crate::sql::classify;
+use crate::sql::transaction::{Control, Savepoints};
 
 /// The response timeout. It is effectively unlimited, because the user can press Ctrl-C.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -37,6 +40,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(7 * 24 * 3600);
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
 /// After this idle time, the connection is probed before a statement is sent.
 const PROBE_AFTER_IDLE: Duration = Duration::from_millis(500);
+/// `SQLITE_ABORT_ROLLBACK`: the server has rolled the transaction back after an error.
+const ABORT_ROLLBACK: ErrorCode = ErrorCode(516);
 /// The maximum number of attempts per statement.
 const MAX_ATTEMPTS: u32 = 5;
 
@@ -105,6 +110,9 @@ pub struct ReconnectingSession {
     /// The address of the most recently used server.
     server: Option<String>,
     in_transaction: bool,
+    savepoints: Savepoints,
+    /// The open transaction was rolled back with its connection.
+    is_lost: bool,
     /// The SQL that undoes the current batch. It is set until the batch succeeds, so that a cancelled batch is undone
     /// too.
     undo: Option<&'static str>,
@@ -132,6 +140,8 @@ impl ReconnectingSession {
             session: None,
             server: None,
             in_transaction: false,
+            savepoints: Savepoints::default(),
+            is_lost: false,
             undo: None,
             last_used: Instant::now(),
             notify,
@@ -198,6 +208,11 @@ impl ReconnectingSession {
         self.in_transaction
     }
 
+    /// Whether the open transaction was rolled back with its connection.
+    pub(super) fn has_lost_transaction(&self) -> bool {
+        self.is_lost
+    }
+
     /// Switches to another database.
     ///
     /// # Errors
@@ -235,11 +250,15 @@ impl ReconnectingSession {
     /// Fails if no suitable server is found.
     pub async fn session(&mut self) -> Result<&mut Session> {
         self.settle().await?;
+        self.drop_dead_session().await;
+        if self.in_transaction && self.session.is_none() {
+            self.is_lost = true;
+            return Err(transaction_lost());
+        }
         self.open().await
     }
 
     async fn open(&mut self) -> Result<&mut Session> {
-        self.drop_dead_session().await;
         let session = match self.session.take() {
             Some(session) => session,
             None => {
@@ -270,21 +289,21 @@ impl ReconnectingSession {
         Ok(self.session.insert(session))
     }
 
-    /// Drops the session if its connection is dead. An open transaction is lost with it, which the next statement must
-    /// report; see `transaction_lost`.
-    async fn drop_dead_session(&mut self) {
-        let Some(session) = &mut self.session else {
-            return;
-        };
+    /// Drops the session if its connection is dead. Returns the server's error if the probe finds that the transaction
+    /// has lost its snapshot, which older servers report only once.
+    async fn drop_dead_session(&mut self) -> Option<ferrolite_client::Error> {
+        let session = self.session.as_mut()?;
         if !session.is_closed() && self.last_used.elapsed() > PROBE_AFTER_IDLE {
             // Any response from a leader is enough. The actual statement reports engine errors.
             match session.query::<i64>("SELECT 1", ()).await {
                 Err(error) if error.is_not_leader() || session.is_closed() => self.session = None,
+                Err(error) if self.in_transaction && is_aborted(&error) => return Some(error),
                 _ => {}
             }
         } else if session.is_closed() {
             self.session = None;
         }
+        None
     }
 
     /// Runs one statement and passes its rows to `sink`.
@@ -306,12 +325,15 @@ impl ReconnectingSession {
         sink: &mut dyn RowSink,
     ) -> Result<StatementOutcome> {
         self.settle().await?;
-        self.send(sql, values, sink).await
+        let control = Control::of(sql).map(|(control, _)| control);
+        self.send(sql, control.as_ref(), values, sink).await
     }
 
+    /// Sends a statement. `control` is its effect on the user's transaction, if it has one.
     async fn send(
         &mut self,
         sql: &str,
+        control: Option<&Control>,
         values: &[Value],
         sink: &mut dyn RowSink,
     ) -> Result<StatementOutcome> {
@@ -319,9 +341,16 @@ impl ReconnectingSession {
         let mut attempt = 0;
         loop {
             attempt += 1;
-            self.drop_dead_session().await;
+            if let Some(error) = self.drop_dead_session().await
+                && control.is_none()
+            {
+                return Err(statement_error(error));
+            }
+            if self.is_lost && control == Some(&Control::Begin) {
+                self.end_transaction();
+            }
             if self.in_transaction && self.session.is_none() {
-                return Err(self.transaction_lost());
+                return self.run_in_lost(control);
             }
             let mut progress = Progress {
                 sink,
@@ -350,7 +379,7 @@ impl ReconnectingSession {
             self.last_used = Instant::now();
             let error = match ran {
                 Ok(done) => {
-                    self.note_transaction(kind.transaction);
+                    self.note_transaction(control);
                     return Ok(done);
                 }
                 Err(error) => error,
@@ -358,25 +387,31 @@ impl ReconnectingSession {
             self.note(&error);
             let session_lost = self.session.as_ref().is_none_or(Session::is_closed);
             let repeatable = session_lost && error.is_retryable() && !error.is_outcome_unknown();
-            let may_commit = kind.transaction == TransactionEffect::Closes || is_release(sql);
+            let may_commit = control.is_some_and(|control| self.savepoints.commits(control));
             let is_known = !error.is_outcome_unknown() || !may_commit;
             if self.in_transaction && session_lost && is_known {
                 self.session = None;
-                let lost = self.transaction_lost();
-                return Err(match (&error, lost) {
-                    // The server reported why it closed the connection.
-                    (ferrolite_client::Error::Server { .. }, Error::Input { advice, .. })
-                        if !leader_lost(&error) =>
-                    {
-                        let message = format!("{error}, and the open transaction was rolled back");
-                        Error::Input { message, advice }
-                    }
-                    (_, lost) => lost,
-                });
+                return self
+                    .run_in_lost(control)
+                    .map_err(|lost| match (&error, lost) {
+                        // The server reported why it closed the connection.
+                        (ferrolite_client::Error::Server { .. }, Error::Input { advice, .. })
+                            if !leader_lost(&error) =>
+                        {
+                            let message =
+                                format!("{error}, and the open transaction was rolled back");
+                            Error::Input { message, advice }
+                        }
+                        (_, lost) => lost,
+                    });
             }
             if session_lost {
                 self.session = None;
-                self.in_transaction = false;
+                self.end_transaction();
+            } else if is_aborted(&error) && self.savepoints.in_aborted(control).ends
+                || error.to_string().contains("no transaction is active")
+            {
+                self.end_transaction();
             }
             if !repeatable || rows > 0 || attempt >= MAX_ATTEMPTS {
                 return Err(statement_error(error));
@@ -391,11 +426,9 @@ impl ReconnectingSession {
     /// Same as [`run`](Self::run).
     pub async fn run_batch(&mut self, sql: &str, undo: &'static str) -> Result<()> {
         self.settle().await?;
-        let in_transaction = self.in_transaction;
         self.undo = Some(undo);
-        self.send(sql, &[], &mut Vec::new()).await?;
+        self.send(sql, None, &[], &mut Vec::new()).await?;
         self.undo = None;
-        self.in_transaction = in_transaction;
         Ok(())
     }
 
@@ -412,16 +445,15 @@ impl ReconnectingSession {
             self.undo = None;
             return Ok(());
         }
-        let undone = self.send(undo, &[], &mut Vec::new()).await;
+        let undone = self.send(undo, None, &[], &mut Vec::new()).await;
         self.undo = None;
         undone.map(drop)
     }
 
     /// Undoes a pending batch, and reports an error only if the user's transaction was lost.
     async fn settle(&mut self) -> Result<()> {
-        let in_transaction = self.in_transaction;
         match self.undo_batch().await {
-            Err(error) if in_transaction && !self.in_transaction => Err(error),
+            Err(error) if self.is_lost => Err(error),
             _ => Ok(()),
         }
     }
@@ -438,30 +470,50 @@ impl ReconnectingSession {
 
     /// Records an error from direct use of the session. Drops the session if its server is no longer the leader.
     pub fn note(&mut self, error: &ferrolite_client::Error) {
-        if matches!(self.source, Source::Any(_)) {
-            // This error ends the read-only transaction.
-            self.in_transaction &= error.server_code() != Some(ErrorCode::BUSY_SNAPSHOT);
-        } else if leader_lost(error) {
+        if matches!(self.source, Source::Leader(_)) && leader_lost(error) {
             self.session = None;
         }
     }
 
-    fn note_transaction(&mut self, effect: TransactionEffect) {
-        match effect {
-            TransactionEffect::Opens => self.in_transaction = true,
-            TransactionEffect::Closes => self.in_transaction = false,
-            TransactionEffect::None => {}
+    /// Records the effect of a statement that has succeeded.
+    fn note_transaction(&mut self, control: Option<&Control>) {
+        let Some(control) = control else {
+            return;
+        };
+        if *control == Control::Rollback || self.savepoints.commits(control) {
+            self.end_transaction();
+        } else {
+            self.savepoints.ran(control, self.in_transaction);
+            self.in_transaction = true;
         }
     }
 
-    fn transaction_lost(&mut self) -> Error {
-        self.in_transaction = false;
-        Error::Input {
-            message:
-                "the connection to the server was lost, and the open transaction was rolled back"
-                    .to_owned(),
-            advice: Some("run the transaction again from its BEGIN".to_owned()),
+    fn end_transaction(&mut self) {
+        (self.in_transaction, self.is_lost) = (false, false);
+        self.savepoints = Savepoints::default();
+    }
+
+    /// Handles a statement of a transaction that was rolled back with its connection.
+    fn run_in_lost(&mut self, control: Option<&Control>) -> Result<StatementOutcome> {
+        self.is_lost = true;
+        let outcome = self.savepoints.in_aborted(control);
+        if outcome.ends {
+            self.end_transaction();
         }
+        match outcome.succeeds {
+            true => Ok(StatementOutcome::Nothing),
+            false => Err(transaction_lost()),
+        }
+    }
+}
+
+fn transaction_lost() -> Error {
+    Error::Input {
+        message: "the connection to the server was lost, and the open transaction was rolled back"
+            .to_owned(),
+        advice: Some(
+            "run the transaction again from its BEGIN, or end it with ROLLBACK".to_owned(),
+        ),
     }
 }
 
@@ -480,11 +532,12 @@ fn builder(target: &Target) -> Result<Builder> {
         .retry_deadline(FAILOVER_TIMEOUT))
 }
 
-/// Whether this is a RELEASE, which may end a transaction that a SAVEPOINT began.
-fn is_release(sql: &str) -> bool {
-    tokens(sql)
-        .next()
-        .is_some_and(|token| token.is_keyword(sql, "RELEASE"))
+/// Whether the error has one of the codes with which a server refuses the statements of an aborted transaction.
+fn is_aborted(error: &ferrolite_client::Error) -> bool {
+    matches!(
+        error.server_code(),
+        Some(ErrorCode::BUSY_SNAPSHOT | ABORT_ROLLBACK)
+    )
 }
 
 fn leader_lost(error: &ferrolite_client::Error) -> bool {

@@ -244,7 +244,7 @@ impl Shell {
         if error.is_interrupted() {
             return Err(error);
         }
-        let is_lost = in_transaction && !self.connection.in_transaction();
+        let is_lost = self.connection.has_lost_transaction();
         let undoing = self.connection.undo_batch();
         let undone = self.interrupts.or_interrupt(undoing).await;
         // The failure may have ended the user's transaction. Outside a transaction, a failed undo is expected.

@@ -131,6 +131,57 @@ async fn a_cancelled_batch_is_undone_first() {
     assert!(!connection.in_transaction());
 }
 
+/// The rest of a transaction does not run on the next connection, even if the script continues after errors.
+#[tokio::test]
+async fn a_lost_transaction_fails_until_it_ends() {
+    for (begin, end, failures) in [
+        ("BEGIN;", "COMMIT;", 5),
+        ("BEGIN;", "ROLLBACK;", 4),
+        ("SAVEPOINT s;", "RELEASE s;", 5),
+        ("SAVEPOINT s;", "ROLLBACK TO s; RELEASE s;", 4),
+        ("BEGIN;", "BEGIN; COMMIT;", 4),
+    ] {
+        let loses = |_: usize, request: &Request| {
+            text_of(request).contains("lost").then(|| vec![Act::Close])
+        };
+        let server = Server::start(&Leadership::default(), loses).await;
+        let rest = "UPDATE t SET a = 2;\n.tables\nSELECT a FROM t;";
+        let script = format!("{begin}\nDELETE FROM lost;\n{rest}\n{end}\nDELETE FROM later;\n");
+        let mut options = options(&server, &script);
+        options.continue_on_error = true;
+        let error = shell::run(options).await.unwrap_err();
+        assert!(
+            error.to_string().contains(&failures.to_string()),
+            "{end} {error}"
+        );
+        let mut sent = statements(&server);
+        sent.retain(|sql| ![begin, "COMMIT;"].contains(&sql.trim()));
+        assert_eq!(sent, ["DELETE FROM lost;", "DELETE FROM later;"], "{end}");
+    }
+}
+
+/// The shell's own probe of an idle connection must not hide the loss of a snapshot.
+#[tokio::test]
+async fn the_error_of_a_probe_is_reported() {
+    let expires = |_: usize, request: &Request| {
+        let refusal = Act::Answer(failure(ErrorCode::BUSY_SNAPSHOT, "too old"));
+        (text_of(request) == "SELECT 1").then(|| vec![refusal])
+    };
+    let server = Server::start(&Leadership::default(), expires).await;
+    let target = Target {
+        servers: vec![server.address.clone()],
+        access: Access::default(),
+        database: "main".to_owned(),
+        staleness: None,
+    };
+    let mut connection = ReconnectingSession::connect(target, |_| {}).await.unwrap();
+    connection.fetch("BEGIN").await.unwrap();
+    // Only a connection that has been idle is probed.
+    tokio::time::sleep(std::time::Duration::from_millis(600)).await;
+    let error = connection.fetch("SELECT a FROM t").await.unwrap_err();
+    assert!(error.to_string().contains("too old"), "{error}");
+}
+
 /// After a failover during a dump, the error states how many rows have an unknown outcome.
 #[tokio::test]
 async fn an_unknown_outcome_is_about_all_rows_that_went_together() {
