@@ -1,6 +1,6 @@
 //! Event dispatch: routes each event to the Raft core or to the responsible part of the replica.
 
-use ferrolite_consensus::{Body, Event as Input, Message, NodeId};
+use ferrolite_consensus::{Body, Event as Input, Message, NodeId, Role};
 
 use crate::databases::checkpoint::{Job, Outcome};
 use crate::messages::{PageMessage, PeerMessage};
@@ -69,11 +69,14 @@ impl Replica {
                 }
             }
             PeerMessage::History(message) => self.peer_history(now, from, message),
-            PeerMessage::Page(PageMessage::Question(page)) => self.send_job(Job::ReadPage {
-                to: from,
-                page,
-                applied: self.applied,
-            }),
+            PeerMessage::Page(PageMessage::Question(page)) => {
+                self.roles.note_repair(now, from);
+                self.send_job(Job::ReadPage {
+                    to: from,
+                    page,
+                    applied: self.applied,
+                });
+            }
             PeerMessage::Page(PageMessage::Answer(page)) => {
                 self.send_job(Job::RepairPage { from, page });
             }
@@ -126,7 +129,7 @@ impl Replica {
             Outcome::TakenOver { term } => self.taken_over(now, term),
             Outcome::Redone { done, keep } | Outcome::Checkpointed { done, keep } => {
                 self.files.checkpoint_ended();
-                self.broadcast(&PageMessage::Progress(done));
+                self.broadcast(&PageMessage::Progress(done), false);
                 self.purge(now, done, keep);
                 // The next checkpoint may have become due in the meantime.
                 self.checkpoint_if_due();
@@ -164,7 +167,11 @@ impl Replica {
                 }
                 self.step(now, Input::SnapshotUnavailable { token });
             }
-            Outcome::Wanted(page) => self.broadcast(&PageMessage::Question(page)),
+            Outcome::Wanted(page) => {
+                self.roles.note_repair(now, self.node.id);
+                // A spare still has the files of its earlier role.
+                self.broadcast(&PageMessage::Question(page), true);
+            }
             Outcome::Given { to, pages } => {
                 let answers = pages.into_iter().map(PageMessage::Answer);
                 self.messages
@@ -183,16 +190,16 @@ impl Replica {
         }
     }
 
-    /// Sends a message to all other members that hold data.
-    fn broadcast(&mut self, message: &PageMessage) {
+    /// Sends a message to all other members, with or without the spares.
+    fn broadcast(&mut self, message: &PageMessage, to_spares: bool) {
         let Some(configuration) = self.raft.configuration() else {
             return;
         };
-        let timer = self.node.id;
-        let others = configuration
-            .replicating()
-            .map(|member| member.id)
-            .filter(|id| *id != timer);
+        let own = self.node.id;
+        let members = configuration.members().iter();
+        let spares = members.filter(|member| to_spares && member.role == Role::Spare);
+        let receivers = configuration.replicating().chain(spares);
+        let others = receivers.map(|member| member.id).filter(|id| *id != own);
         self.messages
             .extend(others.map(|id| (id, PeerMessage::Page(message.clone()))));
     }

@@ -18,7 +18,7 @@ mod rule;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ferrolite_consensus::{Change, Configuration, Incarnation, Member, NodeId, Role};
+use ferrolite_consensus::{Change, Configuration, Incarnation, Index, Member, NodeId, Role};
 
 use self::rule::{MemberView, wanted};
 use crate::messages::{FreshnessMessage, PageMessage, PeerMessage};
@@ -27,6 +27,8 @@ use crate::replica::Replica;
 
 /// A standby must have been responsive for this long before it replaces a healthy voter.
 const STEADY_MS: u64 = 30_000;
+/// A member needs a repair for this long after its last request for a page. It repeats such requests every few seconds.
+const REPAIR_MS: u64 = 10_000;
 /// Interval between checks whether a member should have another role.
 const CHECK_INTERVAL_MS: u64 = 100;
 /// The maximum interval between two checks. Usually a check comes with a heartbeat.
@@ -94,6 +96,10 @@ pub(in crate::replica) struct Roles {
     awake_since: u64,
     /// Since when each member has responded without a long pause.
     steady_since: BTreeMap<NodeId, u64>,
+    /// The commit index at the previous check.
+    earlier_commit: Index,
+    /// When each member last requested a copy of a corrupt page.
+    repair_requested_at: BTreeMap<NodeId, u64>,
     /// Voters that this leader has demoted automatically. Their incarnations stay in the configuration until the leader
     /// clears them, although no operator assigned their role.
     replaced: BTreeSet<NodeId>,
@@ -144,6 +150,11 @@ impl Roles {
         if let Some(announced) = self.introduced.get_mut(&id) {
             announced.heard_at = now;
         }
+    }
+
+    /// Records that a member, which may be this node, has requested a copy of a corrupt page.
+    pub(in crate::replica) fn note_repair(&mut self, now: u64, id: NodeId) {
+        self.repair_requested_at.insert(id, now);
     }
 
     /// Records that a member's role was assigned manually and must be kept.
@@ -234,7 +245,10 @@ impl Replica {
         self.roles.domains.retain(|id, _| is_member(id));
         self.roles.steady_since.retain(|id, _| is_member(id));
         self.roles.replaced.retain(is_member);
+        let is_recent = |_: &NodeId, at: &mut u64| now <= at.saturating_add(REPAIR_MS);
+        self.roles.repair_requested_at.retain(is_recent);
         let mut members = self.known_members(now);
+        self.roles.earlier_commit = self.raft.commit();
         if !members
             .iter()
             .any(|member| member.is_automatic && !member.leads)
@@ -263,6 +277,11 @@ impl Replica {
     /// The members, as input for the rule.
     fn known_members(&self, now: u64) -> Vec<MemberView> {
         let timeout_ms = self.failure_timeout_ms();
+        // Under load, a follower rarely has the latest commit. The first check in a term has no earlier one.
+        let recent_commit = match self.roles.earlier_commit {
+            0 => self.raft.commit(),
+            earlier => earlier,
+        };
         let members = self.raft.configuration().map(Configuration::members);
         let members = members.unwrap_or_default().iter();
         let known = members.map(|member| {
@@ -289,6 +308,10 @@ impl Replica {
                 is_automatic: self.roles.leaves_role(member),
                 is_alive: leads || heard_at.is_some_and(|at| now <= at.saturating_add(timeout_ms)),
                 is_steady: false,
+                is_caught_up: peer
+                    .as_ref()
+                    .is_some_and(|peer| peer.matched >= recent_commit),
+                needs_repair: self.roles.repair_requested_at.contains_key(&id),
                 leads,
                 domain: if leads {
                     Some(self.roles.domain)
@@ -334,6 +357,7 @@ impl Replica {
 
     /// Forgets the role state, which is now another leader's responsibility.
     pub(in crate::replica) fn forget_roles(&mut self) {
+        self.roles.earlier_commit = 0;
         self.roles.replaced.clear();
         self.roles.steady_since.clear();
     }

@@ -1,8 +1,8 @@
 //! Tracks which members have a copy of the corruptible node's data.
 //!
 //! No system can recover from the corruption of a sole copy. Faults therefore neither corrupt data that no other member
-//! has, nor remove the last member that can repair earlier corruption. Spares do not count, because a node does not
-//! request pages from them.
+//! has, nor remove the last member that can repair earlier corruption. Spares do not count, because their copies are
+//! missing or outdated.
 
 use std::collections::BTreeMap;
 

@@ -48,7 +48,7 @@ pub(crate) struct Machine {
     /// Distinguishes this run of the node from all others.
     life: u64,
     tasks: [JoinHandle<()>; 4],
-    disk: FaultBackend,
+    pub(crate) disk: FaultBackend,
     capacity: Arc<AtomicU64>,
     pub(crate) hangs: Rc<Cell<bool>>,
     /// The duration of a write to the log.
@@ -72,7 +72,7 @@ impl Machine {
             network: Box::new(Wire(id, cluster.wires.clone())),
             bucket: None,
             bootstrap: id == 1,
-            leaves_role: false,
+            leaves_role: cluster.assigns_roles,
         });
         let (node, hangs) = (Rc::new(node.unwrap()), Rc::new(Cell::new(false)));
         let latency = Rc::new(Cell::new(QUICK));
@@ -118,6 +118,8 @@ pub(crate) struct Cluster {
     wires: UnboundedSender<Frame>,
     starts: Cell<u64>,
     options: Options,
+    /// Whether the leader assigns the roles.
+    assigns_roles: bool,
     /// The node whose frames are lost, in both directions.
     pub(crate) isolated: Rc<Cell<Option<u64>>>,
     /// Counts the queries for the leader's commit index.
@@ -132,6 +134,20 @@ impl Cluster {
 
     /// Like [`start`](Self::start), with changed options.
     pub(crate) async fn with(configure: impl FnOnce(&mut Options)) -> Self {
+        let cluster = Self::unjoined(false, configure).await;
+        for id in [2, 3] {
+            cluster.join(id).await;
+            cluster.machine(1).node.promote(id).await.unwrap();
+        }
+        cluster.write("CREATE TABLE t(a)").await;
+        cluster
+    }
+
+    /// Starts three nodes, of which the first is the leader and the only member.
+    pub(crate) async fn unjoined(
+        assigns_roles: bool,
+        configure: impl FnOnce(&mut Options),
+    ) -> Self {
         let mut options = Options::default();
         options.reserve_bytes = 1 << 20;
         configure(&mut options);
@@ -141,6 +157,7 @@ impl Cluster {
             wires,
             starts: Cell::new(0),
             options,
+            assigns_roles,
             isolated: Rc::default(),
             queries: Rc::default(),
         };
@@ -153,14 +170,17 @@ impl Cluster {
             Rc::clone(&cluster.queries),
             frames,
         ));
-        let first = cluster.leader_other_than(0).await;
-        for id in [2, 3] {
-            let node = &cluster.machine(first).node;
-            node.add(id, &format!("node-{id}")).await.unwrap();
-            node.promote(id).await.unwrap();
-        }
-        cluster.write("CREATE TABLE t(a)").await;
+        cluster.leader_other_than(0).await;
         cluster
+    }
+
+    /// Adds a node as a spare.
+    pub(crate) async fn join(&self, id: u64) {
+        let leader = &self.machine(self.leader().unwrap()).node;
+        leader.add(id, &format!("node-{id}")).await.unwrap();
+        if self.assigns_roles {
+            self.machine(id).node.meet(leader.id());
+        }
     }
 
     pub(crate) fn machine(&self, id: u64) -> Rc<Machine> {

@@ -20,19 +20,23 @@ async fn open(cluster: &Cluster, id: u64) -> Result<SimSession, Refused> {
     cluster.machine(id).node.open_linearizable("main").await
 }
 
-async fn number(session: &mut SimSession, sql: &str) -> Result<i64, Refused> {
+pub(crate) async fn number(session: &mut SimSession, sql: &str) -> Result<i64, Refused> {
     match session.query(sql, Vec::new()).await?.concat().as_slice() {
         [Value::Integer(number)] => Ok(*number),
         other => panic!("{sql}: {other:?}"),
     }
 }
 
-async fn execute(session: &mut SimSession, sql: &str) -> Result<i64, Refused> {
+pub(crate) async fn execute(session: &mut SimSession, sql: &str) -> Result<i64, Refused> {
     session.execute(sql, Vec::new()).await
 }
 
 #[track_caller]
-fn assert_refused<T: std::fmt::Debug>(result: Result<T, Refused>, code: ErrorCode, words: &str) {
+pub(crate) fn assert_refused<T: std::fmt::Debug>(
+    result: Result<T, Refused>,
+    code: ErrorCode,
+    words: &str,
+) {
     let refused = result.unwrap_err();
     assert_eq!(ErrorCode(refused.code), code, "{refused:?}");
     assert!(refused.message.contains(words), "{refused:?}");

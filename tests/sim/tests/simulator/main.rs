@@ -1,11 +1,14 @@
 //! The simulations that run as part of `cargo test`.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod aborted_transactions;
 mod cluster;
 mod disks;
 mod divergence;
 mod follower_reads;
 mod leases;
+mod repair_sources;
+mod schema_changes;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -7,7 +7,11 @@
 //!    roles with it.
 //! 4. A voter that shares its failure domain swaps roles with a standby from a domain with fewer voters, if that
 //!    balances the domains.
-//! 5. With more live standbys than the target, one is demoted to spare.
+//! 5. With more standbys than the target, and enough live ones, one is demoted to spare.
+//!
+//! A spare's copy of the data becomes outdated, and may have been the last that could repair a corrupt page. No member
+//! is therefore [demoted to spare](may_drop) during a repair, or before a member that replaces it has the data. It
+//! remains a standby until then, and its replacement is promoted all the same.
 //!
 //! Candidates are ordered by the number of voters in their failure domain, then by whether they were recently offline,
 //! then by weight. Each step brings the cluster closer to the targets, and no later step undoes it, so the roles
@@ -28,6 +32,10 @@ pub(super) struct MemberView {
     pub(super) is_alive: bool,
     /// Whether it has been responsive for a while, and is therefore expected to stay.
     pub(super) is_steady: bool,
+    /// Whether it has nearly all committed entries.
+    pub(super) is_caught_up: bool,
+    /// Whether it has recently requested a copy of a corrupt page.
+    pub(super) needs_repair: bool,
     pub(super) leads: bool,
     /// Its failure domain, if it has reported one.
     pub(super) domain: Option<u64>,
@@ -65,10 +73,10 @@ pub(super) fn wanted(targets: Targets, members: &[MemberView]) -> Vec<Vec<Change
         role,
     };
     // The role of a demoted voter.
-    let retired = if targets.standbys == 0 {
-        Role::Spare
-    } else {
-        Role::Standby
+    let retired = |gone: &MemberView| match targets.standbys == 0 && may_drop(members, gone, false)
+    {
+        true => Role::Spare,
+        false => Role::Standby,
     };
 
     let mut wanted = Vec::new();
@@ -76,13 +84,14 @@ pub(super) fn wanted(targets: Targets, members: &[MemberView]) -> Vec<Vec<Change
     if voters < targets.voters {
         wanted.extend(successors.iter().map(|next| vec![set(next, Role::Voter)]));
     } else if let Some(gone) = gone {
-        let instead = |next: &&MemberView| vec![set(gone, retired), set(next, Role::Voter)];
+        let instead = |next: &&MemberView| vec![set(gone, retired(gone)), set(next, Role::Voter)];
         wanted.extend(successors.iter().map(instead));
     }
     let living = of(Role::Standby).filter(|member| member.is_alive).count();
     if living < targets.standbys || (needs_voter && successors.is_empty()) {
         let gone = free(Role::Standby).find(|member| !member.is_alive);
-        let gone = gone.filter(|_| standbys >= targets.standbys);
+        let gone =
+            gone.filter(|gone| standbys >= targets.standbys && may_drop(members, gone, true));
         let instead = |next: &MemberView| {
             let leaves = gone.map(|gone| set(gone, Role::Spare));
             let comes = set(next, Role::Standby);
@@ -97,11 +106,24 @@ pub(super) fn wanted(targets: Targets, members: &[MemberView]) -> Vec<Vec<Change
         spread(members, &successors, voters_in_domain)
             .map(|(leaves, comes)| vec![set(leaves, Role::Standby), set(comes, Role::Voter)]),
     );
-    if living > targets.standbys {
-        let last = successors.last();
-        wanted.extend(last.map(|last| vec![set(last, Role::Spare)]));
+    if standbys > targets.standbys && living >= targets.standbys {
+        let dead = free(Role::Standby).filter(|member| !member.is_alive);
+        let live = successors.into_iter().rev();
+        let mut surplus = dead.chain(live.filter(|_| living > targets.standbys));
+        let leaves = surplus.find(|member| may_drop(members, member, false));
+        wanted.extend(leaves.map(|leaves| vec![set(leaves, Role::Spare)]));
     }
     wanted
+}
+
+/// Whether the cluster can do without a member's copy of the data. That requires a complete copy besides the leader's,
+/// unless no other member is meant to have one. `is_replaced` is whether a spare is promoted at the same time.
+fn may_drop(members: &[MemberView], leaves: &MemberView, is_replaced: bool) -> bool {
+    let stays = |it: &&MemberView| it.role != Role::Spare && !it.leads && it.id != leaves.id;
+    let mut others = members.iter().filter(stays).peekable();
+    let is_last = others.peek().is_none() && !is_replaced;
+    !members.iter().any(|member| member.needs_repair)
+        && (is_last || others.any(|other| other.is_alive && other.is_caught_up))
 }
 
 /// The voter and the standby that should swap roles so that fewer voters share a failure domain.
@@ -143,6 +165,8 @@ mod tests {
             is_automatic: true,
             is_alive: true,
             is_steady: true,
+            is_caught_up: true,
+            needs_repair: false,
             leads: id == 1,
             domain: Some(0),
             weight: 0,
@@ -274,6 +298,31 @@ mod tests {
         assert_eq!(rule_for(one, &without(&five, &[2])), change);
     }
 
+    /// Promotions do not wait for a repair or for a replacement to catch up, but demotions to spare do.
+    #[test]
+    fn the_last_intact_copy_is_kept() {
+        let targets = |voters, standbys| Targets { voters, standbys };
+        let dead = without(&[Voter, Standby, Spare], &[2]);
+        assert_eq!(rule_for(targets(1, 1), &dead), [[(3, Standby)]]);
+        let mut replaced = without(&[Voter, Standby, Standby], &[2]);
+        assert_eq!(rule_for(targets(1, 1), &replaced), [[(2, Spare)]]);
+        replaced[2].is_caught_up = false;
+        assert_eq!(rule_for(targets(1, 1), &replaced), NOTHING);
+
+        let surplus = but(&[Voter, Standby, Standby], &[2], |it| {
+            it.is_caught_up = false
+        });
+        assert_eq!(rule_for(targets(1, 1), &surplus), [[(2, Spare)]]);
+        let mut only = members(&[Voter, Standby]);
+        assert_eq!(rule_for(targets(1, 0), &only), [[(2, Spare)]]);
+        only[0].needs_repair = true;
+        assert_eq!(rule_for(targets(1, 0), &only), NOTHING);
+
+        let mut four = without(&[Voter, Voter, Voter, Standby], &[2]);
+        four[2].needs_repair = true;
+        assert_eq!(rule_for(targets(3, 0), &four), [[(2, Standby), (4, Voter)]]);
+    }
+
     /// Voters are chosen and moved across failure domains, so that losing one rack does not lose the quorum.
     #[test]
     fn voters_are_spread() {
@@ -342,6 +391,8 @@ mod tests {
                     is_automatic: roll(5) > 0,
                     is_alive: roll(4) > 0,
                     is_steady: roll(4) > 0,
+                    is_caught_up: roll(4) > 0,
+                    needs_repair: roll(20) == 0,
                     leads: false,
                     domain: (roll(9) > 0).then(|| roll(3)),
                     weight: roll(3) as u32,
