@@ -1,6 +1,7 @@
 //! Running a node: commands, listeners, certificates and embedding.
 
 mod certificates;
+mod changes;
 mod commands;
 mod embedding;
 mod listening;

@@ -14,7 +14,7 @@ use crate::support::{client, eventually, start};
 
 /// A node's response: its status, and the stream of events.
 pub(crate) struct Events {
-    status: u16,
+    pub(crate) status: u16,
     /// The header `X-Ferrolite-Position`.
     pub(crate) position: Option<String>,
     lines: Lines<BufReader<TcpStream>>,
@@ -73,6 +73,29 @@ impl Events {
             }
         }
         None
+    }
+
+    /// The next line of the body; `None` at the end.
+    pub(crate) async fn line(&mut self) -> Option<String> {
+        self.lines.next_line().await.unwrap()
+    }
+
+    /// The number of IDs until the response ends or is aborted.
+    pub(crate) async fn count_ids(&mut self) -> usize {
+        let mut count = 0;
+        while let Ok(Some(line)) = self.lines.next_line().await {
+            count += usize::from(line.starts_with("id: "));
+        }
+        count
+    }
+
+    /// The rest of the body.
+    pub(crate) async fn body(mut self) -> String {
+        let mut body = String::new();
+        while let Some(line) = self.line().await {
+            body.extend([&line, "\n"]);
+        }
+        body
     }
 
     /// The rows of the remaining events.

@@ -1,6 +1,8 @@
 //! Change data capture on a cluster in this process: no change is missing, whichever node serves the feed.
 
+mod event_source;
 mod http;
+mod position_forms;
 mod positions;
 mod users;
 mod webhook;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ferrolite_client::{Client, params};
-use ferrolite_node::{Certificates, Node, Options, WebhookConfig};
+use ferrolite_node::{Certificates, ChangePositions, Node, Options, WebhookConfig};
 use ferrolite_users::schema::{DATABASE, TABLES};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -91,6 +91,91 @@ async fn requests_are_retried_until_accepted() {
     let event = &first["payload"][0]["events"][0];
     let expected = json!({"op": "INSERT", "table": "users", "new_row_id": 1, "after": {"id": 1, "name": "fiona"}});
     assert_eq!(*event, expected);
+    node.stop().await;
+}
+
+/// Every 2xx status acknowledges a request, whatever follows it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn any_success_status_is_accepted() {
+    let large = format!(
+        "200 OK\r\ncontent-length: {}\r\n\r\n{}",
+        2 << 20,
+        "x".repeat(2 << 20)
+    );
+    let responses = [
+        "204 No Content\r\n\r\n",
+        "201 Created\r\ncontent-length: 2\r\n\r\n{}",
+        "207 Multi-Status\r\ntransfer-encoding: chunked\r\n\r\nnot a chunk\r\n",
+        // These bodies never end.
+        "299 Other\r\ncontent-length: 100\r\n\r\nshort",
+        "202 Accepted\r\n\r\n",
+        &large,
+        "302 Found\r\nlocation: /other\r\ncontent-length: 0\r\n\r\n",
+        "200 OK\r\ncontent-length: 0\r\n\r\n",
+    ];
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/cdc", listener.local_addr().unwrap());
+    let root = tempfile::tempdir().unwrap();
+    let builder = builder(1, root.path(), Options::default()).bootstrap();
+    let node = start(&builder.post_changes(WebhookConfig::read(&url).unwrap())).await;
+    let writer = client(node.address()).await.with_database("default");
+    run(&writer, USERS).await;
+    let mut streams = Vec::new();
+    // Only the redirected request is repeated.
+    for (response, id) in responses.into_iter().zip([1, 2, 3, 4, 5, 6, 7, 7]) {
+        let sql = format!("INSERT OR IGNORE INTO users VALUES ({id}, 'fiona')");
+        run(&writer, &sql).await;
+        let (mut stream, _) = listener.accept().await.unwrap();
+        let post: Value = serde_json::from_str(&body(&mut stream).await.unwrap()).unwrap();
+        assert_eq!(post["payload"][0]["events"][0]["new_row_id"], id);
+        let response = response.replacen("\r\n", "\r\nconnection: close\r\n", 1);
+        drop(
+            stream
+                .write_all(format!("HTTP/1.1 {response}").as_bytes())
+                .await,
+        );
+        streams.push(stream);
+    }
+    let failures = eventually("all requests are counted", async || {
+        let webhook = status(&node).await["webhook"].take();
+        (webhook["requests"] == 7).then(|| webhook["failures"].clone())
+    });
+    assert_eq!(failures.await, 1);
+    node.stop().await;
+}
+
+/// With `ChangePositions::Index`, a message has only rqlite's fields, and a gap has bare positions.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_full_positions() {
+    let root = tempfile::tempdir().unwrap();
+    let mut receiver = Gated::new(root.path(), Some(1)).await;
+    let mut options = Options::default();
+    options.change_positions = ChangePositions::Index;
+    let builder = builder(1, root.path(), options).bootstrap();
+    let node = start(&builder.post_changes(receiver.posts.clone())).await;
+    let writer = client(node.address()).await;
+    run(&writer, USERS).await;
+    insert(&writer, 1).await;
+    eventually("the status shows the gap", async || {
+        (status(&node).await["webhook"]["gaps"] == 1).then_some(())
+    })
+    .await;
+    receiver.is_open.store(true, Ordering::SeqCst);
+    insert(&writer, 2).await;
+    let mut post = receiver.accepted.recv().await.unwrap();
+    for end in ["after", "through"] {
+        post["gaps"][0][end]
+            .as_str()
+            .unwrap()
+            .parse::<u64>()
+            .unwrap();
+    }
+    while post["payload"] == json!([]) {
+        post = receiver.accepted.recv().await.unwrap();
+    }
+    let mut fields: Vec<_> = post["payload"][0].as_object().unwrap().keys().collect();
+    fields.sort();
+    assert_eq!(fields, ["commit_timestamp", "events", "index"]);
     node.stop().await;
 }
 
