@@ -18,6 +18,7 @@ mod changes;
 mod deletion;
 mod enforcement;
 mod export;
+mod go_transactions;
 mod heartbeats;
 mod idle_timeouts;
 mod import;
@@ -41,6 +42,7 @@ use ferrolite_wire::{ErrorCode, Request, Response, Value, Version, decode_reques
 use tokio::time::{Instant, Sleep};
 
 pub(crate) use self::admin::node_infos;
+use self::go_transactions::GoTransaction;
 use self::import::{Import, ImportPreparation};
 use self::inbox::{Inbox, Received};
 use self::output::Output;
@@ -172,6 +174,8 @@ struct Connection {
     reports_state: bool,
     /// The current request is a script of which a statement may have committed.
     has_committed: bool,
+    /// Set if the client is go-dqlite's driver.
+    go_transaction: Option<GoTransaction>,
     positions: changes::Positions,
     activity: Activity,
     /// Postponing a timer with each request is cheaper than creating one.
@@ -204,6 +208,7 @@ impl Connection {
             closes_silently: false,
             reports_state: false,
             has_committed: false,
+            go_transaction: None,
             positions: changes::Positions::default(),
             activity: Activity::default(),
             idle_timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
@@ -281,7 +286,16 @@ impl Connection {
         self.execute_until_revoked(request, watch).await
     }
 
-    async fn execute(&mut self, mut request: Request) -> Result<(), Failure> {
+    async fn execute(&mut self, request: Request) -> Result<(), Failure> {
+        let commit = self.track_go_transaction(&request).await?;
+        let result = self.execute_request(request).await;
+        if let (Some(db), Err(failure)) = (commit, &result) {
+            Box::pin(self.end_go_transaction(db, failure)).await?;
+        }
+        result
+    }
+
+    async fn execute_request(&mut self, mut request: Request) -> Result<(), Failure> {
         // Only dqlite's clients depend on this, and none of them requests reports.
         if self.context.dqlite_parameters && !self.reports_state {
             self.drop_surplus_values(&mut request)?;
@@ -316,6 +330,9 @@ impl Connection {
         let response = match request {
             Request::Open { name, flags, vfs } => {
                 self.reports_state |= flags == OPEN_FLAGS;
+                if vfs == go_transactions::VFS {
+                    self.go_transaction.get_or_insert(GoTransaction::None);
+                }
                 self.open(&name, &vfs).await?
             }
             Request::Prepare { db, sql, with_tail } => self.prepare(db, sql, with_tail).await?,

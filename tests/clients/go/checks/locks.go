@@ -63,6 +63,59 @@ func lockChecks(s *suite) {
 			return first(execAll(ctx, holder, "COMMIT"), <-outcome, counts(ctx, other, 2, "SELECT count(*) FROM t"))
 		}))
 
+	s.better("go driver: a failed commit leaves neither a lock nor a transaction in the pool", 30*time.Second,
+		func(ctx context.Context) error {
+			db, err := s.open("failed-commit")
+			if err != nil {
+				return err
+			}
+			defer db.Close()
+			db.SetMaxOpenConns(1)
+			observer, err := s.open("failed-commit")
+			if err != nil {
+				return err
+			}
+			defer observer.Close()
+			const orphan = "INSERT INTO child VALUES (-1)"
+			const write = "INSERT INTO parent VALUES (NULL)"
+			if err := execAll(ctx, db, "CREATE TABLE parent(id INTEGER PRIMARY KEY)",
+				"CREATE TABLE child(parent REFERENCES parent DEFERRABLE INITIALLY DEFERRED)"); err != nil {
+				return err
+			}
+			for round := 0; round < 2; round++ {
+				tx, err := db.BeginTx(ctx, nil)
+				if err != nil {
+					return err
+				}
+				if err := first(execAll(ctx, tx, orphan), failsWith(tx.Commit(), 787, "FOREIGN KEY")); err != nil {
+					return err
+				}
+			}
+			if err := first(execAll(ctx, observer, write), execAll(ctx, db, write),
+				counts(ctx, observer, 2, "SELECT count(*) FROM parent")); err != nil {
+				return err
+			}
+			// A program that controls the transaction itself can roll back or repair it, but never commits half of it.
+			conn, err := db.Conn(ctx)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			fail := func(begin string) error {
+				err := execAll(ctx, conn, begin, orphan)
+				_, commit := conn.ExecContext(ctx, "COMMIT")
+				return first(err, failsWith(commit, 787, "FOREIGN KEY"))
+			}
+			if err := first(fail("BEGIN"), execAll(ctx, conn, "ROLLBACK"),
+				fail("BEGIN IMMEDIATE"), execAll(ctx, conn, "DELETE FROM child", write, "COMMIT"), fail("BEGIN")); err != nil {
+				return err
+			}
+			if execAll(ctx, conn, write) == nil {
+				return fmt.Errorf("a statement of the failed transaction succeeded")
+			}
+			return counts(ctx, observer, 3, "SELECT count(*) FROM parent")
+		})
+
 	s.check("go driver: a reader sees what was committed, and does not wait for a writer", 20*time.Second, two("readers",
 		func(ctx context.Context, holder, other *sql.Conn) error {
 			return first(
