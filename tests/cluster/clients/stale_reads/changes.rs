@@ -39,8 +39,12 @@ async fn idle_databases_are_closed() {
             stmt,
             params: Vec::new(),
         };
-        quiet.send(&run).await;
-        assert_eq!(quiet.rows().await, Ok(integer(count)));
+        // An open engine receives a transaction slightly after the node has reported it as applied.
+        let rows = eventually("the row is visible", async || {
+            quiet.send(&run).await;
+            Some(quiet.rows().await).filter(|rows| *rows != Ok(integer(count - 1)))
+        });
+        assert_eq!(rows.await, Ok(integer(count)));
         if count == 1 {
             // An open transaction keeps the database open.
             tokio::time::sleep(Duration::from_millis(1500)).await;
