@@ -1,6 +1,7 @@
 //! `.import` against scripted servers: transaction boundaries and the state after a failure.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
@@ -26,7 +27,8 @@ fn empty_server(
     let committed = Arc::clone(committed);
     let open: Mutex<Vec<String>> = Mutex::default();
     let prepared: Mutex<String> = Mutex::default();
-    move |_, request| {
+    let in_transaction: Mutex<HashSet<usize>> = Mutex::default();
+    move |connection, request| {
         let (sql, params) = match request {
             Request::Prepare { sql, .. } => {
                 prepared.lock().unwrap().clone_from(sql);
@@ -42,7 +44,18 @@ fn empty_server(
             Value::Integer(number) => number.to_string(),
             other => format!("{other:?}"),
         });
-        match sql.split(' ').next().unwrap() {
+        let (verb, mut in_transaction) = (
+            sql.split(' ').next().unwrap(),
+            in_transaction.lock().unwrap(),
+        );
+        if matches!(verb, "COMMIT" | "ROLLBACK") {
+            in_transaction.remove(&connection);
+        }
+        match verb {
+            "BEGIN" if !in_transaction.insert(connection) => {
+                let message = "cannot start a transaction within a transaction";
+                return Some(vec![Act::Answer(failure(ErrorCode::ERROR, message))]);
+            }
             "BEGIN" | "ROLLBACK" => open.clear(),
             "COMMIT" => committed.lock().unwrap().push(std::mem::take(&mut open)),
             "CREATE" => open.push(sql),
