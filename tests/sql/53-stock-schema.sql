@@ -11,8 +11,9 @@ CREATE TABLE t(a, b CHECK (b > a)); INSERT INTO t VALUES (1, 2); ALTER TABLE t D
 -- @ a type may end in empty brackets
 CREATE TABLE t(tags TEXT[] DEFAULT '[]', grid int[][]); ALTER TABLE t ADD r REAL[]; INSERT INTO t VALUES (1, '2', 3), ('{a}', '{}', NULL); INSERT INTO t DEFAULT VALUES; SELECT quote(tags), quote(grid), quote(r) FROM t ORDER BY rowid;
 -- @ an integer key with a length is not the rowid
-CREATE TABLE t(id INTEGER(11) PRIMARY KEY, v); INSERT INTO t VALUES (7, 'a'), ('x', 'b'); SELECT rowid, id FROM t ORDER BY v;
-CREATE TABLE u(id INTEGER (11), v, PRIMARY KEY (id)) WITHOUT ROWID; INSERT INTO u VALUES (7, 'a'), ('x', 'b'); SELECT * FROM u;
+-- The `+` hides the declared type, which is stored as INT(11).
+CREATE TABLE t(id INTEGER(11) PRIMARY KEY, v); INSERT INTO t VALUES (7, 'a'), ('x', 'b'); SELECT rowid, +id FROM t ORDER BY v;
+CREATE TABLE u(id INTEGER (11), v, PRIMARY KEY (id)) WITHOUT ROWID; INSERT INTO u VALUES (7, 'a'), ('x', 'b'); SELECT +id, v FROM u;
 -- @ an integer key with a quoted type is the rowid
 CREATE TABLE t(id"INTEGER"PRIMARY KEY, v); INSERT INTO t(v) VALUES ('a'); SELECT * FROM t;
 -- @ definitions that SQLite cannot load are not stored

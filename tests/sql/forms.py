@@ -7,6 +7,8 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
+import sessions
+
 TOKEN = re.compile(
     r"""--[^\n]*|/\*.*?\*/|[xX]?'(?:[^']|'')*'|"(?:[^"]|"")*"|`(?:[^`]|``)*`|\[[^\]]*\]"""
     r"|[?:@$]\w*|\.?\d[\w.]*|(?P<word>[^\W\d][\w$]*)",
@@ -64,11 +66,12 @@ def quoted(sql: str) -> str:
 
 @dataclass(frozen=True)
 class Form:
-    """A transformation of each statement, and the statements that precede each case."""
+    """A transformation of each statement, the statements that precede each case, and the protocol."""
 
     name: str
     transform: Callable[[str], str] = unchanged
     prelude: tuple[str, ...] = ()
+    protocol: sessions.Protocol = sessions.DQLITE
 
 
 FORMS = {
@@ -79,5 +82,7 @@ FORMS = {
         Form("quoted", quoted),
         # SQLite ignores this PRAGMA.
         Form("unoptimized", prelude=("PRAGMA ferrolite_optimizer = OFF",)),
+        Form("hrana", protocol=sessions.HRANA),
+        Form("rqlite", protocol=sessions.RQLITE),
     )
 }

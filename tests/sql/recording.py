@@ -33,7 +33,10 @@ class Answer:
     """SQLite's answer to one statement."""
 
     sql: str
-    # The column names are the first row, unless there are no rows. None if the rows describe the engine and are not compared.
+    names: list[str]
+    # The declared types.
+    types: list[str | None]
+    # None if the rows describe the engine and are not compared.
     rows: list[tuple[Value, ...]] | None
     error: str | None
     is_ordered: bool
@@ -69,7 +72,10 @@ def render(source: Path, cases: list[Case]) -> str:
         for answer in case.answers:
             rows = [[encode(value) for value in row] for row in answer.rows or []]
             ordered = answer.is_ordered and bool(rows)
-            lines.append({"sql": answer.sql, "error": answer.error, "any_rows": answer.rows is None, "ordered": ordered, "rows": rows})
+            # The column names are the first row, unless there are no rows.
+            result = {"rows": [answer.names, *rows]} if rows else {"names": answer.rows is not None and answer.names}
+            types = answer.types if any(answer.types) else None
+            lines.append({"sql": answer.sql, "error": answer.error, "any_rows": answer.rows is None, "ordered": ordered, **result, "types": types})
     members = ({key: value for key, value in line.items() if value} for line in lines)
     return "".join(json.dumps(line, ensure_ascii=False, separators=(",", ":")) + "\n" for line in members)
 

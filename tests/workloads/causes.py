@@ -11,6 +11,11 @@ LISTED = [
     r"""PRAGMA integrity_check\nother rows: 1 in place of \d+; missing \[\("'NULL value in .*, extra \[\("'ok'",\)\]""",
     # It checks a temporary view or trigger after it has renamed the column there, but not yet in the table.
     r"ALTER TABLE \S+ RENAME COLUMN \w+ TO (\w+)\naccepted, where SQLite says: error in \w+ \w+: no such column: (\w+\.)?\1",
+    # docs/sql.md lists this acceptance. A view is invalid if it reads the rowid of a table that has none.
+    r"(?i)ALTER TABLE .*\naccepted, where SQLite says: error in view \w+: no such column: (\w+\.)?(oid|_?rowid_?)",
+    # docs/sql.md lists these two refusals of the rowid in a partial index.
+    r"(?i)CREATE .*INDEX .* WHERE .*\nrefused: expression not supported in partial index WHERE clauses: .*\.\W?(oid|_?rowid).*",
+    r"(?i)ALTER TABLE \S+ DROP COLUMN \w+\nrefused: no such column: (oid|_?rowid_?)",
     # docs/sql.md lists this stored form of a partial index on the child key of a temporary table.
     (
         r"""SELECT name, tbl_name, sql FROM sqlite_temp_schema .*\nother rows: (\d+) in place of \1; missing \[\([^\]]*\)\], """
@@ -26,7 +31,8 @@ LISTED_SEEDS = {
 
 
 def is_listed(statement: dict, found: str) -> bool:
-    return LISTED_SEEDS.get(statement["seed"] if statement["grammar"] == "typed" else None) == symptom(found) or any(re.fullmatch(pattern, f"{statement['sql']}\n{found}") for pattern in LISTED)
+    is_listed_seed = statement["grammar"] == "typed" and LISTED_SEEDS.get(statement["seed"]) == symptom(found)
+    return is_listed_seed or any(re.fullmatch(pattern, f"{statement['sql']}\n{found}") for pattern in LISTED)
 
 
 def symptom(found: str) -> str:

@@ -13,8 +13,10 @@ from collections.abc import Callable
 
 from causes import symptom
 
-TOKEN = re.compile(r"""\s*(x?'(?:[^']|'')*'|[\w."]+|->>|->|<>|<=|>=|\|\||\S)""")
+TOKEN = re.compile(r"""\s*(x?'(?:[^']|'')*'|(?:[\w.]|"[^"]*"|\[[^\]]*\]|`[^`]*`)+|->>|->|<>|<=|>=|\|\||\S)""")
 AGGREGATES = ("count", "sum", "total", "min", "max")
+# The instructions after which a recursion is taken to have lost its bound.
+ENDLESS = 1_000_000
 AFTER_GROUP_BY = ("HAVING", "ORDER", "LIMIT", "UNION", "EXCEPT", "INTERSECT")
 
 
@@ -52,7 +54,7 @@ def without_parameters(statement: dict) -> dict:
 def changes(history: list[dict]) -> list[dict]:
     """The statements that are not queries, without the writes that are known to be rolled back before the last transaction."""
     ended = max((at for at, statement in enumerate(history) if statement["sql"] == "ROLLBACK"), default=-1)
-    return [it for at, it in enumerate(history) if it["kind"] != "Read" and not (it.get("is_rolled_back") and at < ended)]
+    return [it for at, it in enumerate(history) if it["kind"] != "Read" and not (it.get("is_rolled_back") and at <= ended)]
 
 
 def indivisible(tokens: list[re.Match]) -> list[tuple[int, int]]:
@@ -96,10 +98,11 @@ def edits(sql: str) -> list[tuple[int, int, str]]:
 def outcome(database: sqlite3.Connection, statement: dict) -> list[str] | None:
     """SQLite's rows, in order if that matters, or None for an error."""
     params = [bytes.fromhex(value["blob"]) if isinstance(value, dict) else value for value in statement["params"]]
+    database.set_progress_handler(lambda: True, ENDLESS)
     try:
         rows = list(map(repr, database.execute(statement["sql"], params)))
-    except sqlite3.Error:
-        return None
+    except sqlite3.Error as error:
+        return ["endless"] if str(error) == "interrupted" else None
     return rows if statement["ordered"] else sorted(rows)
 
 
@@ -168,7 +171,7 @@ class Minimizer:
                 outcomes.append([outcome(database, statement) for statement in script][-1])
             if outcomes[0] is None:
                 return "accepted" in self.found or "panic" in self.found
-        return outcomes[0] == outcomes[1]
+        return outcomes[0] == outcomes[1] != ["endless"]
 
     def attempt(self, script: list[dict]) -> bool:
         """Continues with `script` if it has the same symptom."""

@@ -145,7 +145,6 @@ class Respeller:
             table, chosen = "digit", f"WHERE id IN (SELECT {column} {rest})"
             update, delete = f"{prefix}UPDATE digit SET id = id + 10 {chosen}", f"{prefix}DELETE FROM digit {chosen}"
         for write in (update, delete):
-            yield self.statement("BEGIN", "Control", "Transaction")
-            yield self.statement(write, "Write") | {"is_rolled_back": True}
-            yield self.statement(f"SELECT * FROM {table}", "Read", "Contents") | {"is_rolled_back": True}
-            yield self.statement("ROLLBACK", "Control", "Rollback")
+            check = (f"SELECT * FROM {table}", "Read", "Contents")
+            for parts in [("BEGIN", "Control", "Transaction"), (write, "Write"), check, ("ROLLBACK", "Control", "Rollback")]:
+                yield self.statement(*parts) | {"is_rolled_back": True}

@@ -142,14 +142,16 @@ def collations(text: Text, rng: random.Random) -> str:
 
 
 def quoted_names(text: Text, rng: random.Random) -> str:
-    def quote(name: str) -> str:
+    def quote(name: str, may_bracket: bool) -> str:
         if not any(kind.fullmatch(unquoted(name)) for kind in (COLUMN, RELATION, ALIAS)):
             return name
         name = name.strip('"`[]')
-        return rng.choice([f'"{name}"', f'"{name}"', f"[{name}]", f"`{name}`", name.upper(), name])
+        return rng.choice([f'"{name}"', f'"{name}"', f"`{name}`", name.upper(), name, *[f"[{name}]"] * may_bracket])
 
     names = [at for at in text.positions() if COLUMN.fullmatch(text[at].name) or RELATION.fullmatch(text[at].name) or ALIAS.fullmatch(text[at].name)]
-    return text.edited([(at, at, ".".join(map(quote, text[at].parts))) for at in some(rng, names)])
+    # A definition stores `a [b]` with backticks, as docs/sql.md says.
+    stored = {at for at in names if text[1].text == "CREATE" and (text[at - 1].text == ")" or RELATION.fullmatch(text[at - 1].name))}
+    return text.edited([(at, at, ".".join(quote(part, at not in stored) for part in text[at].parts)) for at in some(rng, names)])
 
 
 def rowids(text: Text, rng: random.Random) -> str:
@@ -167,7 +169,8 @@ def right_joins(text: Text, rng: random.Random) -> str:
     """Replaces LEFT by RIGHT, and exchanges the tables if they are the first two."""
     sources = text.sources()
     edits = []
-    for at in some(rng, [at for at in text.positions() if text[at].text == "LEFT" and at + 2 in sources]):
+    # SQLite returns the current row of a recursive table where a RIGHT JOIN should replace it by NULL. Only that table has no alias.
+    for at in some(rng, [at for at in text.positions() if text[at].text == "LEFT" and not RELATION.fullmatch(text[at - 1].name)]):
         left = next((first for first in sources if text[first].last + 3 == at and text[first - 1].text == "FROM"), None)
         end = text[at + 2].last + 2
         edits.append((left, end, f"{text.span(at + 2, end)} RIGHT JOIN {text.span(left, at - 1)}") if left else (at, at, "RIGHT"))
