@@ -2,16 +2,19 @@
 //!
 //! Their ASTs are shared by all sessions, so the calls are replaced in the compiled programs. Indexes and generated
 //! columns must not depend on a session's settings, and their calls look the same. The statement's own program
-//! therefore remains unchanged if it uses a table that has such a call, and a trigger that does is rejected.
+//! therefore remains unchanged if it uses a table that has such a call, and a trigger that does is rejected. So is such a
+//! statement if one of its constraints or WHEN conditions has LIKE too.
 
 use limbo_core::vdbe::builder::CursorType;
-use limbo_core::vdbe::insn::Insn;
+use limbo_core::vdbe::insn::{Insn, Subprogram};
 use limbo_core::{Func, LimboError, PreparedProgram};
 use turso_parser::ast::{Expr, LikeOperator};
 
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::engine::instructions::table_of;
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
 use crate::functions::like::FUNCTION;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
@@ -22,29 +25,61 @@ fn is_like(instruction: &Insn) -> bool {
     matches!(instruction, Insn::Function { func, .. } if func.func.to_string() == "like")
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     if !applies(program) {
-        return Ok(());
+        return Ok(Recognition::Complete);
     }
-    for mut expr in stored_expressions(program).cloned().collect::<Vec<_>>() {
-        let mut found = HasLike(false);
-        visit::expr(&mut expr, &Scope::of(&EMPTY_SCHEMA), &mut found)?;
-        if found.0 && program.is_subprogram {
+    if has_like(stored_expressions(program))? {
+        if program.is_subprogram {
             return Err(LimboError::ParseError(
                 "under case_sensitive_like, a trigger cannot use an index or generated column that contains LIKE"
                     .to_owned(),
             ));
         }
-        if found.0 {
-            return Ok(());
+        if has_like(shared_conditions(program))? {
+            return Err(LimboError::ParseError(
+                "under case_sensitive_like, a statement cannot use LIKE both in an index or generated column and in a \
+                 CHECK constraint or a trigger's WHEN; use GLOB in the constraint or trigger"
+                    .to_owned(),
+            ));
         }
+        return Ok(Recognition::Complete);
     }
     for (instruction, _) in program.insns.iter_mut().filter(|(it, _)| is_like(it)) {
         if let Insn::Function { func, .. } = instruction {
             func.func = Func::Dialect(FUNCTION.to_owned());
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
+}
+
+fn has_like<'a>(expressions: impl Iterator<Item = &'a Expr>) -> Result<bool> {
+    let mut found = HasLike(false);
+    for expr in expressions {
+        visit::expr(&mut expr.clone(), &Scope::of(&EMPTY_SCHEMA), &mut found)?;
+    }
+    Ok(found.0)
+}
+
+/// Returns the CHECK constraints and the conditions of triggers that may be compiled into a program.
+fn shared_conditions(program: &PreparedProgram) -> impl Iterator<Item = &Expr> {
+    programs::instructions(program).flat_map(|instruction| match instruction {
+        Insn::Insert { cursor, .. } => {
+            let checks = table_of(program, *cursor)
+                .into_iter()
+                .flat_map(|it| &it.check_constraints);
+            checks.map(|it| &it.expr).collect()
+        }
+        Insn::Program {
+            program: Subprogram::PreparedProgram(called),
+            ..
+        } => called
+            .trigger
+            .iter()
+            .flat_map(|it| &it.when_clause)
+            .collect(),
+        _ => Vec::new(),
+    })
 }
 
 /// Returns the expressions of the indexes and generated columns that a program may compute.

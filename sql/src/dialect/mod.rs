@@ -17,6 +17,7 @@
 
 mod attached;
 pub(crate) mod changed_objects;
+mod compiled;
 mod features;
 mod inspect;
 mod nested_query;
@@ -47,15 +48,15 @@ use crate::foreign_keys::self_referencing::Tree;
 use crate::optimizer::access_paths::statistics;
 use crate::parser::{balance_and_or, schema_text};
 use crate::pragma::schema_functions;
-use crate::schema::{autoincrement, create_table_text, without_rowid};
+use crate::schema::{autoincrement, composite_key, create_table_text, without_rowid};
 use crate::virtual_tables::dml::flushing;
 use crate::workarounds::triggers;
 use crate::{context, functions};
 
+pub(crate) use crate::ast::description::Described;
 pub(crate) use crate::ast::tables::has_rowid;
 pub(crate) use crate::checks::definitions::check_stored;
 pub(crate) use crate::checks::expansion::check_stored_views;
-pub(crate) use crate::compat::declared_types::ColumnOrigin;
 pub(crate) use crate::compat::expand_views::remember as remember_views;
 pub(crate) use crate::compat::instead_of_ddl::ViewTriggers;
 pub(crate) use crate::context::SessionContext;
@@ -161,7 +162,7 @@ pub(crate) fn finish<S: Handle>(
 
 /// Runs the rules on programs, and adds the function guards.
 fn adjust<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
-    guard_functions(stages::for_program(statement, info, client.trace.get())?)
+    guard_functions(compiled::adjust(statement, info, client.trace.get())?)
 }
 
 impl Dialect {
@@ -212,6 +213,7 @@ impl limbo_core::Dialect for Dialect {
         let mut table = stored_ast::table(sql, root_page)?;
         schema_text::keep_types(&mut table, sql);
         without_rowid::restore_type(&mut table);
+        composite_key::unmark_columns(&mut table);
         Ok(table)
     }
 

@@ -8,6 +8,7 @@ use crate::ast::tables::has_rowid;
 use crate::engine::instructions::index_of;
 use crate::engine::programs;
 use crate::virtual_tables::dml::rows::opens_stand_in;
+use crate::workarounds::queries::right_join_exits::holds_matches;
 
 /// What a program, or one that it calls, may contain. Only `false` is conclusive.
 #[derive(Debug, Default, Clone, Copy)]
@@ -28,6 +29,8 @@ pub(super) struct ProgramFeatures {
     pub(super) hash_join: bool,
     /// A loop over an index.
     pub(super) index_loop: bool,
+    /// A RIGHT or FULL JOIN.
+    pub(super) right_join: bool,
     /// A loop over a set of rowids.
     pub(super) rowid_set: bool,
     /// A function call.
@@ -52,6 +55,7 @@ impl ProgramFeatures {
         deferred_counter: true,
         hash_join: true,
         index_loop: true,
+        right_join: true,
         rowid_set: true,
         functions: true,
         distinct: true,
@@ -89,6 +93,7 @@ impl ProgramFeatures {
                 }
                 CursorType::BTreeIndex(index) => {
                     found.ephemeral |= index.ephemeral;
+                    found.right_join |= holds_matches(cursor);
                     found.partial_index |= index.where_clause.is_some();
                 }
                 _ => {}

@@ -8,26 +8,22 @@ use std::sync::Arc;
 
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::schema::Schema;
-use limbo_core::{
-    Connection, Dialect as _, LimboError, PrepareContext, PreparedProgram, QueryMode, SqliteDialect,
-};
+use limbo_core::{Dialect as _, LimboError, PrepareContext, SqliteDialect};
 use turso_parser::ast::{Cmd, Stmt};
 
 use super::attached::{self, Catalog};
 use super::features::Features;
 use super::pipeline::{
-    ANALYSIS, EXPANSION, FINAL, INPUT, PARSE, PREPARATION, PROGRAM, REWRITE, SESSION, TEXT,
+    ANALYSIS, EXPANSION, FINAL, INPUT, PARSE, PREPARATION, REWRITE, SESSION, TEXT,
 };
-use super::program_features::ProgramFeatures;
 use super::schema_features::SchemaFeatures;
 use super::statement_info::{self, StatementInfo};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
-use crate::ast::{patterns, triggers, work_limit};
+use crate::ast::{description, patterns, triggers, work_limit};
 use crate::checks::expansion::{self, Measured};
 use crate::context::SessionContext;
 use crate::context::temporary::{self, Schemas};
-use crate::engine::programs::{self, Handle};
 use crate::parser::balance_and_or::EditedText;
 use crate::rule::{self, Snapshot, Stage, Trace};
 use crate::schema::create_table_text::StoredText;
@@ -110,15 +106,6 @@ pub(super) struct Rewrite<'a> {
     pub(super) trace: Option<&'a Trace>,
 }
 
-/// The program of a client's statement, with those of the triggers and foreign key actions that it calls.
-pub(super) struct Compiled<'a> {
-    pub(super) program: Arc<PreparedProgram>,
-    /// Unknown once the program is being edited.
-    pub(super) features: ProgramFeatures,
-    pub(super) info: &'a StatementInfo,
-    pub(super) connection: &'a Arc<Connection>,
-}
-
 /// What a statement belongs to.
 #[derive(Clone, Copy)]
 pub(super) enum Owner<'a> {
@@ -179,12 +166,9 @@ impl Rewrite<'_> {
         (features.limited || features.subqueries || features.compound) && self.optimizes()
     }
 
-    /// Returns whether the statement may have a query on a virtual table that can be planned now.
-    #[inline]
-    pub(super) fn searches(&self) -> bool {
-        self.features.search
-            && !self.outlives_schema()
-            && (!self.is_definition() || self.features.has_query())
+    /// Returns whether the statement's queries on virtual tables can be planned now.
+    pub(super) fn can_plan_searches(&self) -> bool {
+        !self.outlives_schema() && (!self.is_definition() || self.features.has_query())
     }
 
     pub(super) fn outlives_schema(&self) -> bool {
@@ -196,6 +180,14 @@ impl Rewrite<'_> {
         matches!(self.owner, Owner::Session { session, .. } if session.is_on(setting))
     }
 
+    /// Returns whether foreign keys are enforced. They are assumed to be for statements of the schema.
+    pub(super) fn enforces_keys(&self) -> bool {
+        match self.owner {
+            Owner::Session { session, .. } => session.connection.foreign_keys_enabled(),
+            Owner::Schema | Owner::TemporaryTrigger(..) => true,
+        }
+    }
+
     /// Returns whether the statement's stored text is generated from its AST, which must then remain as written.
     #[inline]
     pub(super) fn is_definition(&self) -> bool {
@@ -203,26 +195,6 @@ impl Rewrite<'_> {
             self.stmt,
             Stmt::CreateTable { .. } | Stmt::CreateIndex { .. } | Stmt::AlterTable(_)
         )
-    }
-}
-
-impl Compiled<'_> {
-    /// Returns whether the statement changes rows, and `test` holds for one of its programs.
-    pub(super) fn writes(&self, test: fn(&PreparedProgram) -> bool) -> bool {
-        self.program.change_cnt_on && self.any(test)
-    }
-
-    /// Returns whether `test` holds for one of the programs.
-    pub(super) fn any(&self, test: fn(&PreparedProgram) -> bool) -> bool {
-        match self.features.calls {
-            true => programs::any(&self.program, &test),
-            false => test(&self.program),
-        }
-    }
-
-    /// Applies `edit` to each of the programs.
-    pub(super) fn edit(&mut self, mut edit: fn(&mut PreparedProgram) -> Result) -> Result {
-        programs::edit_all(&mut self.program, &mut edit)
     }
 }
 
@@ -276,13 +248,9 @@ impl Stage for Rewrite<'static> {
     fn snapshot(input: &Rewrite<'_>) -> Snapshot {
         Snapshot::of((&input.stmt, &input.info))
     }
-}
 
-impl Stage for Compiled<'static> {
-    type Input<'a> = Compiled<'a>;
-
-    fn snapshot(input: &Compiled<'_>) -> Snapshot {
-        Snapshot::of(&input.program.insns)
+    fn may_optimize(input: &Rewrite<'_>) -> bool {
+        input.optimizes()
     }
 }
 
@@ -329,6 +297,7 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
         attached::prepare_private(stmt, &sql[..end])?;
         let mut info = StatementInfo::default();
         for_attached(session, home, stmt, &mut info)?;
+        info.other_schemas = session.other_schemas();
         statement_info::report(info);
         return Ok((cmd, end));
     }
@@ -373,6 +342,7 @@ pub(super) fn for_session(session: &Arc<SessionContext>, sql: &str) -> Result<Pa
     info.has_virtual_tables = schema_has.virtual_tables
         && (patterns::is_dml(stmt) || matches!(stmt, Stmt::DropTable { .. }));
     info.is_optimized = session.optimizes();
+    info.other_schemas = session.other_schemas();
     statement_info::report(info);
     Ok((cmd, end))
 }
@@ -407,37 +377,6 @@ pub(super) fn parse(sql: &str, trace: Option<&Trace>) -> Result<Parsed> {
     let mut parse = Parse { sql, result };
     rule::run_unrolled(PARSE, &mut parse, trace)?;
     parse.result
-}
-
-/// Edits the program of a client's statement. EXPLAIN shows the program as the engine has compiled it.
-pub(super) fn for_program<S: Handle>(
-    statement: S,
-    info: &StatementInfo,
-    trace: Option<&Trace>,
-) -> Result<S> {
-    let program = Arc::clone(statement.get().get_program().prepared());
-    let connection = &Arc::clone(&statement.get().get_program().connection);
-    let compiled = Compiled {
-        features: ProgramFeatures::of(&program),
-        program,
-        info,
-        connection,
-    };
-    let applies = PROGRAM.iter().any(|rule| (rule.applies)(&compiled));
-    drop(compiled);
-    if !applies || statement.get().get_query_mode() != QueryMode::Normal {
-        return Ok(statement);
-    }
-    programs::with_program(statement, |program| {
-        let mut compiled = Compiled {
-            program,
-            features: ProgramFeatures::UNKNOWN,
-            info,
-            connection,
-        };
-        rule::run(PROGRAM, &mut compiled, trace)?;
-        Ok(compiled.program)
-    })
 }
 
 /// Rewrites a statement of the main schema: a table, an index, or a command of a trigger.
@@ -518,6 +457,13 @@ pub(super) fn rewrite(
         Owner::Session { schema_has, .. } => schema_has,
         Owner::Schema | Owner::TemporaryTrigger(..) => SchemaFeatures::UNKNOWN,
     };
+    if matches!(owner, Owner::Session { .. }) {
+        let columns = description::of_statement(stmt, scope.schema);
+        match stmt {
+            Stmt::CreateTable { .. } => info.created_columns = columns,
+            _ => info.result_columns = columns,
+        }
+    }
     let mut input = Rewrite {
         stmt,
         owner,

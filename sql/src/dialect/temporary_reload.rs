@@ -156,6 +156,7 @@ fn append(program: &mut PreparedProgram, instructions: impl Iterator<Item = Insn
 }
 
 /// Returns a statement that has just been prepared, with an edited program.
+#[track_caller]
 pub(crate) fn edited<S: Handle>(
     statement: S,
     edit: impl FnOnce(&mut PreparedProgram) -> Result,

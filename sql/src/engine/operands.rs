@@ -2,13 +2,19 @@
 
 use std::ops::Range;
 
+use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::Insn;
 
 use super::programs::address;
 
 /// Returns the addresses that an instruction names as targets of jumps.
-#[rustfmt::skip]
 pub(crate) fn jump_targets(instruction: &Insn) -> impl Iterator<Item = usize> + use<> {
+    branches(instruction).filter_map(address)
+}
+
+/// Like [`jump_targets`], including labels that are not resolved.
+#[rustfmt::skip]
+pub(super) fn branches(instruction: &Insn) -> impl Iterator<Item = BranchOffset> + use<> {
     use Insn::{
         ColumnHasField, DecrJumpZero, Eq, Filter, FkIfZero, Found, Ge, Gosub, Goto, Gt, HashDistinct,
         HashGraceAdvancePartition, HashGraceInit, HashGraceLoadPartition, HashGraceNextProbe, HashNext,
@@ -45,7 +51,7 @@ pub(crate) fn jump_targets(instruction: &Insn) -> impl Iterator<Item = usize> + 
         Jump { target_pc_lt, target_pc_eq, target_pc_gt } => [target_pc_lt, target_pc_eq, target_pc_gt].map(Some),
         _ => [None; 3],
     };
-    targets.into_iter().flatten().filter_map(address)
+    targets.into_iter().flatten()
 }
 
 /// Returns the registers that an instruction writes, if it can be part of an expression: apart from them it changes

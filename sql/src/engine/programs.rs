@@ -1,13 +1,17 @@
 //! Editing of compiled programs, including the triggers and foreign key actions that they call.
 //!
 //! Jumps have absolute targets, so no instruction may change its address. New instructions are [appended](append), and
-//! reached through a jump that replaces an existing instruction.
+//! reached through a jump that replaces an existing instruction. Each edit is [verified](super::verifier).
 
+use std::fmt::Display;
+use std::panic::Location;
 use std::sync::{Arc, OnceLock, Weak};
 
 use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::insn::{Insn, Subprogram};
 use limbo_core::{Connection, LimboError, PreparedProgram, Statement};
+
+use super::verifier::Baseline;
 
 type Result<T = ()> = std::result::Result<T, LimboError>;
 
@@ -51,6 +55,7 @@ pub(crate) fn at(program: &PreparedProgram, address: usize) -> Option<&Insn> {
 }
 
 /// Returns a statement that has not run yet, with the program that `edit` returns.
+#[track_caller]
 pub(crate) fn with_program<S: Handle>(
     statement: S,
     edit: impl FnOnce(Arc<PreparedProgram>) -> Result<Arc<PreparedProgram>>,
@@ -67,8 +72,10 @@ pub(crate) fn with_program<S: Handle>(
     );
     // The statement has the only other reference, so the program need not be copied.
     drop(statement);
-    let program = edit(prepared)?.bind(connection);
-    Ok(Statement::new(program, pager, mode, tail).into())
+    let baseline = Baseline::of(&prepared);
+    let edited = edit(prepared)?;
+    baseline.verify(&edited, Location::caller())?;
+    Ok(Statement::new(edited.bind(connection), pager, mode, tail).into())
 }
 
 /// Runs a sequence of instructions that no statement compiles to. Fails with `SchemaUpdated` if one of them does.
@@ -91,11 +98,25 @@ pub(crate) fn run(
 }
 
 /// Applies `edit` to a program and to each program that it calls.
+#[track_caller]
 pub(crate) fn edit_all(
     program: &mut Arc<PreparedProgram>,
     edit: &mut dyn FnMut(&mut PreparedProgram) -> Result,
 ) -> Result {
-    edit_called(program, &mut Vec::new(), edit)
+    edit_all_as(Location::caller(), program, edit)
+}
+
+/// Like [`edit_all`]. An error of the verifier names `editor` instead of the caller.
+pub(crate) fn edit_all_as(
+    editor: &dyn Display,
+    program: &mut Arc<PreparedProgram>,
+    edit: &mut dyn FnMut(&mut PreparedProgram) -> Result,
+) -> Result {
+    edit_called(program, &mut Vec::new(), &mut |program| {
+        let baseline = Baseline::of(program);
+        edit(program)?;
+        baseline.verify(program, editor)
+    })
 }
 
 /// How a recursive foreign key action refers to the program that contains it.

@@ -21,13 +21,32 @@ use turso_parser::ast::RefAct;
 use crate::ast::visit::Result;
 use crate::engine::instructions::{is_action, numbered, table_of};
 use crate::engine::programs::target;
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
     let mut pairs = program.insns.windows(2);
-    pairs.any(|pair| pair.iter().all(|(it, _)| is_action(it)))
+    pairs.any(|pair| pair.iter().all(|(it, _)| is_action(it))) || has_separated_calls(program)
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+/// Whether other instructions run between two actions of one deletion.
+fn has_separated_calls(program: &PreparedProgram) -> bool {
+    let (mut follows_deletion, mut previous) = (false, None);
+    numbered(program).any(|(address, instruction)| {
+        if let Insn::Delete { .. } | Insn::Insert { .. } = instruction {
+            (follows_deletion, previous) = (matches!(instruction, Insn::Delete { .. }), None);
+        }
+        follows_deletion
+            && is_action(instruction)
+            && previous
+                .replace(address)
+                .is_some_and(|it| it + 1 != address)
+    })
+}
+
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    if has_separated_calls(program) {
+        return Ok(Recognition::Failed);
+    }
     let (mut address, mut parent) = (0, String::new());
     for calls in program
         .insns
@@ -39,6 +58,21 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         if calls.len() > 1 {
             let ranked = ranks(calls, &parent).into_iter().zip(calls.to_vec());
             let mut ranked: Vec<_> = ranked.collect();
+            let is_recursive = |call: &Insn| {
+                matches!(
+                    call,
+                    Insn::Program {
+                        program: Subprogram::Pending(_),
+                        ..
+                    }
+                )
+            };
+            if ranked
+                .iter()
+                .any(|(rank, (call, _))| rank.is_none() && !is_recursive(call))
+            {
+                return Ok(Recognition::Failed);
+            }
             ranked.sort_by_key(|(rank, _)| Reverse(*rank));
             for (call, (_, sorted)) in calls.iter_mut().zip(ranked) {
                 *call = sorted;
@@ -55,7 +89,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
             }
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// Returns for each call the root page of its child table and the number of its key. They are unknown for a recursive

@@ -17,6 +17,7 @@ use limbo_core::{Connection, LimboError, MAIN_DB_ID, PreparedProgram, TEMP_DB_ID
 use crate::ast::visit::Result;
 use crate::engine::instructions::numbered;
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
 
 /// The databases, in the order in which their transactions begin.
 const DATABASES: [(usize, &str); 2] = [(MAIN_DB_ID, "main"), (TEMP_DB_ID, "temp")];
@@ -53,7 +54,10 @@ pub(crate) fn applies(statement: &PreparedProgram) -> bool {
         && databases.any(|(database, _)| undeclared(statement, database).is_some())
 }
 
-pub(crate) fn edit(statement: &mut PreparedProgram, connection: &Arc<Connection>) -> Result {
+pub(crate) fn edit(
+    statement: &mut PreparedProgram,
+    connection: &Arc<Connection>,
+) -> Result<Recognition> {
     let (start, write_mode) = numbered(statement)
         .find_map(|(address, instruction)| match *instruction {
             Insn::Transaction { db, tx_mode, .. } if statement.write_databases.get(db) => {
@@ -80,7 +84,8 @@ pub(crate) fn edit(statement: &mut PreparedProgram, connection: &Arc<Connection>
         }
         transactions.push(begin);
     }
-    programs::insert_before(statement, start, transactions)
+    programs::insert_before(statement, start, transactions)?;
+    Ok(Recognition::Complete)
 }
 
 /// Returns the address at which a program begins its transaction in a database.

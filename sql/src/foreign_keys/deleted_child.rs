@@ -13,14 +13,34 @@
 //! [session](crate::session) counts the orphans at COMMIT.
 
 use limbo_core::PreparedProgram;
-use limbo_core::vdbe::insn::Insn;
+use limbo_core::vdbe::insn::{InsertFlags, Insn};
 
 use crate::ast::visit::Result;
 use crate::engine::instructions::{at_mut, numbered, table_of};
 use crate::engine::programs::{at, replace};
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
-    lookups(program).next().is_some()
+    lookups(program).next().is_some() || expected_lookups(program) > 0
+}
+
+/// The number of lookups in a program that only deletes rows. It resolves violations for no other reason.
+fn expected_lookups(program: &PreparedProgram) -> usize {
+    let mut count = 0;
+    for (_, instruction) in numbered(program) {
+        match instruction {
+            Insn::FkCounter {
+                deferred: true,
+                increment_value: ..0,
+                ..
+            } => count += 1,
+            Insn::Insert { flag, .. } if !flag.has(InsertFlags::EPHEMERAL_TABLE_INSERT) => {
+                return 0;
+            }
+            _ => {}
+        }
+    }
+    count
 }
 
 /// The addresses of the instructions that look for the parent of a deleted row. No other lookup has these shapes.
@@ -47,8 +67,12 @@ fn lookups(program: &PreparedProgram) -> impl Iterator<Item = usize> {
     })
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
-    for lookup in lookups(program).collect::<Vec<_>>() {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    let lookups: Vec<usize> = lookups(program).collect();
+    if lookups.len() < expected_lookups(program) {
+        return Ok(Recognition::Failed);
+    }
+    for lookup in lookups {
         if let Some(&Insn::NotExists {
             target_pc: missing, ..
         }) = at(program, lookup + 1)
@@ -56,26 +80,27 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         {
             *target_pc = Some(missing);
         }
-        for read in key_reads(program, lookup) {
+        let Some(reads) = key_reads(program, lookup) else {
+            return Ok(Recognition::Failed);
+        };
+        for read in reads {
             correct_read(program, read)?;
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// The addresses at which the key is read for a lookup: once to test it for NULL, and again after the parent is opened.
-fn key_reads(program: &PreparedProgram, lookup: usize) -> Vec<usize> {
+fn key_reads(program: &PreparedProgram, lookup: usize) -> Option<Vec<usize>> {
     let before = || numbered(program).take(lookup).rev();
-    let Some((opened, _)) = before().find(|(_, it)| matches!(it, Insn::OpenRead { .. })) else {
-        return Vec::new();
-    };
+    let (opened, _) = before().find(|(_, it)| matches!(it, Insn::OpenRead { .. }))?;
     let tested = before().skip(lookup - opened);
     let tested = tested.take_while(|(address, it)| match (it, at(program, address + 1)) {
         (Insn::Column { dest, .. }, Some(Insn::IsNull { reg, .. })) => dest == reg,
         _ => matches!(it, Insn::IsNull { .. }),
     });
     let tested = tested.map(|(address, _)| address);
-    tested.chain(opened..lookup).collect()
+    Some(tested.chain(opened..lookup).collect())
 }
 
 /// Makes a `Column` that names a column by its position in the table read that column.

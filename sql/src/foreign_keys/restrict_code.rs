@@ -7,6 +7,7 @@ use turso_parser::ast::ResolveType;
 
 use crate::ast::visit::Result;
 use crate::engine::instructions::numbered;
+use crate::engine::recognition::Recognition;
 use crate::error::code;
 
 /// Whether an instruction reports a RESTRICT violation. That of a missing parent describes its constraint.
@@ -21,7 +22,7 @@ pub(crate) fn applies(program: &PreparedProgram) -> bool {
     numbered(program).any(|(_, it)| is_restrict(it))
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     for (instruction, _) in program.insns.iter_mut().filter(|(it, _)| is_restrict(it)) {
         if let Insn::Halt {
             err_code, on_error, ..
@@ -31,5 +32,5 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
             *on_error = Some(ResolveType::Abort);
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }

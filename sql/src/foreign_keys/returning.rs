@@ -7,7 +7,7 @@
 //!
 //! The [session](crate::session) cannot check the keys after such a statement, because its rows would already be
 //! returned. When it retries the statement, the program therefore ignores violations of immediate keys, and counts the
-//! orphans between its last write and its first row.
+//! orphans between its last write and its first row. A statement that commits treats deferred keys alike.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -23,12 +23,13 @@ use super::orphan_queries;
 use crate::ast::visit::Result;
 use crate::engine::instructions::is_called;
 use crate::engine::programs::allocate;
+use crate::engine::recognition::Recognition;
 use crate::error::code;
 use crate::{functions, transaction};
 
 thread_local! {
-    /// The call that checks the statement which is being retried.
-    static CHECK: RefCell<Option<Insn>> = const { RefCell::new(None) };
+    /// The call that checks the statement which is being retried, and whether it covers deferred keys.
+    static CHECK: RefCell<Option<(Insn, bool)>> = const { RefCell::new(None) };
 }
 
 /// Empties [`CHECK`], also when the engine panics.
@@ -70,6 +71,7 @@ impl ScalarCall for Check {
 pub(crate) fn with_check<T>(
     connection: &Arc<Connection>,
     queries: Vec<String>,
+    covers_deferred: bool,
     act: impl FnOnce() -> T,
 ) -> Result<T> {
     let before = orphan_queries::count_rows(&queries, |sql| connection.prepare(sql))?;
@@ -81,7 +83,7 @@ pub(crate) fn with_check<T>(
         func.func = Func::External(Arc::new(check));
     }
     let _retrying = Retrying;
-    CHECK.set(Some(call));
+    CHECK.set(Some((call, covers_deferred)));
     Ok(act())
 }
 
@@ -89,9 +91,9 @@ pub(crate) fn applies() -> bool {
     CHECK.with_borrow(Option::is_some)
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
-    let Some(mut call) = CHECK.with_borrow(Clone::clone) else {
-        return Ok(());
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    let Some((mut call, covers_deferred)) = CHECK.with_borrow(Clone::clone) else {
+        return Ok(Recognition::Complete);
     };
     if let Insn::Function {
         start_reg, dest, ..
@@ -107,9 +109,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
                 is_checked = true;
                 call.clone()
             }
-            Insn::FkCounter {
-                deferred: false, ..
-            } => Insn::Noop,
+            Insn::FkCounter { deferred, .. } if covers_deferred || !*deferred => Insn::Noop,
             Insn::Halt {
                 err_code,
                 constraint_info: Some(_),
@@ -118,10 +118,5 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
             _ => continue,
         };
     }
-    match is_checked {
-        true => Ok(()),
-        false => Err(LimboError::InternalError(
-            "a statement with RETURNING has no foreign key check".to_owned(),
-        )),
-    }
+    Ok(Recognition::complete_if(is_checked))
 }

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use limbo_core::vdbe::insn::Insn;
 
 use crate::ast::visit::Result;
+use crate::engine::instructions::numbered;
 use crate::engine::programs::{self, Handle};
+use crate::engine::recognition::Recognition;
 
 /// Edits a statement that has just been compiled, if it is one of these PRAGMAs.
 pub(crate) fn skip<S: Handle>(statement: S) -> Result<S> {
@@ -17,13 +19,17 @@ pub(crate) fn skip<S: Handle>(statement: S) -> Result<S> {
         return Ok(statement);
     }
     programs::with_program(statement, |mut program| {
-        let mut instructions = Arc::make_mut(&mut program).insns.iter_mut().peekable();
-        while let Some((instruction, _)) = instructions.next() {
-            if let Insn::If { target_pc, .. } = *instruction
-                && let Some((Insn::String8 { value, .. }, _)) = instructions.peek()
-                && value.starts_with("CHECK constraint failed in ")
-            {
-                *instruction = Insn::Goto { target_pc };
+        let edited = Arc::make_mut(&mut program);
+        let reports = numbered(edited).filter(|(_, it)| {
+            matches!(it, Insn::String8 { value, .. } if value.starts_with("CHECK constraint failed in "))
+        });
+        for report in reports.map(|(address, _)| address).collect::<Vec<_>>() {
+            let test = report.saturating_sub(1);
+            match programs::at(edited, test) {
+                Some(&Insn::If { target_pc, .. }) => {
+                    drop(programs::replace(edited, test, Insn::Goto { target_pc })?)
+                }
+                _ => Recognition::Failed.require(&"ignore_check_constraints")?,
             }
         }
         Ok(program)

@@ -18,6 +18,7 @@ use crate::ast::visit::Result;
 use crate::compat::instead_of_triggers::is_stand_in;
 use crate::context::{self, temporary};
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
 use crate::functions::guard_functions;
 use crate::transaction::Nested;
 
@@ -179,6 +180,7 @@ fn restrict(program: &mut PreparedProgram, is_wanted: impl Fn(&BTreeTable) -> bo
             _ => {}
         }
     }
+    Recognition::complete_if(skipping.is_none()).require(&"the selection of tables to check")?;
     for (start, end) in jumps {
         programs::replace(program, start, programs::goto(end))?;
     }

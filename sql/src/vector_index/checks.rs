@@ -24,6 +24,7 @@ use super::{RowQuery, VectorIndex, marker};
 use crate::context::Result;
 use crate::engine::instructions::{index_of, numbered, table_of};
 use crate::engine::programs::{self, goto};
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
     let mut cursors = program.cursor_ref.iter();
@@ -33,7 +34,7 @@ pub(crate) fn applies(program: &PreparedProgram) -> bool {
 }
 
 /// Adds the checks. `call` is any function call.
-pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result<Recognition> {
     let mut indexes: Vec<(Arc<Index>, usize)> = Vec::new();
     for (cursor, database) in opened(program) {
         if let Some(index) = index_of(program, cursor).filter(|it| marker(it).is_some())
@@ -61,6 +62,12 @@ pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
             _ => None,
         });
         let Some(table) = tables.first().copied().cloned() else {
+            let is_filled = programs::instructions(program).any(|it| {
+                matches!(it, Insn::IdxInsert { cursor_id, .. } if index_of(program, *cursor_id).is_some_and(|it| Arc::ptr_eq(it, &index)))
+            });
+            if is_filled {
+                return Ok(Recognition::Failed);
+            }
             continue;
         };
         for (address, registers) in Vec::from_iter(sites) {
@@ -77,7 +84,7 @@ pub(crate) fn edit(program: &mut PreparedProgram, call: &Insn) -> Result {
             }
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// Returns the cursors on stored tables and indexes, with their databases.

@@ -11,7 +11,9 @@
 use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::{InsertFlags, Insn};
 
+use crate::ast::visit::Result;
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
 
 /// The flags with which an insertion is not counted.
 const UNCOUNTED: u8 = InsertFlags::EPHEMERAL_TABLE_INSERT | InsertFlags::SKIP_ALL_CHANGE_COUNTS;
@@ -22,7 +24,7 @@ pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
     !cursors.is_empty() && programs::instructions(program).any(|it| counts(it, &cursors))
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let cursors = ephemeral_cursors(program);
     for (instruction, _) in &mut program.insns {
         if !counts(instruction, &cursors) {
@@ -36,6 +38,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) {
             _ => {}
         }
     }
+    Ok(Recognition::Complete)
 }
 
 /// Returns the cursors of ephemeral tables, sorted.

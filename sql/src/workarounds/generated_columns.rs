@@ -14,8 +14,8 @@ pub(crate) mod upsert_affinity;
 use std::sync::Arc;
 
 use limbo_core::PreparedProgram;
-use limbo_core::schema::BTreeTable;
-use limbo_core::vdbe::insn::Insn;
+use limbo_core::schema::{BTreeTable, Trigger};
+use limbo_core::vdbe::insn::{Insn, Subprogram};
 
 use crate::engine::instructions::{numbered, table_of};
 
@@ -31,6 +31,12 @@ struct RowWrite {
 }
 
 impl RowWrite {
+    /// Whether the write belongs to an INSERT or to its DO UPDATE.
+    fn is_of_insert(&self, program: &PreparedProgram) -> bool {
+        numbered(program)
+            .any(|(_, it)| matches!(it, Insn::NewRowid { cursor, .. } if *cursor == self.cursor))
+    }
+
     /// The first of the registers that hold the row.
     fn first_register(&self, program: &PreparedProgram) -> Option<usize> {
         let mut before = numbered(program).take(self.address).rev();
@@ -66,6 +72,19 @@ fn row_writes(program: &PreparedProgram) -> impl Iterator<Item = RowWrite> {
             record: record_reg,
         })
     })
+}
+
+/// The trigger on `table` that an instruction calls.
+fn fired<'a>(instruction: &'a Insn, table: &BTreeTable) -> Option<&'a Trigger> {
+    let Insn::Program {
+        program: Subprogram::PreparedProgram(called),
+        ..
+    } = instruction
+    else {
+        return None;
+    };
+    let trigger = called.trigger.as_deref();
+    trigger.filter(|it| it.table_name.eq_ignore_ascii_case(&table.name))
 }
 
 fn is_opened_for_writing(program: &PreparedProgram, cursor: usize) -> bool {

@@ -24,8 +24,9 @@ use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 
 use crate::ast::visit::Result;
-use crate::engine::instructions::numbered;
+use crate::engine::instructions::{index_of, numbered};
 use crate::engine::programs::{self, goto, target};
+use crate::engine::recognition::Recognition;
 
 /// The prefix of the name of the index that holds a subquery's rows.
 const INDEX_PREFIX: &str = "ephemeral_index_where_sub_";
@@ -45,7 +46,17 @@ pub(crate) struct Probe {
 }
 
 pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
-    probes(program).next().is_some()
+    lookups(program).next().is_some()
+}
+
+/// Returns the addresses of all lookups in such indexes, whatever surrounds them.
+fn lookups(program: &PreparedProgram) -> impl Iterator<Item = usize> {
+    numbered(program).filter_map(|(address, instruction)| match *instruction {
+        Insn::Found { cursor_id, .. } | Insn::NotFound { cursor_id, .. } => {
+            holds_rows(index_of(program, cursor_id)?).then_some(address)
+        }
+        _ => None,
+    })
 }
 
 /// Whether an index holds the rows of a subquery.
@@ -95,9 +106,13 @@ pub(crate) fn probes(program: &PreparedProgram) -> impl Iterator<Item = Probe> {
     })
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let probes: Vec<Probe> = probes(program).collect();
-    replace_probes(program, &probes, HashMap::new())
+    if probes.len() < lookups(program).count() {
+        return Ok(Recognition::Failed);
+    }
+    replace_probes(program, &probes, HashMap::new())?;
+    Ok(Recognition::Complete)
 }
 
 /// `known` has, for the cursor of an index, the register that records whether it is free of NULL. That register is NULL

@@ -34,6 +34,7 @@ use crate::ast::visit::Result;
 use crate::context::SessionContext;
 use crate::context::temporary::{ROOT, Schemas};
 use crate::engine::programs::Handle;
+use crate::engine::verifier::Baseline;
 use carriers::Carriers;
 use editor::{Editor, calls};
 use recursion::Recursion;
@@ -124,13 +125,15 @@ pub(crate) fn apply<S: Handle>(
         }
         Err(error) => return Err(error),
     };
+    let baseline = Baseline::of(&editor.program);
     linker.carriers.add_transactions(&mut editor)?;
     if edits.returns_view_rows {
         view_returning::edit(&mut editor)?;
     }
     if edits.returns_before_triggers {
-        returning_order::edit(&mut editor);
+        returning_order::edit(&mut editor).require(&"the rule for RETURNING before triggers")?;
     }
+    baseline.verify(&editor.program, &"a rule for triggers")?;
     let program = editor.finish();
     if calls(&program).next().is_some() {
         let journal = &program.needs_stmt_subtransactions;
@@ -201,6 +204,7 @@ impl Linker<'_> {
     }
 
     fn edit<'c>(&mut self, call: &'c Call) -> Result<Editor<'c>> {
+        let baseline = Baseline::of(&call.program);
         let mut editor = Editor::new(&call.program);
         if let Some(part) = call.part {
             part.extract(&mut editor)?;
@@ -214,12 +218,13 @@ impl Linker<'_> {
             replace::edit(self, &mut editor, call, levels)?;
         }
         if self.edits.converts_new_row {
-            new_row::edit(&mut editor);
+            new_row::edit(&mut editor).require(&"the rule trigger_new_row")?;
         }
         // The statement that compiled a carrier may have had another conflict clause.
         if self.names_abort && call.program.is_subprogram {
-            do_update_aborts::edit(&mut editor.program);
+            do_update_aborts::edit(&mut editor.program)?.require(&"the rule do_update_aborts")?;
         }
+        baseline.verify(&editor.program, &"a rule for triggers")?;
         Ok(editor)
     }
 

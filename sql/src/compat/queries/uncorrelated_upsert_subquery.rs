@@ -12,6 +12,7 @@ use limbo_core::{Func, PreparedProgram};
 
 use crate::ast::visit::Result;
 use crate::engine::programs::{self, goto, instructions, target};
+use crate::engine::recognition::Recognition;
 use crate::functions::subquery::UNCORRELATED;
 
 /// Returns the register of the result, if an instruction runs an uncorrelated query.
@@ -28,7 +29,7 @@ pub(crate) fn applies(program: &PreparedProgram) -> bool {
     instructions(program).any(|it| result(it).is_some())
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let calls = instructions(program).enumerate();
     let calls = calls.filter_map(|(address, it)| Some((address, result(it)?)));
     for (address, result) in calls.collect::<Vec<_>>() {
@@ -49,5 +50,5 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         ];
         programs::append(program, block);
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }

@@ -10,6 +10,7 @@ use turso_parser::ast::{ColumnConstraint, CreateTableBody, Expr, Stmt, TableCons
 use super::Result;
 use super::editor::{Editor, quoted};
 use crate::dialect;
+use crate::engine::recognition::Recognition;
 use crate::parser::definition;
 use crate::parser::schema_text::Columns;
 
@@ -127,12 +128,15 @@ pub(super) fn has_short_records(editor: &Editor<'_>, column: &str) -> Result<boo
     editor.run(dialect::edited(
         editor.connection().prepare(query)?,
         |program| {
+            let mut is_recognized = true;
             for (instruction, _) in &mut program.insns {
-                if let Insn::Column { default, .. } = instruction {
-                    *default = Some(Value::build_text(ABSENT));
+                match instruction {
+                    Insn::Column { default, .. } => *default = Some(Value::build_text(ABSENT)),
+                    Insn::ColumnRange { .. } => is_recognized = false,
+                    _ => {}
                 }
             }
-            Ok(())
+            Recognition::complete_if(is_recognized).require(&"ALTER TABLE")
         },
     )?)
 }
@@ -173,16 +177,18 @@ pub(super) fn remove_column(editor: &Editor<'_>, column: &str) -> Result {
     let (table, column) = (quoted(&editor.target), literal::identifier(column));
     let statement = connection.prepare(format!("ALTER TABLE {table} DROP COLUMN {column}"))?;
     let statement = dialect::edited(statement, |program| {
+        let mut is_recognized = false;
         for (instruction, _) in &mut program.insns {
             // This instruction only updates the engine's schema, and compiles all views without the dialect.
             if matches!(instruction, Insn::DropColumn { .. }) {
                 *instruction = Insn::Noop;
+                is_recognized = true;
             }
             if let Insn::Insert { flag, .. } = instruction {
                 flag.0 |= InsertFlags::SKIP_LAST_ROWID;
             }
         }
-        Ok(())
+        Recognition::complete_if(is_recognized).require(&"ALTER TABLE")
     })?;
     editor.run(statement).map(drop)
 }

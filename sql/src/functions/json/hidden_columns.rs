@@ -7,6 +7,7 @@ use limbo_core::vdbe::insn::Insn;
 
 use crate::engine::instructions::numbered;
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
 use crate::functions::arguments::Result;
 use crate::functions::bytecode::reads_json;
 
@@ -59,7 +60,9 @@ fn save(program: &mut PreparedProgram, cursor: usize, argument: usize, saved: us
         } if cursor_id == cursor => Some((address, (argument < arg_count).then_some(args_reg))),
         _ => None,
     });
-    for (address, arguments) in scans.collect::<Vec<_>>() {
+    let scans: Vec<_> = scans.collect();
+    Recognition::complete_if(!scans.is_empty()).require(&"the rule for hidden JSON columns")?;
+    for (address, arguments) in scans {
         let instruction = match arguments {
             Some(first) => copy(first + argument, saved),
             None => Insn::String8 {

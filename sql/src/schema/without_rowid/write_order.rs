@@ -27,6 +27,7 @@ use crate::ast::tables::{finds_one_row, has_rowid};
 use crate::ast::visit::Result;
 use crate::engine::instructions::{add_cursor, index_of, numbered, table_of};
 use crate::engine::programs::{allocate, append, at, goto, replace, target};
+use crate::engine::recognition::Recognition;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -66,7 +67,33 @@ pub(crate) fn collect_rows(stmt: &mut Stmt, schema: &Schema) {
 }
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
-    visits(program).next().is_some()
+    visits(program).next().is_some() || has_unknown_loop(program)
+}
+
+/// Whether a collected rowid is sought in a WITHOUT ROWID table, but not by the next instruction.
+fn has_unknown_loop(program: &PreparedProgram) -> bool {
+    let is_sought = |rowid: usize| {
+        numbered(program).any(|(_, it)| {
+            matches!(*it, Insn::NotExists { cursor, rowid_reg, .. }
+                if rowid_reg == rowid && table_of(program, cursor).is_some_and(|it| it.root_page != 0 && !has_rowid(it)))
+        })
+    };
+    numbered(program).any(|(address, instruction)| {
+        !matches!(at(program, address + 1), Some(Insn::NotExists { .. }))
+            && collected_rowid(program, instruction).is_some_and(is_sought)
+    })
+}
+
+/// Returns the register into which an instruction reads a collected rowid.
+fn collected_rowid(program: &PreparedProgram, instruction: &Insn) -> Option<usize> {
+    match *instruction {
+        Insn::RowSetRead { dest_reg, .. } => Some(dest_reg),
+        Insn::RowId { cursor_id, dest } => {
+            let table = table_of(program, cursor_id)?;
+            (table.root_page == 0 && table.name == COLLECTED).then_some(dest)
+        }
+        _ => None,
+    }
 }
 
 /// The start of a visit: an instruction that reads a collected rowid, followed by the seek to its row.
@@ -79,14 +106,7 @@ struct Visit {
 
 fn visits(program: &PreparedProgram) -> impl Iterator<Item = Visit> {
     numbered(program).filter_map(|(address, instruction)| {
-        let rowid = match *instruction {
-            Insn::RowSetRead { dest_reg, .. } => dest_reg,
-            Insn::RowId { cursor_id, dest } => {
-                let table = table_of(program, cursor_id)?;
-                (table.root_page == 0 && table.name == COLLECTED).then_some(dest)?
-            }
-            _ => return None,
-        };
+        let rowid = collected_rowid(program, instruction)?;
         let &Insn::NotExists { cursor, .. } = at(program, address + 1)? else {
             return None;
         };
@@ -100,7 +120,10 @@ fn visits(program: &PreparedProgram) -> impl Iterator<Item = Visit> {
     })
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    if has_unknown_loop(program) {
+        return Ok(Recognition::Failed);
+    }
     for visit in visits(program).collect::<Vec<_>>() {
         let sorter = Sorter::new(program, &visit);
         match at(program, visit.address) {
@@ -112,10 +135,10 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
                 pc_if_empty,
                 ..
             }) => sort_delete(program, &visit, &sorter, rowset_reg, pc_if_empty)?,
-            _ => {}
+            _ => return Ok(Recognition::Failed),
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// Replaces the loop over the table `collected`, which holds the rowids and the values of UPDATE … FROM.

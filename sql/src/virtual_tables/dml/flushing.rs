@@ -17,6 +17,7 @@ use super::{calls, rows};
 use crate::context::Result;
 use crate::engine::instructions::numbered;
 use crate::engine::programs::{self, Handle};
+use crate::engine::recognition::Recognition;
 use crate::virtual_tables::{self, State, stand_in, state};
 use crate::{budget, transaction};
 
@@ -44,7 +45,9 @@ pub(crate) fn prepare_internal(connection: &Arc<Connection>, sql: &str) -> Resul
     add(programs::with_program(
         connection.prepare(sql)?,
         |mut program| {
-            rows::edit(&mut program, connection)?;
+            programs::edit_all(&mut program, &mut |one| {
+                rows::edit(one, connection)?.require(&"the writer of virtual tables")
+            })?;
             Ok(program)
         },
     )?)
@@ -132,6 +135,7 @@ fn add_ends(program: &mut PreparedProgram, connection: &Arc<Connection>) -> Resu
     let ends: Vec<_> = numbered(program)
         .filter_map(|(address, it)| is_end(it).then_some(address))
         .collect();
+    Recognition::complete_if(!ends.is_empty()).require(&"the writer of virtual tables")?;
     ends.into_iter()
         .try_for_each(|address| programs::insert_before(program, address, [end.clone()]))
 }

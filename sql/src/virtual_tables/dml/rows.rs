@@ -25,6 +25,7 @@ use crate::context::Result;
 use crate::engine::assembler::assemble;
 use crate::engine::instructions::{add_cursor, at_mut, copy, integer, numbered, table_of};
 use crate::engine::programs::{self, allocate, at, goto, target};
+use crate::engine::recognition::Recognition;
 use crate::optimizer::many_rows::queue::Queue;
 use crate::virtual_tables::{self, Hosted, stand_in};
 
@@ -50,18 +51,18 @@ pub(crate) fn applies(program: &PreparedProgram) -> bool {
     programs::instructions(program).any(opens_stand_in)
 }
 
-/// Edits a program and those that it calls. Fails if one uses a stand-in in any other way.
-pub(crate) fn edit(program: &mut Arc<PreparedProgram>, connection: &Arc<Connection>) -> Result {
-    programs::edit_all(program, &mut |program| {
-        let opens = numbered(program).filter(|(_, it)| opens_stand_in(it));
-        let sites = opens.map(|(address, _)| Site::at(program, address, connection));
-        let sites = sites
-            .collect::<Option<Vec<_>>>()
-            .ok_or_else(stand_in::misuse)?;
-        sites
-            .iter()
-            .try_for_each(|site| site.edit(program, connection))
-    })
+/// Fails if the program uses a stand-in in any other way.
+pub(crate) fn edit(
+    program: &mut PreparedProgram,
+    connection: &Arc<Connection>,
+) -> Result<Recognition> {
+    let opens = numbered(program).filter(|(_, it)| opens_stand_in(it));
+    let sites = opens.map(|(address, _)| Site::at(program, address, connection));
+    let sites = sites.collect::<Option<Vec<_>>>();
+    for site in sites.ok_or_else(stand_in::misuse)? {
+        site.edit(program, connection)?;
+    }
+    Ok(Recognition::Complete)
 }
 
 /// The addresses and registers of one INSERT.

@@ -9,46 +9,79 @@
 //! index entries of whichever row the cursor is on. As in SQLite, the edited program tests for the row after the last
 //! deletion. The engine does so itself if the last deletion is for the rowid.
 
-use limbo_core::PreparedProgram;
-use limbo_core::vdbe::insn::Insn;
+use std::collections::BTreeMap;
 
-use super::insert_program;
+use limbo_core::PreparedProgram;
+use limbo_core::vdbe::insn::{InsertFlags, Insn};
+
 use crate::ast::visit::Result;
 use crate::engine::instructions::{copy_at, numbered};
-use crate::engine::programs::{insert_before, instructions, target};
+use crate::engine::programs::{address, at, insert_before, instructions};
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
-    find(program).is_some()
+    last_seeks(program)
+        .into_iter()
+        .any(|seek| missing_test(program, &seek).is_some())
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
-    match find(program) {
-        Some((address, test)) => insert_before(program, address, [test]),
-        None => Ok(()),
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    let seeks = last_seeks(program).into_iter();
+    let tests = seeks.filter_map(|seek| Some((seek.next, missing_test(program, &seek)?)));
+    for (address, test) in tests.collect::<Vec<_>>() {
+        insert_before(program, address, [test])?;
     }
+    Ok(Recognition::Complete)
 }
 
-/// Returns the address after the last deletion, and the instruction that skips a missing row.
-fn find(program: &PreparedProgram) -> Option<(usize, Insn)> {
-    let (seek, table, copied) = numbered(program).rev().find_map(|(seek, it)| match *it {
-        Insn::SeekRowid {
-            cursor_id,
-            src_reg,
-            target_pc,
-        } if target_pc == target(seek + 1) => Some((seek, cursor_id, src_reg)),
-        _ => None,
-    })?;
+/// A seek whose result is ignored.
+struct Seek {
+    address: usize,
+    /// Where the program continues in either case.
+    next: usize,
+    table: usize,
+    rowid: usize,
+}
+
+/// Returns the last such seek of each cursor. A trigger has one cursor for each command.
+fn last_seeks(program: &PreparedProgram) -> Vec<Seek> {
+    let mut seeks = BTreeMap::new();
+    for (here, instruction) in numbered(program) {
+        if let Insn::SeekRowid { cursor_id: table, src_reg: rowid, target_pc } = *instruction
+            && let Some(next) = address(target_pc)
+            // Another edit may have moved the seek.
+            && (next == here + 1 || matches!(at(program, here + 1), Some(Insn::Goto { target_pc: it }) if *it == target_pc))
+        {
+            seeks.insert(
+                table,
+                Seek {
+                    address: here,
+                    next,
+                    table,
+                    rowid,
+                },
+            );
+        }
+    }
+    seeks.into_values().collect()
+}
+
+/// Returns the instruction that skips a missing row, if it must follow a seek.
+fn missing_test(program: &PreparedProgram, seek: &Seek) -> Option<Insn> {
     let sought = |instruction: &Insn| match *instruction {
         Insn::NotExists {
             cursor, rowid_reg, ..
-        } if cursor == table => Some(rowid_reg),
+        } if cursor == seek.table => Some(rowid_reg),
         _ => None,
     };
     // Each row begins with this test.
     let (test, own) = instructions(program).find_map(|it| Some((it, sought(it)?)))?;
-    let mut later = instructions(program).skip(seek).filter_map(sought);
-    let is_needed = (0..seek).any(|it| copy_at(program, it) == Some((own, copied)))
+    let mut later = instructions(program).skip(seek.address).filter_map(sought);
+    let is_insert = instructions(program).any(|it| {
+        matches!(*it, Insn::Insert { cursor, flag, .. } if cursor == seek.table && !flag.has(InsertFlags::SKIP_LAST_ROWID))
+    });
+    let is_needed = (0..seek.address).any(|it| copy_at(program, it) == Some((own, seek.rowid)))
         && later.next() == Some(own)
-        && insert_program::write(program).is_none();
-    is_needed.then(|| (seek + 1, test.clone()))
+        && !is_insert;
+    is_needed.then(|| test.clone())
 }

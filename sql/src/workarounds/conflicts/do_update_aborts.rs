@@ -13,6 +13,8 @@ use limbo_core::vdbe::insn::Insn;
 use turso_parser::ast::ResolveType;
 
 use super::insert_program;
+use crate::ast::visit::Result;
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn may_apply(statement: &PreparedProgram) -> bool {
     matches!(
@@ -21,11 +23,15 @@ pub(crate) fn may_apply(statement: &PreparedProgram) -> bool {
     )
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let start = match insert_program::write(program) {
         _ if program.is_subprogram => 0,
         Some(write) => write.address,
-        None => return,
+        None => {
+            return Ok(Recognition::complete_if(!insert_program::assigns_rowids(
+                program,
+            )));
+        }
     };
     for (instruction, _) in program.insns.iter_mut().skip(start) {
         if let Insn::Halt {
@@ -39,4 +45,5 @@ pub(crate) fn edit(program: &mut PreparedProgram) {
             on_error.get_or_insert(ResolveType::Abort);
         }
     }
+    Ok(Recognition::Complete)
 }

@@ -12,21 +12,28 @@ use crate::error::code;
 
 /// The instruction that writes the new row.
 #[derive(Clone, Copy)]
-pub(super) struct Write {
-    pub(super) address: usize,
+pub(crate) struct Write {
+    pub(crate) address: usize,
     pub(super) cursor: usize,
 }
 
+fn is_table(program: &PreparedProgram, cursor: usize) -> bool {
+    programs::instructions(program)
+        .any(|it| matches!(*it, Insn::OpenWrite { cursor_id, .. } if cursor_id == cursor))
+}
+
+/// Whether a program assigns rowids in a stored table, as only an INSERT does.
+pub(super) fn assigns_rowids(program: &PreparedProgram) -> bool {
+    programs::instructions(program)
+        .any(|it| matches!(*it, Insn::NewRowid { cursor, .. } if is_table(program, cursor)))
+}
+
 /// Returns the write of an INSERT, or `None` for another statement.
-pub(super) fn write(program: &PreparedProgram) -> Option<Write> {
-    let is_table = |cursor: usize| {
-        programs::instructions(program)
-            .any(|it| matches!(*it, Insn::OpenWrite { cursor_id, .. } if cursor_id == cursor))
-    };
+pub(crate) fn write(program: &PreparedProgram) -> Option<Write> {
     let mut instructions = numbered(program);
     instructions.find_map(|(address, instruction)| match *instruction {
         Insn::Insert { cursor, flag, .. }
-            if !flag.has(InsertFlags::SKIP_LAST_ROWID) && is_table(cursor) =>
+            if !flag.has(InsertFlags::SKIP_LAST_ROWID) && is_table(program, cursor) =>
         {
             Some(Write { address, cursor })
         }

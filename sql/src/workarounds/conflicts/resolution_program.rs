@@ -21,6 +21,7 @@ use super::upsert_resolution::{Action, Plan};
 use crate::ast::visit::Result;
 use crate::engine::instructions;
 use crate::engine::programs::{self, goto, target};
+use crate::engine::recognition::Recognition;
 use crate::error::code;
 
 /// The check of a uniqueness constraint.
@@ -41,9 +42,13 @@ fn unexpected() -> LimboError {
     LimboError::InternalError("the program of an upsert has an unexpected layout".to_owned())
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result {
-    let write = insert_program::write(program).ok_or_else(unexpected)?;
-    let row_done = insert_program::row_done(program, write).ok_or_else(unexpected)?;
+pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result<Recognition> {
+    let Some(write) = insert_program::write(program) else {
+        return Ok(Recognition::Failed);
+    };
+    let Some(row_done) = insert_program::row_done(program, write) else {
+        return Ok(Recognition::Failed);
+    };
     if plan.skips_invalid {
         skip_invalid(program, write, row_done)?;
     }
@@ -56,11 +61,11 @@ pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result {
             Some(check) => checks.push((check, *action)),
             // The rowid is checked only if the statement supplies it.
             None if index.is_none() => {}
-            None => return Err(unexpected()),
+            None => return Ok(Recognition::Failed),
         }
     }
     let Some(&(last, _)) = checks.iter().max_by_key(|(check, _)| check.end) else {
-        return Ok(());
+        return Ok(Recognition::Complete);
     };
 
     // The rowids of the conflicting rows. They are moved to a second set of registers, so that the next row finds none.
@@ -94,7 +99,8 @@ pub(crate) fn edit(program: &mut PreparedProgram, plan: &Plan) -> Result {
         let skip = Insn::IsNull { reg, target_pc };
         resolution.extend([skip, copy(reg, check.rowid, 1), response]);
     }
-    programs::insert_before(program, last.end, resolution)
+    programs::insert_before(program, last.end, resolution)?;
+    Ok(Recognition::Complete)
 }
 
 fn copy(src_reg: usize, dst_reg: usize, registers: usize) -> Insn {

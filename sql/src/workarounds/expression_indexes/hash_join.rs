@@ -20,6 +20,7 @@ use limbo_core::{LimboError, PreparedProgram};
 use crate::ast::visit::Result;
 use crate::engine::instructions::{add_cursor, index_of, numbered};
 use crate::engine::programs::{self, goto, target};
+use crate::engine::recognition::Recognition;
 
 /// The build side of a hash join whose index is read but never positioned.
 struct Side {
@@ -33,16 +34,18 @@ pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
     !sides(program).is_empty()
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let mut calls = HashMap::new();
     for side in sides(program) {
         let fill = match calls.entry(side.index) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => new.insert(copy_index(program, &side)?),
         };
-        position_copy(program, &side, fill)?;
+        if position_copy(program, &side, fill)? == Recognition::Failed {
+            return Ok(Recognition::Failed);
+        }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 fn sides(program: &PreparedProgram) -> Vec<Side> {
@@ -107,7 +110,7 @@ fn is_misread(program: &PreparedProgram, cursor: usize) -> bool {
 }
 
 /// Seeks the copy wherever the join moves to another row of the build side.
-fn position_copy(program: &mut PreparedProgram, side: &Side, fill: &Insn) -> Result {
+fn position_copy(program: &mut PreparedProgram, side: &Side, fill: &Insn) -> Result<Recognition> {
     let (mut loops, mut matches) = (Vec::new(), Vec::new());
     for (address, instruction) in numbered(program) {
         match *instruction {
@@ -141,6 +144,9 @@ fn position_copy(program: &mut PreparedProgram, side: &Side, fill: &Insn) -> Res
             _ => {}
         }
     }
+    if loops.is_empty() || matches.is_empty() {
+        return Ok(Recognition::Failed);
+    }
     // Both outcomes continue alike: a row that a partial index lacks fails the query's condition.
     let seek = |rowid: usize, next: usize| Insn::SeekRowid {
         cursor_id: side.index,
@@ -167,7 +173,7 @@ fn position_copy(program: &mut PreparedProgram, side: &Side, fill: &Insn) -> Res
         ];
         programs::append(program, block);
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// Turns the index cursor into a cursor on the copy, and returns the call of a subroutine that fills it once.

@@ -8,13 +8,14 @@
 //! The engine loads the deleted row in declared order, but copies it for RETURNING as if the generated columns came
 //! last. It makes one copy for the subqueries and one for the result. Both are redirected to the right registers.
 
+use limbo_core::PreparedProgram;
 use limbo_core::schema::BTreeTable;
 use limbo_core::vdbe::insn::Insn;
-use limbo_core::{LimboError, PreparedProgram};
 
 use super::row_writes;
 use crate::ast::visit::Result;
 use crate::engine::instructions::{copy_at, is_called, numbered, redirect_copy, table_of};
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
     deletion(program).is_some()
@@ -39,9 +40,9 @@ fn deletion(program: &PreparedProgram) -> Option<(usize, &BTreeTable)> {
         .then_some((address, table))
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let Some((deleted, table)) = deletion(program) else {
-        return Ok(());
+        return Ok(Recognition::Complete);
     };
     let layout = table.column_layout()?;
     let count = table.columns().len();
@@ -52,7 +53,7 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         .map(|(nth, _)| (nth, layout.to_reg_offset(nth)))
         .collect();
     if offsets.iter().all(|(nth, offset)| nth == offset) {
-        return Ok(());
+        return Ok(Recognition::Complete);
     }
     // The first register of the row, if a copy of it begins at this address.
     let row_copied_at = |address: usize| {
@@ -63,15 +64,18 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         let first = starts.next()??;
         starts.all(|start| start == Some(first)).then_some(first)
     };
-    let unknown = || LimboError::InternalError("DELETE does not copy its row".to_owned());
-    let row = row_copied_at(deleted + 1).ok_or_else(unknown)?;
+    let Some(row) = row_copied_at(deleted + 1) else {
+        return Ok(Recognition::Failed);
+    };
     let later = deleted + 1 + count..program.insns.len();
     let mut later = later.filter(|address| row_copied_at(*address) == Some(row));
-    let copies = [deleted + 1, later.next().ok_or_else(unknown)?];
-    for copy in copies {
+    let Some(second) = later.next() else {
+        return Ok(Recognition::Failed);
+    };
+    for copy in [deleted + 1, second] {
         for (nth, _) in &offsets {
             redirect_copy(program, copy + nth, row + nth);
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }

@@ -12,15 +12,41 @@
 use limbo_core::schema::BTreeTable;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{PreparedProgram, WalkControl, walk_expr_mut};
-use turso_parser::ast::Expr;
+use turso_parser::ast::{Expr, TriggerEvent, TriggerTime};
 
-use super::{RowWrite, row_writes};
+use super::{RowWrite, fired, row_writes};
 use crate::ast::visit::Result;
 use crate::engine::instructions::{copy_at, is_action, numbered, redirect_copy};
 use crate::engine::programs::at;
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
-    row_writes(program).any(|write| old_rowid(program, &write).is_some())
+    row_writes(program).any(|write| after_trigger(program, &write).is_some())
+}
+
+/// The address of the first call of an AFTER UPDATE trigger for a written row.
+fn after_trigger(program: &PreparedProgram, write: &RowWrite) -> Option<usize> {
+    let later = numbered(program).skip(write.address);
+    let mut of_command = later.take_while(|(_, it)| !matches!(it, Insn::ResetCount));
+    of_command.find_map(|(address, instruction)| {
+        let trigger = fired(instruction, &write.table)?;
+        let is_update = matches!(
+            trigger.event,
+            TriggerEvent::Update | TriggerEvent::UpdateOf(_)
+        );
+        (is_update && trigger.time == TriggerTime::After).then_some(address)
+    })
+}
+
+/// Whether an UPDATE writes its row under another rowid than the one by which it has found it.
+fn moves_row(program: &PreparedProgram, write: &RowWrite) -> bool {
+    let found = numbered(program).find_map(|(_, instruction)| match *instruction {
+        Insn::NotExists {
+            cursor, rowid_reg, ..
+        } if cursor == write.cursor => Some(rowid_reg),
+        _ => None,
+    });
+    found.is_some_and(|it| it != write.rowid) && !write.is_of_insert(program)
 }
 
 /// The register of the row's previous rowid, if the write is that of an UPDATE which changes it.
@@ -40,32 +66,41 @@ fn old_rowid(program: &PreparedProgram, write: &RowWrite) -> Option<usize> {
     }
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     for write in row_writes(program).collect::<Vec<_>>() {
-        let Some(old) = old_rowid(program, &write) else {
+        let uses = rowid_uses(&write.table)?;
+        let Some(trigger) = after_trigger(program, &write).filter(|_| uses > 0) else {
             continue;
+        };
+        let old = match old_rowid(program, &write) {
+            Some(old) => old,
+            None if moves_row(program, &write) => return Ok(Recognition::Failed),
+            None => continue,
         };
         let after = || numbered(program).skip(write.address);
-        let is_trigger = |it: &Insn| matches!(it, Insn::Program { .. }) && !is_action(it);
-        let Some((trigger, _)) = after().find(|(_, it)| is_trigger(it)) else {
-            continue;
-        };
-        // The foreign key actions come first, and need the old rowid. So may the trigger's condition, which comes last.
+        // The foreign key actions come first, and need the old rowid. So may the trigger's condition, which follows `ResetOnce`.
         let action = after()
             .take(trigger - write.address)
             .rfind(|(_, it)| is_action(it));
         let start = action.map_or(write.address, |(address, _)| address);
-        let copies = (start..trigger)
+        let end =
+            (start..trigger).rfind(|it| matches!(at(program, *it), Some(Insn::ResetOnce { .. })));
+        let copies = (start..end.unwrap_or(start))
             .filter(|address| copy_at(program, *address).is_some_and(|(source, _)| source == old));
-        for copy in copies.take(rowid_uses(&write.table)?).collect::<Vec<_>>() {
+        // There are fewer copies than uses if both operands of an operator are the same.
+        let copies: Vec<usize> = copies.take(uses).collect();
+        if copies.is_empty() {
+            return Ok(Recognition::Failed);
+        }
+        for copy in copies {
             redirect_copy(program, copy, write.rowid);
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// How often the generated columns of a table name its rowid.
-fn rowid_uses(table: &BTreeTable) -> Result<usize> {
+pub(super) fn rowid_uses(table: &BTreeTable) -> Result<usize> {
     let mut uses = 0;
     for expr in table.columns().iter().filter_map(|it| it.generated_expr()) {
         walk_expr_mut(&mut expr.clone(), &mut |expr| {

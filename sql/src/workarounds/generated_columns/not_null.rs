@@ -27,6 +27,7 @@ use super::row_writes;
 use crate::ast::visit::Result;
 use crate::engine::instructions::numbered;
 use crate::engine::programs::{self, at};
+use crate::engine::recognition::Recognition;
 use crate::error::code;
 use crate::transaction;
 
@@ -112,7 +113,7 @@ pub(crate) fn has_check_errors(program: &PreparedProgram) -> bool {
 }
 
 /// Makes the added constraints fail as NOT NULL does.
-pub(crate) fn edit_errors(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit_errors(program: &mut PreparedProgram) -> Result<Recognition> {
     let has_or_clause = program.resolve_type != ResolveType::Abort;
     for (instruction, _) in program
         .insns
@@ -132,7 +133,7 @@ pub(crate) fn edit_errors(program: &mut PreparedProgram) -> Result {
             *description = description.split(MARK).skip(1).take(parts).collect();
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// Rejects a client's statement that needs one of the added constraints while `ignore_check_constraints` is on.

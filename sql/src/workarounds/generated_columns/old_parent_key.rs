@@ -12,32 +12,51 @@
 use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::Insn;
 
-use super::{RowWrite, row_writes};
+use super::{RowWrite, is_opened_for_writing, row_writes};
 use crate::ast::visit::Result;
 use crate::engine::instructions::{copy_at, index_of, is_action, numbered, redirect_copy};
 use crate::engine::programs::at;
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
     row_writes(program).next().is_some() && numbered(program).any(|(_, it)| is_action(it))
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let writes: Vec<RowWrite> = row_writes(program).collect();
-    for call in 0..program.insns.len() {
-        let Some(write) = writes.iter().rfind(|write| write.address < call) else {
+    let calls = numbered(program).filter(|(_, it)| is_action(it));
+    for call in calls.map(|(address, _)| address).collect::<Vec<_>>() {
+        // An update action follows the write of its row, and a delete action follows a deletion.
+        let change = last_change(program, call);
+        let Some(write) = writes.iter().find(|write| Some(write.address) == change) else {
             continue;
         };
         let Some((copies, new_key)) = key_copies(program, call) else {
-            continue;
+            return Ok(Recognition::Failed);
         };
-        let Some(old_key) = deleted_entry(program, write, &new_key) else {
-            continue;
+        let old_key = match deleted_entry(program, write, &new_key) {
+            Some(old_key) => old_key,
+            // The old rowid has a register of its own.
+            None if new_key == [write.rowid] => continue,
+            None => return Ok(Recognition::Failed),
         };
         for nth in 0..new_key.len() {
             redirect_copy(program, copies + nth, old_key + nth);
         }
     }
-    Ok(())
+    Ok(Recognition::Complete)
+}
+
+/// The address of the last instruction before `end` that inserts or deletes a row of a stored table.
+fn last_change(program: &PreparedProgram, end: usize) -> Option<usize> {
+    let mut before = numbered(program).take(end).rev();
+    before.find_map(|(address, instruction)| match *instruction {
+        Insn::Insert { cursor, .. }
+        | Insn::Delete {
+            cursor_id: cursor, ..
+        } => is_opened_for_writing(program, cursor).then_some(address),
+        _ => None,
+    })
 }
 
 /// If an update action is called at this address, returns where its old key is copied, and the registers of its new

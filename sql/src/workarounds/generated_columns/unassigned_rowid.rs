@@ -11,11 +11,14 @@
 
 use limbo_core::PreparedProgram;
 use limbo_core::vdbe::insn::Insn;
+use turso_parser::ast::{TriggerEvent, TriggerTime};
 
-use super::row_writes;
+use super::new_rowid::rowid_uses;
+use super::{RowWrite, fired, row_writes};
 use crate::ast::visit::Result;
 use crate::engine::instructions::{copy_at, numbered};
 use crate::engine::programs::{self, at};
+use crate::engine::recognition::Recognition;
 
 /// An instruction that copies the rowid for a generated column.
 struct Use {
@@ -27,10 +30,22 @@ struct Use {
 }
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
-    !uses(program).is_empty()
+    row_writes(program).any(|write| has_before_trigger(program, &write))
 }
 
-fn uses(program: &PreparedProgram) -> Vec<Use> {
+/// Whether a BEFORE INSERT trigger runs before a write, in the same command.
+fn has_before_trigger(program: &PreparedProgram, write: &RowWrite) -> bool {
+    let before = numbered(program)
+        .take(write.address)
+        .rev()
+        .map(|(_, it)| it);
+    let of_command = before.take_while(|it| !matches!(it, Insn::ResetCount));
+    let mut triggers = of_command.filter_map(|it| fired(it, &write.table));
+    triggers.any(|it| it.event == TriggerEvent::Insert && it.time == TriggerTime::Before)
+}
+
+/// Returns `None` if a trigger needs the rowid, and the place that sets it to -1 is not found.
+fn uses(program: &PreparedProgram) -> Result<Option<Vec<Use>>> {
     let mut uses = Vec::new();
     for write in row_writes(program) {
         let rowid = write.rowid;
@@ -38,6 +53,10 @@ fn uses(program: &PreparedProgram) -> Vec<Use> {
             matches!(at(program, address), Some(&Insn::Integer { value: -1, dest }) if dest == rowid)
                 && matches!(at(program, address + 1), Some(Insn::ResetOnce { .. }))
         }) else {
+            let is_insert = numbered(program).any(|(_, it)| matches!(it, Insn::NewRowid { rowid_reg, .. } if *rowid_reg == rowid));
+            if is_insert && has_before_trigger(program, &write) && rowid_uses(&write.table)? > 0 {
+                return Ok(None);
+            }
             continue;
         };
         let is_given =
@@ -60,16 +79,19 @@ fn uses(program: &PreparedProgram) -> Vec<Use> {
             })
         }));
     }
-    uses
+    Ok(Some(uses))
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    let Some(uses) = uses(program)? else {
+        return Ok(Recognition::Failed);
+    };
     for Use {
         address,
         rowid,
         dest,
         is_given,
-    } in uses(program)
+    } in uses
     {
         let unassigned = Insn::Integer { value: -1, dest };
         if !is_given {
@@ -94,5 +116,5 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         ];
         programs::append(program, block);
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }

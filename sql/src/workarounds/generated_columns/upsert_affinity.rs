@@ -21,12 +21,20 @@ use super::{RowWrite, row_writes};
 use crate::ast::visit::Result;
 use crate::engine::instructions::{index_of, numbered};
 use crate::engine::programs::insert_before;
+use crate::engine::recognition::Recognition;
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
-    row_writes(program).any(|write| update_start(program, &write).is_some())
+    row_writes(program).any(|write| follows_insert(program, &write))
 }
 
-/// If a write is that of DO UPDATE, returns where the old row is copied as a whole, and the first register of the copy.
+/// Whether an INSERT writes through the same cursor earlier, so that this write belongs to its DO UPDATE.
+fn follows_insert(program: &PreparedProgram, write: &RowWrite) -> bool {
+    let mut before = numbered(program).take(write.address).map(|(_, it)| it);
+    before.any(|it| matches!(it, Insn::Insert { cursor, .. } if *cursor == write.cursor))
+        && write.is_of_insert(program)
+}
+
+/// Returns where the old row is copied as a whole, and the first register of the copy.
 fn update_start(program: &PreparedProgram, write: &RowWrite) -> Option<(usize, usize)> {
     let row = write.first_register(program)?;
     let mut before = numbered(program).take(write.address);
@@ -36,12 +44,12 @@ fn update_start(program: &PreparedProgram, write: &RowWrite) -> Option<(usize, u
     Some((address, row))
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     // An update that may change the rowid has two writes.
     let mut conversions = BTreeMap::new();
-    for write in row_writes(program) {
+    for write in row_writes(program).filter(|write| follows_insert(program, write)) {
         let Some((start, row)) = update_start(program, &write) else {
-            continue;
+            return Ok(Recognition::Failed);
         };
         let affinity = |position: usize| {
             let column = write.table.columns().get(position)?;
@@ -85,8 +93,10 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
             conversions.extend(added.filter(|it| !it.is_empty()).map(|it| (address, it)));
         }
     }
-    let mut conversions = conversions.into_iter();
-    conversions.try_for_each(|(address, added)| insert_before(program, address, added))
+    for (address, added) in conversions {
+        insert_before(program, address, added)?;
+    }
+    Ok(Recognition::Complete)
 }
 
 fn conversion((register, affinity): (usize, char)) -> Insn {

@@ -15,14 +15,15 @@ use crate::ast::visit::Result;
 use crate::engine::instructions::numbered;
 use crate::engine::operands::expression_output;
 use crate::engine::programs::{self, address, allocate, at, insert_before, instructions};
+use crate::engine::recognition::Recognition;
 
 /// A counter that is loaded as a constant.
 struct Counter {
     register: usize,
     /// The address of its `MustBeInt`.
     check: usize,
-    /// The address of the jump that follows the constants.
-    loaded: usize,
+    /// The address of the jump that follows the constants, or `None` if the layout is unknown.
+    loaded: Option<usize>,
 }
 
 pub(crate) fn applies(program: &PreparedProgram) -> bool {
@@ -43,11 +44,18 @@ fn counter(program: &PreparedProgram, check: usize, register: usize) -> Option<C
     let &Insn::Init { target_pc } = at(program, 0)? else {
         return None;
     };
-    let first = address(target_pc).filter(|first| *first > check)?;
-    let (loaded, _) = numbered(program).skip(first).find(
-        |(_, it)| matches!(it, Insn::Goto { target_pc } if *target_pc == programs::target(1)),
-    )?;
-    let mut outputs = (first..loaded).filter_map(|it| expression_output(at(program, it)?));
+    // A program without constants starts at its second instruction.
+    let first = address(target_pc).filter(|first| *first > 1)?;
+    let loaded = (first..program.insns.len()).find(
+        |it| matches!(at(program, *it), Some(Insn::Goto { target_pc }) if *target_pc == programs::target(1)),
+    );
+    if loaded.is_some_and(|loaded| (first..loaded).contains(&check)) {
+        return None;
+    }
+    // A check after the constants has been moved by another edit.
+    let loaded = loaded.filter(|_| check < first);
+    let mut outputs = (first..loaded.unwrap_or(program.insns.len()))
+        .filter_map(|it| expression_output(at(program, it)?));
     let is_decremented = |instruction: &Insn| match instruction {
         Insn::DecrJumpZero { reg, .. } | Insn::IfPos { reg, .. } => *reg == register,
         _ => false,
@@ -61,16 +69,19 @@ fn counter(program: &PreparedProgram, check: usize, register: usize) -> Option<C
     })
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     let copy = |src_reg, dst_reg| Insn::Copy {
         src_reg,
         dst_reg,
         extra_amount: 0,
     };
     for counter in counters(program).collect::<Vec<_>>() {
+        let Some(loaded) = counter.loaded else {
+            return Ok(Recognition::Failed);
+        };
         let initial = allocate(program, 1);
-        insert_before(program, counter.loaded, [copy(counter.register, initial)])?;
+        insert_before(program, loaded, [copy(counter.register, initial)])?;
         insert_before(program, counter.check, [copy(initial, counter.register)])?;
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }

@@ -16,24 +16,29 @@ use limbo_core::vdbe::insn::Insn;
 
 use crate::ast::visit::Result;
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
 
 /// Whether coroutines share a pseudo cursor.
 pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
     let opens = programs::instructions(program).filter(|it| matches!(it, Insn::OpenPseudo { .. }));
-    opens.count() > 1 && !suspensions(program).is_empty()
+    opens.count() > 1 && suspensions(program).is_none_or(|it| !it.is_empty())
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
-    for (address, open) in suspensions(program) {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    let Some(suspensions) = suspensions(program) else {
+        return Ok(Recognition::Failed);
+    };
+    for (address, open) in suspensions {
         let detour = programs::goto(program.insns.len());
         let suspend = programs::replace(program, address, detour)?;
         programs::append(program, [suspend, open, programs::goto(address + 1)]);
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// Returns the address of each Yield of a coroutine that shares its pseudo cursor, with the instruction that opens it.
-fn suspensions(program: &PreparedProgram) -> Vec<(usize, Insn)> {
+/// Returns `None` if such a Yield is not in the expected place.
+fn suspensions(program: &PreparedProgram) -> Option<Vec<(usize, Insn)>> {
     let mut opens_of_cursor = HashMap::<usize, usize>::new();
     let mut by_register = HashMap::new();
     let mut found = Vec::new();
@@ -55,8 +60,19 @@ fn suspensions(program: &PreparedProgram) -> Vec<(usize, Insn)> {
                 let at = |address| programs::at(program, address);
                 let has_offset = matches!(at(address + 1), Some(Insn::IfPos { .. }));
                 let next = address + 1 + usize::from(has_offset);
-                if matches!(at(next), Some(Insn::Yield { .. })) {
-                    found.push((next, *open));
+                // The row reaches its destination before the recursive part reads the cursor.
+                let is_output = |it: &Insn| {
+                    matches!(
+                        it,
+                        Insn::Yield { .. }
+                            | Insn::ResultRow { .. }
+                            | Insn::Insert { .. }
+                            | Insn::IdxInsert { .. }
+                    )
+                };
+                let mut later = programs::instructions(program).enumerate().skip(next);
+                if let Some((output, Insn::Yield { .. })) = later.find(|(_, it)| is_output(it)) {
+                    found.push(((output == next).then_some(next), *open));
                 }
             }
             _ => {}
@@ -66,6 +82,6 @@ fn suspensions(program: &PreparedProgram) -> Vec<(usize, Insn)> {
         .into_iter()
         .filter(|(_, (cursor, _))| opens_of_cursor.get(cursor).is_some_and(|opens| *opens > 1));
     shared
-        .map(|(address, (_, open))| (address, open.clone()))
+        .map(|(address, (_, open))| Some((address?, open.clone())))
         .collect()
 }

@@ -19,6 +19,7 @@ use limbo_core::vdbe::insn::Insn;
 use crate::ast::visit::Result;
 use crate::engine::instructions::numbered;
 use crate::engine::programs::{self, target};
+use crate::engine::recognition::Recognition;
 
 /// A hash join that relies on the build of an earlier one.
 struct Reuse {
@@ -33,7 +34,28 @@ struct Reuse {
 pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
     let mut probes =
         programs::instructions(program).filter(|it| matches!(it, Insn::HashProbeInit { .. }));
-    probes.nth(1).is_some() && !(reuses(program).is_empty() && rival_builds(program).is_empty())
+    probes.nth(1).is_some()
+        && !(has_known_builds(program)
+            && reuses(program).is_empty()
+            && rival_builds(program).is_empty())
+}
+
+/// Whether each build of a hash table is a block that runs once, or one that begins by discarding the table.
+pub(crate) fn has_known_builds(program: &PreparedProgram) -> bool {
+    let (mut ends, mut discarded) = (HashSet::new(), HashSet::new());
+    numbered(program).all(|(address, instruction)| {
+        match *instruction {
+            Insn::Once {
+                target_pc_when_reentered: end,
+            } => ends.extend(programs::address(end)),
+            Insn::HashClose { hash_table_id } => _ = discarded.insert(hash_table_id),
+            Insn::HashBuildFinalize { hash_table_id } => {
+                return discarded.remove(&hash_table_id) || ends.contains(&(address + 1));
+            }
+            _ => {}
+        }
+        true
+    })
 }
 
 /// Returns the first address and the table of each build whose table another copy of the subquery builds too.
@@ -101,7 +123,10 @@ fn reuses(program: &PreparedProgram) -> Vec<Reuse> {
     found
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    if may_apply(program) && !has_known_builds(program) {
+        return Ok(Recognition::Failed);
+    }
     let reuses = reuses(program);
     for (start, hash_table_id) in rival_builds(program) {
         programs::replace(program, start, Insn::HashClose { hash_table_id })?;
@@ -124,5 +149,5 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
         };
         programs::insert_before(program, probe, [call, clear])?;
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }

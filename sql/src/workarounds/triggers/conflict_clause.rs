@@ -15,7 +15,9 @@ use std::sync::atomic::Ordering;
 use limbo_core::PreparedProgram;
 use turso_parser::ast::ResolveType;
 
+use crate::ast::visit::Result;
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
 use crate::transaction;
 
 pub(crate) fn may_apply(statement: &PreparedProgram) -> bool {
@@ -24,10 +26,11 @@ pub(crate) fn may_apply(statement: &PreparedProgram) -> bool {
         && programs::any(statement, &|it| it.resolve_type == ResolveType::Ignore)
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     if program.resolve_type == ResolveType::Ignore {
         program.resolve_type = ResolveType::Abort;
         let journal = &program.needs_stmt_subtransactions;
         journal.fetch_or(!program.is_subprogram, Ordering::Relaxed);
     }
+    Ok(Recognition::Complete)
 }

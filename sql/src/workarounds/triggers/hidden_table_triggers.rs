@@ -10,13 +10,14 @@
 //! to skip those of such triggers. The engine still removes them from its in-memory schema, which is then reloaded.
 
 use limbo_core::vdbe::insn::Insn;
-use limbo_core::{LimboError, MAIN_DB_ID, PreparedProgram};
+use limbo_core::{MAIN_DB_ID, PreparedProgram};
 use turso_parser::ast::Stmt;
 
 use crate::ast::visit::Result;
 use crate::context::temporary::{ROOT, Temporary};
 use crate::engine::instructions::numbered;
 use crate::engine::programs::{self, target};
+use crate::engine::recognition::Recognition;
 
 /// Returns the names of the triggers that a DROP TABLE of a temporary table must keep.
 pub(crate) fn find(stmt: &Stmt, temporary: &Temporary) -> Vec<String> {
@@ -42,26 +43,27 @@ pub(crate) fn find(stmt: &Stmt, temporary: &Temporary) -> Vec<String> {
         .collect()
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram, triggers: &[String]) -> Result {
-    let unknown = || LimboError::InternalError("DROP TABLE has an unknown program".to_owned());
+pub(crate) fn edit(program: &mut PreparedProgram, triggers: &[String]) -> Result<Recognition> {
     // The loop compares a row's table name, reads its rowid, and deletes it.
-    let (delete, cursor_id, comparison) = numbered(program)
-        .find_map(|(address, instruction)| match *instruction {
-            Insn::Delete { cursor_id, .. } => {
-                let comparison = programs::at(program, address.checked_sub(2)?)?;
-                Some((address, cursor_id, comparison.clone()))
-            }
-            _ => None,
-        })
-        .ok_or_else(unknown)?;
-    let Insn::Ne {
-        target_pc: next_row,
-        flags,
-        collation,
-        ..
-    } = comparison
+    let deletion = numbered(program).find_map(|(address, instruction)| match *instruction {
+        Insn::Delete { cursor_id, .. } => {
+            let comparison = programs::at(program, address.checked_sub(2)?)?;
+            Some((address, cursor_id, comparison.clone()))
+        }
+        _ => None,
+    });
+    let Some((
+        delete,
+        cursor_id,
+        Insn::Ne {
+            target_pc: next_row,
+            flags,
+            collation,
+            ..
+        },
+    )) = deletion
     else {
-        return Err(unknown());
+        return Ok(Recognition::Failed);
     };
     let (lhs, rhs) = (
         programs::allocate(program, 1),
@@ -98,5 +100,6 @@ pub(crate) fn edit(program: &mut PreparedProgram, triggers: &[String]) -> Result
         collation,
     });
     checks.extend(by_name);
-    programs::insert_before(program, delete, checks)
+    programs::insert_before(program, delete, checks)?;
+    Ok(Recognition::Complete)
 }

@@ -20,6 +20,7 @@ use super::editor::{Firing, calls, firings, unexpected};
 use crate::ast::visit::Result;
 use crate::engine::instructions::halt;
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
 use crate::error::code;
 
 pub(crate) fn may_apply(statement: &PreparedProgram) -> bool {
@@ -31,9 +32,9 @@ pub(crate) fn may_apply(statement: &PreparedProgram) -> bool {
 }
 
 /// Edits a program if it is a foreign key action.
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
     if !is_action(program) {
-        return Ok(());
+        return Ok(Recognition::Complete);
     }
     for (instruction, _) in &mut program.insns {
         if let Insn::Program {
@@ -45,10 +46,10 @@ pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
             programs::edit_all(called, &mut abort_instead)?;
         }
     }
-    match may_skip(program) {
-        true => search_again(program),
-        false => Ok(()),
+    if may_skip(program) {
+        search_again(program)?;
     }
+    Ok(Recognition::Complete)
 }
 
 fn is_action(program: &PreparedProgram) -> bool {

@@ -18,6 +18,7 @@ use crate::ast::scope::EMPTY_SCHEMA;
 use crate::ast::visit::Result;
 use crate::engine::instructions::numbered;
 use crate::engine::programs::{at, goto};
+use crate::engine::recognition::Recognition;
 
 /// Whether a statement is an INSERT with a subquery in RETURNING.
 pub(crate) fn is_observable(stmt: &mut Stmt) -> Result<bool> {
@@ -40,7 +41,8 @@ struct Layout {
     row_done: BranchOffset,
 }
 
-fn layouts(program: &PreparedProgram) -> Vec<Layout> {
+/// Returns `None` if triggers precede a RETURNING whose end is unknown.
+fn layouts(program: &PreparedProgram) -> Option<Vec<Layout>> {
     // The rows to return are collected in the first ephemeral table.
     let buffer = numbered(program).find_map(|(_, it)| match it {
         Insn::OpenEphemeral { cursor_id, .. } => Some(*cursor_id),
@@ -60,22 +62,25 @@ fn layouts(program: &PreparedProgram) -> Vec<Layout> {
         let returning = own.last().unwrap_or(first).end;
         let last = buffered + 1;
         let Insn::Goto { target_pc } = at(program, last)? else {
-            return None;
+            return Some(None);
         };
-        Some(Layout {
+        Some(Some(Layout {
             first,
             returning,
             last,
             row_done: *target_pc,
-        })
+        }))
     });
     layouts.collect()
 }
 
-pub(super) fn edit(editor: &mut Editor<'_>) {
-    for layout in layouts(editor.original) {
+pub(super) fn edit(editor: &mut Editor<'_>) -> Recognition {
+    let Some(layouts) = layouts(editor.original) else {
+        return Recognition::Failed;
+    };
+    for layout in layouts {
         let Some(place) = editor.get_mut(layout.returning) else {
-            continue;
+            return Recognition::Failed;
         };
         let target_pc = layout.row_done;
         let moved = std::mem::replace(place, Insn::Goto { target_pc });
@@ -84,4 +89,5 @@ pub(super) fn edit(editor: &mut Editor<'_>) {
         editor.set(layout.last, goto(editor.end() + block.len()));
         editor.before_firing(layout.first, block);
     }
+    Recognition::Complete
 }

@@ -12,17 +12,26 @@ use limbo_core::vdbe::insn::Insn;
 
 use crate::ast::visit::Result;
 use crate::engine::programs;
+use crate::engine::recognition::Recognition;
+use crate::workarounds::queries::shared_hash_table::has_known_builds;
 
-/// Whether a program builds a hash table more than once.
+/// Whether a program may build a hash table more than once.
 pub(crate) fn may_apply(program: &PreparedProgram) -> bool {
-    repeated_builds(program).next().is_some()
+    programs::instructions(program).any(|it| matches!(it, Insn::ResetOnce { .. }))
+        && programs::instructions(program).any(|it| matches!(it, Insn::HashBuildFinalize { .. }))
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram) -> Result {
+pub(crate) fn edit(program: &mut PreparedProgram) -> Result<Recognition> {
+    if !may_apply(program) {
+        return Ok(Recognition::Complete);
+    }
+    if !has_known_builds(program) {
+        return Ok(Recognition::Failed);
+    }
     for (start, hash_table_id) in repeated_builds(program).collect::<Vec<_>>() {
         programs::insert_before(program, start, [Insn::HashClose { hash_table_id }])?;
     }
-    Ok(())
+    Ok(Recognition::Complete)
 }
 
 /// Returns the first address and the hash table of each build whose Once is reset.

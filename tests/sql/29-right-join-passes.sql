@@ -1,0 +1,75 @@
+-- The pass for the unmatched rows of RIGHT and FULL JOIN, and comparisons that mirror each other.
+-- @ OFFSET skips unmatched rows
+CREATE TABLE a(k);
+CREATE TABLE b(k);
+CREATE TABLE o(k);
+INSERT INTO b VALUES (1), (2), (3), (3);
+SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k LIMIT 10 OFFSET 1;
+SELECT DISTINCT b.k FROM a FULL JOIN b ON a.k = b.k LIMIT 10 OFFSET 1;
+SELECT count(*) FROM (SELECT b.k FROM a RIGHT JOIN b ON b.k = 2 LIMIT 10 OFFSET 1);
+SELECT (SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k WHERE b.k >= m.k LIMIT 1 OFFSET 1) FROM b AS m ORDER BY m.k;
+SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k UNION ALL SELECT 9 LIMIT 3 OFFSET 2;
+INSERT INTO o SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k LIMIT -1 OFFSET 1;
+SELECT k FROM o ORDER BY 1;
+UPDATE o SET k = -o.k FROM (SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k LIMIT 1 OFFSET 1) AS s WHERE s.k = o.k;
+DELETE FROM o WHERE k IN (SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k LIMIT 1 OFFSET 2);
+SELECT k FROM o ORDER BY 1;
+INSERT INTO a VALUES (7), (8);
+SELECT count(*) FROM (SELECT b.k FROM a FULL JOIN b ON a.k < b.k LIMIT 10 OFFSET 3);
+SELECT count(*) FROM (SELECT b.k FROM a RIGHT JOIN b ON a.k < b.k LIMIT 10 OFFSET 1);
+SELECT count(*) FROM (SELECT 1 FROM a RIGHT JOIN b ON a.k < b.k FULL JOIN o ON o.k > b.k LIMIT 10 OFFSET 2);
+SELECT d.k FROM a FULL JOIN (b JOIN b AS d ON d.k = b.k) ON d.k = a.k WHERE d.k = 2 UNION ALL SELECT 5 LIMIT -1 OFFSET 0;
+-- @ a subquery searches several indexes
+CREATE TABLE a(k);
+CREATE TABLE b(k);
+CREATE TABLE c(e, f);
+CREATE INDEX c_e ON c(e);
+CREATE INDEX c_f ON c(f);
+INSERT INTO b VALUES (1), (2), (3);
+INSERT INTO c VALUES (1, 1), (4, 3);
+SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k WHERE EXISTS (SELECT 1 FROM c WHERE e = b.k OR f = b.k) ORDER BY 1;
+SELECT b.k FROM a FULL JOIN b ON a.k = b.k WHERE b.k IN (SELECT f FROM c WHERE e = b.k OR f = b.k) ORDER BY 1;
+SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k WHERE (SELECT count(*) FROM c WHERE e = b.k OR f = b.k) = 0;
+SELECT b.k FROM a RIGHT JOIN b ON a.k = b.k WHERE (SELECT count(*) FROM c WHERE e = b.k OR f = a.k) = 0 ORDER BY 1;
+DELETE FROM b WHERE k IN (SELECT r.k FROM a RIGHT JOIN b AS r ON a.k = r.k WHERE (SELECT 1 FROM c WHERE e = r.k OR f = r.k));
+SELECT k FROM b;
+-- @ mirrored comparisons have different collations
+CREATE TABLE x(a TEXT);
+CREATE TABLE y(a TEXT COLLATE NOCASE);
+INSERT INTO x VALUES ('a'), ('b'), (NULL);
+INSERT INTO y VALUES ('A'), ('b'), ('c');
+SELECT x.a, y.a FROM x JOIN y ON x.a = y.a OR y.a = x.a ORDER BY 1, 2;
+SELECT x.a, y.a FROM x FULL JOIN y ON y.a = x.a OR x.a = y.a ORDER BY 1, 2;
+SELECT x.a, y.a FROM x JOIN y ON y.a <> x.a OR x.a <> y.a ORDER BY 1, 2;
+CREATE TABLE t(a TEXT COLLATE NOCASE, b TEXT, z);
+INSERT INTO t VALUES ('a', 'A', 1), ('a', 'a', 1), ('a', 'b', 1), (NULL, 'c', 1);
+SELECT (a = b) = (b = a), (a = b) - (b = a) FROM t ORDER BY b;
+SELECT b = a, b FROM t GROUP BY a = b, b ORDER BY b;
+SELECT b = a, b FROM t ORDER BY a = b, b;
+SELECT (b, z) = (a, z), b FROM t ORDER BY (a, z) = (b, z), b;
+SELECT b FROM t WHERE a COLLATE BINARY = b COLLATE NOCASE OR b COLLATE NOCASE = a COLLATE BINARY ORDER BY b;
+SELECT a AS p, b AS q FROM t WHERE q = p OR a = b ORDER BY b;
+SELECT q FROM (SELECT a AS p, b AS q FROM t LIMIT 9) WHERE q = p OR p = q ORDER BY q;
+SELECT p, q FROM (SELECT a = b AS p, b = a AS q FROM t) WHERE q OR p ORDER BY q;
+CREATE INDEX i ON t(z) WHERE b = a;
+SELECT b FROM t WHERE a = b AND z = 1 ORDER BY b;
+SELECT b FROM t INDEXED BY i WHERE b = a AND z = 1;
+DELETE FROM t WHERE b = a OR a = b;
+SELECT b FROM t ORDER BY b;
+-- @ a generated column uses the rowid twice
+CREATE TABLE log(x);
+CREATE TABLE t(id INTEGER PRIMARY KEY, g AS (id + id));
+CREATE TRIGGER r AFTER UPDATE ON t WHEN OLD.rowid = 1 BEGIN INSERT INTO log VALUES (NEW.g); END;
+INSERT INTO t VALUES (1);
+UPDATE t SET id = 2;
+SELECT x FROM log;
+-- @ UPDATE OR REPLACE deletes its own row in a trigger with several commands
+PRAGMA foreign_keys = ON;
+CREATE TABLE log(x);
+CREATE TABLE t(id INTEGER PRIMARY KEY, k UNIQUE, up REFERENCES t ON DELETE CASCADE);
+INSERT INTO t VALUES (1, 1, NULL), (2, 2, 1), (3, 3, NULL);
+CREATE TABLE e(x);
+CREATE TRIGGER r AFTER INSERT ON e BEGIN INSERT INTO log VALUES (1); UPDATE OR REPLACE t SET k = 1 WHERE id = 2; END;
+INSERT INTO e VALUES (1);
+SELECT id FROM t WHERE k = 3;
+PRAGMA integrity_check;
