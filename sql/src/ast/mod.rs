@@ -2,7 +2,10 @@
 
 pub(crate) mod aggregates;
 pub(crate) mod chains;
+pub(crate) mod description;
 pub(crate) mod from_clause;
+pub(crate) mod json;
+pub(crate) mod naming;
 pub(crate) mod patterns;
 pub(crate) mod properties;
 pub(crate) mod row_values;

@@ -439,6 +439,12 @@ pub(crate) fn each(
     window_terms(window_clause).try_for_each(|term| act(term, Clause::Elsewhere))
 }
 
+/// Whether the result of a query's first arm has a `*`.
+pub(crate) fn has_star(query: &Select) -> bool {
+    let is_star = |column: &ResultColumn| !matches!(column, ResultColumn::Expr(..));
+    matches!(&query.body.select, OneSelect::Select { columns, .. } if columns.iter().any(is_star))
+}
+
 /// Returns the terms of PARTITION BY and ORDER BY in a WINDOW clause.
 pub(crate) fn window_terms(definitions: &mut [WindowDef]) -> impl Iterator<Item = &mut Expr> {
     definitions.iter_mut().flat_map(|definition| {

@@ -11,7 +11,9 @@
 
 pub(crate) mod affinity;
 mod bindings;
+pub(crate) mod collation;
 mod lookup;
+mod recursion;
 mod source;
 
 use std::cell::RefCell;
@@ -32,6 +34,7 @@ use source::Columns;
 
 pub(crate) use bindings::Bindings;
 pub(crate) use lookup::{Reference, Relation, aliased_in};
+pub(crate) use recursion::initial_arms;
 pub(crate) use source::{Origin, Output, ResolvedColumn, Source};
 
 /// The columns of a view that is nested deeper than this in other views are unknown.
@@ -211,7 +214,11 @@ impl<'a> Scope<'a> {
         let first = self.ctes.len();
         self.declare(with);
         for (at, table) in (first..).zip(&with.ctes) {
-            let outputs = renamed(self.outputs(&table.select), &table.columns);
+            let outputs = match initial_arms(table) {
+                Some(_) => self.recursive_outputs(&table.select),
+                None => self.outputs(&table.select),
+            };
+            let outputs = renamed(outputs, &table.columns);
             if let Some(cte) = self.ctes.at_mut(at) {
                 cte.columns = outputs;
             }
@@ -280,13 +287,13 @@ impl<'a> Scope<'a> {
         let mut joined = Vec::new();
         let columns = match table {
             SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) => {
-                self.columns_of(name)
+                self.columns_of(name).numbered()
             }
-            SelectTable::Select { select, .. } => Columns::Made(self.outputs(select)),
+            SelectTable::Select { select, .. } => Columns::Made(self.outputs(select)).numbered(),
             SelectTable::Sub(from, _) => {
                 let mut inner = Scope::within(self);
                 inner.add_from(from);
-                let columns = inner.star().collect();
+                let columns = inner.nested_star().into();
                 joined = std::mem::take(&mut inner.sources);
                 Columns::Made(columns)
             }
@@ -352,6 +359,8 @@ impl<'a> Scope<'a> {
             [first, ..] => {
                 let typed = first.iter().enumerate().map(|(at, output)| Output {
                     value: compound_type(&arms, at),
+                    is_computed: (arms.iter().filter_map(|arm| arm.get(at)))
+                        .any(|output| output.is_computed),
                     ..output.clone()
                 });
                 typed.collect()
@@ -374,6 +383,7 @@ impl<'a> Scope<'a> {
                     let values = rows.iter().map(|row| self.value_type(row.get(at)?));
                     Output {
                         value: ValueType::of_compound(values),
+                        collation: rows.first().and_then(|row| self.collation(row.get(at)?)),
                         ..Output::named(format!("column{}", at + 1))
                     }
                 };
@@ -416,6 +426,7 @@ impl<'a> Scope<'a> {
             (Some(alias), None) => alias.name().as_str().to_owned(),
             (None, _) => expr.to_string(),
         };
+        let is_computed = column.as_ref().is_none_or(ResolvedColumn::is_computed);
         let (origin, value) = match expr {
             Expr::Subquery(select) => {
                 let arms = self.arms(select);
@@ -432,12 +443,34 @@ impl<'a> Scope<'a> {
             name,
             origin,
             value,
+            collation: self.collation(expr),
+            is_computed,
             is_unknown: false,
         }
     }
 
     fn star(&self) -> impl Iterator<Item = Output> {
         self.sources.iter().flat_map(|source| source.outputs(true))
+    }
+
+    /// Like [`star`](Self::star), for the tables of a parenthesized join. There a merged column comes before its tables.
+    fn nested_star(&self) -> Vec<Output> {
+        let mut outputs = Vec::new();
+        let mut merged: Vec<&str> = Vec::new();
+        let is_among =
+            |names: &[&str], name: &str| names.iter().any(|it| it.eq_ignore_ascii_case(name));
+        for (position, source) in self.sources.iter().enumerate() {
+            let next = self.sources.get(position + 1);
+            for name in next.into_iter().flat_map(|next| &next.merged) {
+                if !is_among(&merged, name) {
+                    outputs.extend(self.star().find(|it| it.name.eq_ignore_ascii_case(name)));
+                    merged.push(name);
+                }
+            }
+            let own = source.outputs(true).into_iter();
+            outputs.extend(own.filter(|it| !is_among(&merged, &it.name)));
+        }
+        outputs
     }
 
     fn star_of(&self, table: &Name) -> Vec<Output> {

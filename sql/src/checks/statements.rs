@@ -8,9 +8,11 @@
 use std::sync::Arc;
 
 use limbo_core::{Connection, LimboError, NamespaceId};
-use turso_parser::ast::{Name, Stmt, TriggerCmd, Update};
+use turso_parser::ast::{FromClause, Name, Select, SelectTable, Stmt, TriggerCmd, Update};
 
-use crate::ast::visit::Result;
+use crate::ast::from_clause;
+use crate::ast::scope::{EMPTY_SCHEMA, Scope};
+use crate::ast::visit::{self, Result, Visitor};
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 
@@ -53,14 +55,11 @@ pub(crate) fn table(stmt: &Stmt, connection: &Arc<Connection>) -> Result {
 
 /// Refuses a write to the temporary schema table. The engine protects the schema table only under its permanent names.
 pub(crate) fn check_schema_table(stmt: &Stmt) -> Result {
-    let check = |table: &Name| {
-        let mut names = ["sqlite_temp_master", "sqlite_temp_schema"].into_iter();
-        match names.any(|name| name.eq_ignore_ascii_case(table.as_str())) {
-            true => Err(LimboError::ParseError(
-                "table sqlite_temp_master may not be modified".to_owned(),
-            )),
-            false => Ok(()),
-        }
+    let check = |table: &Name| match is_temporary_schema(table) {
+        true => Err(LimboError::ParseError(
+            "table sqlite_temp_master may not be modified".to_owned(),
+        )),
+        false => Ok(()),
     };
     match stmt {
         Stmt::Insert { tbl_name, .. }
@@ -75,5 +74,57 @@ pub(crate) fn check_schema_table(stmt: &Stmt) -> Result {
             })
         }
         _ => Ok(()),
+    }
+}
+
+fn is_temporary_schema(table: &Name) -> bool {
+    let mut names = ["sqlite_temp_master", "sqlite_temp_schema"].into_iter();
+    names.any(|name| name.eq_ignore_ascii_case(table.as_str()))
+}
+
+/// Whether a text may name the temporary schema table.
+pub(crate) fn may_name_temporary_schema(sql: &str) -> bool {
+    const REST: &str = "temp_";
+    let mut underscores = sql.match_indices('_');
+    underscores.any(|(at, _)| {
+        let next = sql.get(at + 1..at + 1 + REST.len());
+        next.is_some_and(|next| next.eq_ignore_ascii_case(REST))
+    })
+}
+
+/// Rejects the temporary schema table in any other database. The engine would read that database's schema table.
+pub(crate) fn check_temporary_schema(stmt: &mut Stmt) -> Result {
+    if let Stmt::Update(Update {
+        from: Some(from), ..
+    }) = stmt
+    {
+        TemporarySchema::check(from)?;
+    }
+    visit::statement(stmt, &Scope::of(&EMPTY_SCHEMA), &mut TemporarySchema)
+}
+
+struct TemporarySchema;
+
+impl TemporarySchema {
+    fn check(from: &mut FromClause) -> Result {
+        let mut missing = None;
+        from_clause::tables(from, &mut |table| {
+            if let SelectTable::Table(name, ..) = table
+                && let Some(database) = name.namespace.as_ref().map(Name::as_str)
+                && !database.eq_ignore_ascii_case("temp")
+                && is_temporary_schema(&name.name)
+            {
+                missing = Some(format!("no such table: {database}.{}", name.name.as_str()));
+            }
+        });
+        missing.map_or(Ok(()), |message| Err(LimboError::ParseError(message)))
+    }
+}
+
+impl Visitor for TemporarySchema {
+    const NEEDS_NAMES: bool = false;
+
+    fn select(&mut self, select: &mut Select, _: &Scope<'_>) -> Result {
+        from_clause::froms(select).try_for_each(Self::check)
     }
 }

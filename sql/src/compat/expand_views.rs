@@ -20,13 +20,14 @@ use turso_parser::ast::{
 };
 
 use super::expand_in_table::ExpandInTable;
-use super::queries::nesting;
+use super::queries::nested_join_columns::NestedJoinColumns;
 use super::queries::unused_ctes::RemoveUnusedCtes;
+use super::queries::{boolean_names, nesting};
 use super::subquery_column_names;
 use crate::ast::from_clause::{froms, tables};
-use crate::ast::properties;
 use crate::ast::scope::{self, Output, Relation, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::ast::{naming, properties};
 use crate::checks::expansion;
 use crate::context::temporary;
 use crate::parser::empty_in_sort_term;
@@ -95,7 +96,7 @@ pub(crate) fn query_of_view(schema: &Schema, name: QualifiedName) -> Option<Sele
     let SelectTable::Select { mut select, .. } = table else {
         return None;
     };
-    super::queries::boolean_names::rename(&mut select, &nothing);
+    boolean_names::rename(&mut select, &nothing);
     Some(select)
 }
 
@@ -165,13 +166,16 @@ impl ExpandViews {
                 },
             )?;
         }
+        visit::select(&mut select, &nothing, &mut NestedJoinColumns::default())?;
+        subquery_column_names::rewrite_in_view(&mut select, &nothing)?;
         self.inside.push(Arc::clone(&view));
         let read = visit::select(&mut select, &nothing, self);
         self.inside.pop();
         read?;
         if view.explicit_columns.is_empty() {
-            subquery_column_names::name_in_view(&mut select, &nothing);
+            subquery_column_names::name_view_columns(&mut select, scope.schema)?;
         } else {
+            boolean_names::rename_inside(&mut select, &nothing)?;
             let outputs = nothing.outputs(&select);
             let (wanted, given) = (view.explicit_columns.len(), outputs.len());
             if wanted != given && !outputs.iter().any(|output| output.is_unknown) {
@@ -330,12 +334,12 @@ fn needs_outer_query(select: &Select, names: &[String], outer: &Scope<'_>) -> bo
     };
     // A name in ORDER BY would refer to the new alias instead of the column.
     let is_captured = |term: &Expr| {
-        let Some(name) = subquery_column_names::written(term) else {
+        let Some(name) = naming::written(term) else {
             return false;
         };
         let is_it = |new: &String| new.eq_ignore_ascii_case(name.as_str());
         names.iter().position(is_it).is_some_and(|at| {
-            subquery_column_names::may_apply(select)
+            properties::has_star(select)
                 || !matches!(columns.get(at), Some(ResultColumn::Expr(expr, _)) if **expr == *term)
         })
     };
@@ -347,7 +351,7 @@ fn needs_outer_query(select: &Select, names: &[String], outer: &Scope<'_>) -> bo
     };
     uses_own_aliases(select)
         || select.order_by.iter().any(|term| is_captured(&term.expr))
-        || subquery_column_names::may_apply(select) && from.as_ref().is_some_and(has_opaque_star)
+        || properties::has_star(select) && from.as_ref().is_some_and(has_opaque_star)
 }
 
 /// Whether a query may refer to its result columns by name.

@@ -5,7 +5,6 @@ pub(crate) mod case_sensitive_like;
 pub(crate) mod case_sensitive_triggers;
 pub(crate) mod constant_index_keys;
 pub(crate) mod dates_in_definitions;
-pub(crate) mod declared_types;
 pub(crate) mod double_quoted_strings;
 pub(crate) mod expand_in_table;
 pub(crate) mod expand_views;

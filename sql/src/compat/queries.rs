@@ -1,9 +1,12 @@
 //! Forms of queries that the engine lacks.
 
 pub(crate) mod aggregate_values;
+pub(crate) mod aliasing;
 pub(crate) mod boolean_names;
 pub(crate) mod compound_limit;
 pub(crate) mod compound_subquery;
+pub(crate) mod json_subtypes;
+pub(crate) mod nested_join_columns;
 pub(crate) mod nesting;
 pub(crate) mod sort_terms;
 pub(crate) mod uncorrelated_upsert_subquery;

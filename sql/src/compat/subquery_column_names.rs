@@ -1,30 +1,74 @@
-//! Column names of subqueries: a column has the name that was written in the subquery, however its table spells it.
+//! Column names of subqueries, common table expressions and views: enclosing queries find each column under
+//! [SQLite's name](crate::ast::naming).
 //!
 //! ```sql
-//! SELECT * FROM (SELECT id, rowid FROM t)                    -- Id INTEGER PRIMARY KEY
-//! SELECT * FROM (SELECT id AS id, rowid AS rowid FROM t)
+//! SELECT a, b, oid FROM (SELECT DISTINCT(a), b COLLATE NOCASE, oid FROM t)
+//! SELECT a, b, oid FROM (SELECT DISTINCT a, b COLLATE NOCASE AS b, oid AS oid FROM t)
 //! ```
 //!
-//! Applications that read a row by column name depend on this. The engine uses the table's spelling. In views and in
-//! the outermost result, SQLite does so as well. The difference is visible only through `*`, or through a double-quoted
-//! name, which becomes a string if it is not found. In a trigger, the engine gives no name at all to `NEW.a` and `OLD.a`.
+//! The engine names a column of a table as the table does, and anything else after its text. A name that is missing
+//! is not always an error: it may refer to a column of an outer table, turn into a string, or drop out of a NATURAL
+//! JOIN. The rule therefore applies to every nested query. The names that a client sees are in the statement's
+//! [description](crate::ast::description).
 
-use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt};
+use limbo_core::schema::Schema;
+use turso_parser::ast::{
+    As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable, Stmt, Update, With,
+};
 
-use super::min_max_bare_columns;
+use super::queries::{aliasing, nested_join_columns};
+use crate::ast::naming::{without_hints, written, written_word};
+use crate::ast::row_values::unwrapped;
 use crate::ast::scope::{Scope, is_rowid};
-use crate::ast::visit::{Result, Visitor};
-use crate::ast::{from_clause, properties};
+use crate::ast::visit::{self, Result, Visitor};
+use crate::ast::{description, from_clause, properties};
 
-pub(crate) struct SubqueryColumnNames;
+#[derive(Default)]
+struct SubqueryColumnNames {
+    /// Columns that are named after their text get an alias too.
+    includes_expressions: bool,
+    has_changed: bool,
+}
 
-pub(crate) fn may_apply(select: &Select) -> bool {
-    let OneSelect::Select { columns, .. } = &select.body.select else {
-        return false;
+/// Names the columns of all queries that a statement reads as tables. Returns whether an expression or alias changed.
+pub(crate) fn rewrite(stmt: &mut Stmt, outer: &Scope<'_>) -> Result<bool> {
+    name_all(stmt, outer, SubqueryColumnNames::default())
+}
+
+/// Like [`rewrite`], for a statement whose parts are printed and parsed again. That changes the text of expressions.
+pub(crate) fn prepare_for_printing(stmt: &mut Stmt, outer: &Scope<'_>) -> Result<bool> {
+    let names = SubqueryColumnNames {
+        includes_expressions: true,
+        has_changed: false,
     };
-    columns
-        .iter()
-        .any(|column| matches!(column, ResultColumn::Star | ResultColumn::TableStar(_)))
+    name_all(stmt, outer, names)
+}
+
+fn name_all(stmt: &mut Stmt, outer: &Scope<'_>, mut names: SubqueryColumnNames) -> Result<bool> {
+    if !matches!(stmt, Stmt::Select(_)) {
+        let mut scope = Scope::within(outer);
+        if let Some(Some(with)) = properties::with_of(stmt) {
+            scope.define(with);
+            names.name_ctes(with, &scope)?;
+        }
+        if let Stmt::Update(Update {
+            from: Some(from), ..
+        }) = stmt
+        {
+            let mut named = Ok(());
+            from_clause::tables(from, &mut |table| {
+                names.name_table(table, &scope, &mut named)
+            });
+            named?;
+        }
+    }
+    visit::statement(stmt, outer, &mut names)?;
+    Ok(names.has_changed)
+}
+
+/// Like [`rewrite`], for the queries inside the query of a view.
+pub(crate) fn rewrite_in_view(query: &mut Select, outer: &Scope<'_>) -> Result {
+    visit::select(query, outer, &mut SubqueryColumnNames::default())
 }
 
 impl Visitor for SubqueryColumnNames {
@@ -32,164 +76,100 @@ impl Visitor for SubqueryColumnNames {
     const NEEDS_DEFINED: bool = true;
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        let mut scope = Scope::within(outer);
+        let scope = Scope::for_query(select, outer);
         if let Some(with) = &mut select.with {
-            scope.define(with);
-            for defined in &mut with.ctes {
-                if defined.columns.is_empty() {
-                    name(&mut defined.select, &scope);
-                }
-            }
+            self.name_ctes(with, &scope)?;
         }
+        let mut named = Ok(());
         for from in from_clause::froms(select) {
             from_clause::tables(from, &mut |table| {
-                if let SelectTable::Select { select, .. } = table {
-                    name(select, &scope);
-                }
+                self.name_table(table, &scope, &mut named)
             });
         }
-        Ok(())
+        named
     }
 }
 
-fn name(select: &mut Select, outer: &Scope<'_>) {
-    let mut scope = Scope::for_query(select, outer);
-    let OneSelect::Select { columns, from, .. } = &mut select.body.select else {
-        return;
-    };
-    if let Some(from) = from {
-        scope.add_from(from);
+impl SubqueryColumnNames {
+    fn name_ctes(&mut self, with: &mut With, scope: &Scope<'_>) -> Result {
+        let mut unlisted = with.ctes.iter_mut().filter(|it| it.columns.is_empty());
+        unlisted.try_for_each(|cte| self.name(&mut cte.select, scope))
     }
-    for column in columns {
-        if let ResultColumn::Expr(shown, alias) = column
-            && !alias.as_ref().is_some_and(As::is_explicit)
-            && let Some(written) = written(shown)
-            && let Some(found) = scope.column(shown_column(shown))
-            && (!std::ptr::eq(shown_column(shown), &**shown)
-                || found.column.is_none()
-                || found.depth > 0
-                || found.source.table().is_none()
-                || found.name() != written.as_str())
-        {
-            *alias = Some(As::As(Name::exact(written.as_str().to_owned())));
+
+    fn name_table(&mut self, table: &mut SelectTable, scope: &Scope<'_>, result: &mut Result) {
+        if let (SelectTable::Select { select, .. }, Ok(())) = (table, &result) {
+            *result = self.name(select, scope);
         }
     }
-}
 
-/// Names the columns of a view that are a rowid, or a column with COLLATE or parentheses around it, as their table does.
-pub(crate) fn name_in_view(select: &mut Select, outer: &Scope<'_>) {
-    let needs_name = |column: &ResultColumn| match column {
-        ResultColumn::Expr(shown, alias) if !alias.as_ref().is_some_and(As::is_explicit) => {
-            let is_wrapped = !std::ptr::eq(shown_column(shown), &**shown);
-            written(shown).is_some_and(|name| is_wrapped || is_rowid(name.as_str()))
+    fn name(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+        // A parenthesized join numbers the columns that share a name.
+        let is_nested_join = matches!(&query.body.select, OneSelect::Select { from: Some(from), .. } if nested_join_columns::may_apply(from));
+        for (expr, alias) in unaliased(query) {
+            let Some(name) = written_word(expr).map(|name| Name::exact(name.to_owned())) else {
+                continue;
+            };
+            self.has_changed |= remove_parentheses(expr);
+            // The engine uses this name if the expression turns out to be a string or a merged column.
+            if !matches!(expr, Expr::Qualified(..) | Expr::DoublyQualified(..)) {
+                *alias = Some(As::ImplicitColumnName(name));
+            }
         }
-        _ => false,
-    };
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        ..
-    } = &mut select.body.select
-    else {
-        return;
-    };
-    if !columns.iter().any(needs_name) {
-        return;
+        aliasing::name_columns(query, outer, |_, expr, text| {
+            let needs_alias = match expr {
+                _ if self.includes_expressions && written(expr).is_none() => true,
+                Expr::Collate(..) => written_word(expr).is_some(),
+                Expr::Qualified(table, _) if is_trigger_row(table) => true,
+                _ => written(expr).is_some_and(|name| is_nested_join || is_rowid(name.as_str())),
+            };
+            self.has_changed |= needs_alias;
+            needs_alias.then(|| aliasing::in_subquery(expr, text))
+        })
     }
-    let mut scope = Scope::within(outer);
-    if let Some(with) = &select.with {
-        scope.define(with);
+}
+
+/// Names the columns of a view's query as those of the view.
+pub(crate) fn name_view_columns(query: &mut Select, schema: &Schema) -> Result {
+    let is_renamed = |expr: &Expr| {
+        let inner = without_hints(expr);
+        written(inner).is_some_and(|name| !std::ptr::eq(inner, expr) || is_rowid(name.as_str()))
+    };
+    let may_be_string = |expr: &Expr| matches!(expr, Expr::Id(name) if name.quoted_with('"'));
+    if !unaliased(query).any(|(expr, _)| is_renamed(expr) || may_be_string(expr)) {
+        return Ok(());
     }
-    scope.add_from(from);
-    for column in columns.iter_mut().filter(|column| needs_name(column)) {
-        if let ResultColumn::Expr(shown, alias) = column
-            && let Some(found) = scope.column(shown_column(shown))
-        {
-            *alias = Some(As::As(Name::exact(found.shown_name())));
+    let mut names = description::names_in_view(query, schema).unwrap_or_default();
+    aliasing::name_columns(query, &Scope::of(schema), |position, expr, _| {
+        let name = names.get_mut(position)?.take()?;
+        let is_string = may_be_string(expr) && !written(expr)?.as_str().eq_ignore_ascii_case(&name);
+        (is_renamed(expr) || is_string).then_some(name)
+    })
+}
+
+/// Returns the result columns of a query that have no alias, each with its implicit name.
+fn unaliased(query: &mut Select) -> impl Iterator<Item = (&mut Expr, &mut Option<As>)> {
+    let columns = match &mut query.body.select {
+        OneSelect::Select { columns, .. } => columns.as_mut_slice(),
+        OneSelect::Values(_) => &mut [],
+    };
+    columns.iter_mut().filter_map(|column| match column {
+        ResultColumn::Expr(expr, alias) if !alias.as_ref().is_some_and(As::is_explicit) => {
+            Some((&mut **expr, alias))
         }
-    }
-}
-
-/// Keeps the letter case of the column list of a WITH in the statement's result. The engine makes these names lowercase.
-pub(crate) fn keep_case(stmt: &mut Stmt, outer: &Scope<'_>) {
-    let Stmt::Select(Select {
-        with: Some(with),
-        body,
-        ..
-    }) = stmt
-    else {
-        return;
-    };
-    let has_capitals = |name: &str| name.contains(char::is_uppercase);
-    let mut listed = with.ctes.iter().flat_map(|table| &table.columns);
-    let OneSelect::Select {
-        columns,
-        from: Some(from),
-        ..
-    } = &mut body.select
-    else {
-        return;
-    };
-    // After a RIGHT JOIN, `*` may return a column of either table.
-    if !listed.any(|column| has_capitals(column.col_name.as_str())) || properties::has_right(from) {
-        return;
-    }
-    let mut scope = Scope::within(outer);
-    scope.define(with);
-    scope.add_from(from);
-    if !scope.has_distinct_names() {
-        return;
-    }
-    min_max_bare_columns::show_each(columns, &scope);
-    for column in columns {
-        if let ResultColumn::Expr(_, Some(alias)) = column
-            && let As::ImplicitColumnName(name) = alias
-            && has_capitals(name.as_str())
-        {
-            *alias = As::As(name.clone());
-        }
-    }
-}
-
-/// Strips the parentheses and COLLATE around a column, which are not part of its name.
-fn shown_column(expr: &Expr) -> &Expr {
-    match expr {
-        Expr::Collate(inner, _) => shown_column(inner),
-        Expr::Parenthesized(inner) => match inner.as_slice() {
-            [inner] => shown_column(inner),
-            _ => expr,
-        },
-        _ => expr,
-    }
-}
-
-/// Returns the name of the column that an expression consists of, as it was written.
-pub(crate) fn written(expr: &Expr) -> Option<&Name> {
-    match shown_column(expr) {
-        Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) => Some(name),
         _ => None,
-    }
+    })
 }
 
-#[cfg(test)]
-mod tests {
-    use crate::dialect::tests::check;
-
-    #[test]
-    fn columns_of_subqueries_are_called_as_written() {
-        check(
-            &["CREATE TABLE t(Id INTEGER PRIMARY KEY, b)"],
-            &[
-                (
-                    "SELECT * FROM (SELECT id, (B), rowid FROM t)",
-                    "SELECT t.Id AS id, (t.b) AS B, t.Id AS rowid FROM t",
-                ),
-                (
-                    "WITH c AS (SELECT ID FROM t), d(x) AS (SELECT ID FROM t) SELECT c.* FROM c",
-                    "SELECT t.Id AS ID FROM t",
-                ),
-                ("SELECT b FROM (SELECT B FROM t)", "SELECT t.b FROM t"),
-            ],
-        );
+/// Returns whether there were any.
+fn remove_parentheses(expr: &mut Expr) -> bool {
+    let has_some = matches!(expr, Expr::Parenthesized(_));
+    if has_some {
+        *expr = unwrapped(expr).clone();
     }
+    has_some
+}
+
+fn is_trigger_row(table: &Name) -> bool {
+    let mut rows = ["new", "old"].into_iter();
+    rows.any(|row| row.eq_ignore_ascii_case(table.as_str()))
 }

@@ -29,6 +29,7 @@ use crate::ast::patterns::{is_column, is_literal_or_parameter};
 use crate::ast::properties::select_value;
 use crate::ast::row_values::{unwrapped, values};
 use crate::ast::scope::{ROWID, Scope, Source};
+use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::context::{self, SessionContext};
 use crate::functions::subquery::{FUNCTION, IS_RUNNING, UNCORRELATED};
@@ -46,10 +47,13 @@ pub(crate) fn may_apply(stmt: &Stmt) -> bool {
 
 /// With `main_only` the statement belongs to a permanent trigger, and its queries must not read temporary tables.
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Result {
+    if may_apply(stmt) {
+        super::subquery_column_names::prepare_for_printing(stmt, scope)?;
+    }
     let Stmt::Insert {
         with,
         tbl_name,
-        body: InsertBody::Select(_, upsert),
+        body: InsertBody::Select(rows, upsert),
         returning,
         ..
     } = stmt
@@ -57,6 +61,8 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
         return Ok(());
     };
     if crate::ast::upserts::updates(upsert.as_deref()) {
+        let is_one_row = rows.body.compounds.is_empty()
+            && matches!(&rows.body.select, OneSelect::Values(rows) if rows.len() == 1);
         // RETURNING knows the table by its name, not by its alias.
         let mut row = Scope::within(scope);
         let table = QualifiedName {
@@ -68,6 +74,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
             with: with.as_ref(),
             table,
             is_returning: true,
+            is_one_row,
         };
         for expr in crate::ast::properties::shown(returning) {
             visit::expr(expr, &row, &mut replace)?;
@@ -87,6 +94,7 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, main_only: bool) -> Re
         with: with.as_ref(),
         table,
         is_returning: false,
+        is_one_row: false,
     };
     let mut next = upsert.as_deref_mut();
     while let Some(Upsert {
@@ -123,6 +131,8 @@ struct ReplaceSubqueries<'w> {
     /// The table from which a query reads the conflicting or returned row.
     table: QualifiedName,
     is_returning: bool,
+    /// The statement is known to evaluate its RETURNING clause at most once.
+    is_one_row: bool,
 }
 
 impl Visitor for ReplaceSubqueries<'_> {
@@ -209,11 +219,45 @@ fn on_row(query: Select, table: &QualifiedName, condition: Expr) -> Select {
     outer
 }
 
+/// Whether a query uses a common table expression that reads a table. SQLite may compute it once for the statement.
+fn has_cte_of(query: &mut Select, table: &QualifiedName, scope: &Scope<'_>) -> Result<bool> {
+    struct Search<'a>(&'a Name, bool);
+    impl Visitor for Search<'_> {
+        const NEEDS_NAMES: bool = false;
+
+        fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+            let Some(mut with) = select.with.take() else {
+                return Ok(());
+            };
+            let mut read = TableReferences::within(select, outer.schema)?;
+            let own = read.of(self.0);
+            for cte in with.ctes.iter_mut().rev() {
+                if read.of(&cte.tbl_name) > 0 {
+                    read.add(&mut cte.select, outer.schema)?;
+                }
+            }
+            self.1 |= read.of(self.0) > own;
+            select.with = Some(with);
+            Ok(())
+        }
+    }
+    let mut search = Search(&table.name, false);
+    visit::select(query, scope, &mut search)?;
+    Ok(search.1)
+}
+
 fn call(mut query: Select, clause: &ReplaceSubqueries<'_>, scope: &Scope<'_>) -> Result<Expr> {
     let table = &clause.table;
     let target = scope.sources.first();
     let mut names = ROWID.into_iter();
     let rowid = names.find(|name| target.is_some_and(|it| it.position(name).is_none()));
+    if clause.is_returning && !clause.is_one_row && has_cte_of(&mut query, table, scope)? {
+        return Err(LimboError::ParseError(format!(
+            "the RETURNING clause of a multi-row upsert cannot use a common table expression that reads {}: upsert \
+             one row at a time, or run the query afterwards",
+            table.name.as_str()
+        )));
+    }
     let mut given = Parameterize {
         around: scope,
         target: target.filter(|_| rowid.is_some()),

@@ -15,6 +15,7 @@ pub(crate) mod name_case;
 pub(crate) mod new_objects;
 pub(crate) mod statistics;
 mod stored_text;
+pub(crate) mod table_from_query;
 pub(crate) mod virtual_tables;
 
 use std::sync::Arc;
@@ -244,6 +245,9 @@ impl Definition {
                 let text = wanted.sql.clone().map(|text| (wanted.name.clone(), text));
                 dialect::remember_views(connection, text.into_iter())?;
             }
+            if let (Some(text), "trigger", false) = (&wanted.sql, &*row.kind, row.is_temporary) {
+                remember_trigger(connection, &row.name, text)?;
+            }
         }
         if *counts {
             let database = made.database();
@@ -257,6 +261,16 @@ impl Definition {
         }
         Ok(())
     }
+}
+
+/// Gives a new trigger its stored text. The engine's own text would name the columns of its subqueries differently.
+fn remember_trigger(connection: &Arc<Connection>, name: &str, text: &str) -> Result {
+    connection.with_schema_mut(|schema| {
+        let mut triggers = schema.triggers_mut(temporary::ROOT);
+        if let Some(trigger) = triggers.find(|it| it.name.eq_ignore_ascii_case(name)) {
+            text.clone_into(&mut Arc::make_mut(trigger).sql);
+        }
+    })
 }
 
 /// Makes the engine reload the main schema after its rows were edited.

@@ -1,7 +1,7 @@
 //! Feature detection: one cheap traversal that determines which rules can apply. It spares most statements the rules,
 //! which resolve names.
 
-use turso_parser::ast::{Expr, Select, SelectTable, Stmt, Update};
+use turso_parser::ast::{Expr, Literal, Select, SelectTable, Stmt, Update};
 
 use super::schema_features::SchemaFeatures;
 use crate::ast::scope::{self, Scope};
@@ -11,13 +11,13 @@ use crate::checks::boolean_columns;
 use crate::compat::queries::{aggregate_values, compound_limit, sort_terms};
 use crate::compat::{
     expand_views, on_forward_reference, order_by_names, result_alias_in_subquery, short_circuit,
-    subquery_column_names,
 };
 use crate::optimizer::access_paths::narrow_index;
 use crate::optimizer::subqueries::keep_correlated_subquery;
 use crate::optimizer::{compounds, index_order, join_order, prefer_filter_index, search_queries};
 use crate::workarounds::aggregates::aggregate_arguments;
-use crate::workarounds::queries::{compound_in, subquery_affinity};
+use crate::workarounds::queries::mirrored_comparisons;
+use crate::workarounds::queries::{compound_in, number_literals, subquery_affinity};
 use crate::workarounds::{blob_concat, expression_column_names};
 
 /// The constructs in a statement that may need a rewrite.
@@ -37,8 +37,6 @@ pub(super) struct Features {
     pub(super) right_join: bool,
     /// A function that fails for some values.
     pub(super) fallible_call: bool,
-    /// Columns whose declared types the engine may not know, because one query is nested in another.
-    pub(super) indirect: bool,
     /// A name of the rowid.
     pub(super) rowid: bool,
     /// A `max()` or `min()` that may be accompanied by bare columns.
@@ -49,6 +47,8 @@ pub(super) struct Features {
     pub(super) join: bool,
     /// A single table with equalities for several of its indexes.
     pub(super) rival_indexes: bool,
+    /// A join in parentheses.
+    pub(super) nested_join: bool,
     /// A `*` in a result.
     pub(super) star: bool,
     /// A `||` whose operands may be blobs.
@@ -104,6 +104,12 @@ pub(super) struct Features {
     pub(super) in_rows: bool,
     /// A scalar subquery that is compared, or is a result column other than the statement's own.
     pub(super) subquery_affinity: bool,
+    /// A numeric literal that the engine misreads.
+    pub(super) misread_number: bool,
+    /// A function that reads the JSON subtype.
+    pub(super) json_subtype: bool,
+    /// The number of equalities and inequalities of which both operands may have a collation.
+    pub(super) collated_comparisons: usize,
     queries: usize,
     /// A WITH clause.
     pub(super) has_with: bool,
@@ -121,6 +127,11 @@ impl Features {
     /// Whether the statement has a query. CREATE TABLE AS is the only valid definition that does.
     pub(super) fn has_query(&self) -> bool {
         self.queries > 0
+    }
+
+    /// Whether the statement has a query other than itself.
+    pub(super) fn has_nested_query(&self) -> bool {
+        self.queries > usize::from(self.is_select)
     }
 
     pub(super) fn of(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<Self> {
@@ -179,11 +190,14 @@ impl Features {
         self.min_max |= patterns::extreme(expr).is_some();
         self.case_affinity |= patterns::case_converts_base(expr);
         self.conditions.add(expr);
+        self.collated_comparisons += usize::from(mirrored_comparisons::may_apply(expr));
         self.row_values |= crate::ast::row_values::may_be_row(expr);
         self.unnamed_column |= expression_column_names::may_apply(expr);
         self.subquery_affinity |= subquery_affinity::may_compare(expr);
         self.compound_in |= compound_in::may_apply(expr);
         self.in_rows |= crate::workarounds::queries::in_rows::may_apply(expr);
+        self.misread_number |= number_literals::may_apply(expr);
+        self.json_subtype |= crate::ast::json::reads_subtype(expr);
         self.exists |= matches!(expr, Expr::Exists(_));
         self.in_table |= matches!(expr, Expr::InTable { .. });
         self.in_subquery |= matches!(expr, Expr::InSelect { .. });
@@ -209,10 +223,12 @@ impl Visitor for Features {
         }
         if let Expr::Id(name) | Expr::Qualified(_, name) = expr {
             self.rowid |= scope::is_rowid(name.as_str());
-            self.indirect |= self.rowid;
         }
         match expr {
             Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::Variable(_) => {}
+            Expr::Literal(Literal::Numeric(_)) => {
+                self.misread_number |= number_literals::may_apply(expr);
+            }
             Expr::Literal(_) => self.boolean |= boolean_columns::word(expr).is_some(),
             _ => self.add_operation(expr),
         }
@@ -222,7 +238,6 @@ impl Visitor for Features {
     }
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
-        self.indirect |= self.queries > 0;
         self.subquery_affinity |=
             (self.queries > 0 || !self.is_select) && subquery_affinity::may_apply(select);
         self.boolean_names |= (self.queries > 0 || !self.is_select)
@@ -232,7 +247,7 @@ impl Visitor for Features {
         self.queries += 1;
         if compounds::may_apply(select) {
             // Its arms become subqueries.
-            (self.subqueries, self.indirect) = (true, true);
+            self.subqueries = true;
         }
         self.compound |= !select.body.compounds.is_empty();
         self.compound_limit |= compound_limit::may_apply(select);
@@ -243,7 +258,7 @@ impl Visitor for Features {
         self.has_aliases |= properties::members(select).any(|one| scope::has_aliases(one));
         self.alias_reference |= result_alias_in_subquery::may_be_in_on(select, outer)?;
         self.has_with |= select.with.is_some();
-        self.star |= subquery_column_names::may_apply(select);
+        self.star |= properties::has_star(select);
         self.subqueries |= self.has_with;
         self.order_by_names |= order_by_names::may_apply(select);
         self.sorted |= prefer_filter_index::may_apply(select);
@@ -252,6 +267,7 @@ impl Visitor for Features {
         self.join |= join_order::may_apply(select, outer);
         for from in from_clause::froms(select) {
             self.forward_reference |= on_forward_reference::may_apply(from, outer)?;
+            self.nested_join |= crate::compat::queries::nested_join_columns::may_apply(from);
             self.outer_join |= properties::has_outer(from);
             self.right_join |= properties::has_right(from);
             from_clause::tables(from, &mut |table| {

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use crate::compat::declared_types::ColumnOrigin;
+use crate::ast::description::Described;
 use crate::compat::instead_of_ddl::ViewTriggers;
 use crate::context::SessionContext;
 use crate::ddl::Definition;
@@ -18,11 +18,15 @@ thread_local! {
 /// What the rules have determined about a statement.
 #[derive(Debug, Default)]
 pub(crate) struct StatementInfo {
-    /// The origins of the result columns, where the engine does not know them.
-    pub(crate) declared: Option<Vec<Option<ColumnOrigin>>>,
+    /// The columns of the result of a query or of RETURNING.
+    pub(crate) result_columns: Option<Vec<Described>>,
+    /// The columns of the table that CREATE TABLE AS creates.
+    pub(crate) created_columns: Option<Vec<Described>>,
     /// The statement inserts into a WITHOUT ROWID table, so the session's last rowid does not change.
     pub(crate) keeps_rowid: bool,
     pub(crate) attached: super::attached::Usage,
+    /// The schemas of the temporary and the attached databases, by their numbers.
+    pub(crate) other_schemas: Vec<(usize, std::sync::Weak<limbo_core::schema::Schema>)>,
     /// The session has not switched the optimizer off.
     pub(crate) is_optimized: bool,
     /// The session has switched `case_sensitive_like` on.

@@ -17,7 +17,9 @@ use std::sync::Arc;
 
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
 use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
-use turso_parser::ast::{Name, QualifiedName, SortedColumn, Stmt};
+use turso_parser::ast::{
+    ColumnConstraint, CreateTableBody, Expr, Name, QualifiedName, SortedColumn, Stmt,
+};
 
 use super::changed_objects::Affected;
 use super::{stages, table_stage, trigger_bodies};
@@ -80,8 +82,32 @@ pub(crate) fn with_string_literals(stmt: &mut Stmt, schema: &Schema) -> Result {
             }
             Ok(())
         }
-        _ => visit::statement(stmt, &scope, &mut DoubleQuotedStrings),
+        _ => {
+            // A default value cannot name a column, so SQLite leaves it as written.
+            let written: Vec<Expr> = defaults(stmt).map(|value| value.clone()).collect();
+            visit::statement(stmt, &scope, &mut DoubleQuotedStrings)?;
+            for (value, written) in defaults(stmt).zip(written) {
+                *value = written;
+            }
+            Ok(())
+        }
     }
+}
+
+/// Returns the default values of a CREATE TABLE.
+fn defaults(stmt: &mut Stmt) -> impl Iterator<Item = &mut Expr> {
+    let columns = match stmt {
+        Stmt::CreateTable {
+            body: CreateTableBody::ColumnsAndConstraints { columns, .. },
+            ..
+        } => columns.as_mut_slice(),
+        _ => &mut [],
+    };
+    let constraints = columns.iter_mut().flat_map(|it| &mut it.constraints);
+    constraints.filter_map(|it| match &mut it.constraint {
+        ColumnConstraint::Default(value) => Some(&mut **value),
+        _ => None,
+    })
 }
 
 /// Rewrites the schema through the first connection of a database. Returns whether later connections get a changed

@@ -73,6 +73,10 @@ const RULES: &[(&str, &str)] = &[
         "DISTINCT aggregate functions must have exactly one argument",
         "DISTINCT aggregates must have exactly one argument",
     ),
+    (
+        "unsupported {} key expression: {}",
+        "expressions prohibited in PRIMARY KEY and UNIQUE constraints",
+    ),
     ("runtime extension loading is disabled", "not authorized"),
     ("unexpected token: {}", "near \"{1}\": syntax error"),
     (

@@ -24,6 +24,9 @@ const WITH_NAMES: &[&str] = &[
     "table {} has {} columns but {} values were supplied",
 ];
 
+/// Messages in which SQLite reports a name without its quotes.
+const WITHOUT_QUOTES: &[&str] = &["no such column", "duplicate WITH table name"];
+
 /// Gives an error of the statement `sql` SQLite's message.
 pub(crate) fn refine(connection: &Arc<Connection>, sql: &str, error: Error) -> Error {
     let Error::Statement {
@@ -34,7 +37,8 @@ pub(crate) fn refine(connection: &Arc<Connection>, sql: &str, error: Error) -> E
         return error;
     };
     let found = words(connection, sql, message);
-    let named = with_names(sql, found.as_ref().unwrap_or(message));
+    let latest = found.as_ref().unwrap_or(message);
+    let named = with_names(sql, latest).or_else(|| without_quotes(sql, latest));
     match named.or(found) {
         Some(message) => Error::statement(code::ERROR, message),
         None => error,
@@ -52,6 +56,21 @@ fn with_names(sql: &str, message: &str) -> Option<String> {
         named.push_str(part);
     }
     Some(named)
+}
+
+/// Removes the quotes from the name in a message, if the engine has repeated it as written.
+fn without_quotes(sql: &str, message: &str) -> Option<String> {
+    let (what, name) = message.split_once(": ")?;
+    // SQLite's own messages for ALTER TABLE have quotes.
+    if !WITHOUT_QUOTES.contains(&what) || Scanner::new(sql).next()?.is("alter") {
+        return None;
+    }
+    let tokens: Vec<_> = Scanner::new(name).collect();
+    let is_written = |token: &Lexeme<'_>| Scanner::new(sql).any(|it| it.text == token.text);
+    let is_name = tokens.iter().skip(1).step_by(2).all(|it| it.is("."))
+        && tokens.iter().filter(|it| it.is_quoted()).all(is_written);
+    let parts: Vec<_> = tokens.iter().map(Lexeme::value).collect();
+    (is_name && tokens.iter().any(Lexeme::is_quoted)).then(|| format!("{what}: {}", parts.concat()))
 }
 
 fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<String> {
@@ -79,6 +98,15 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
             "foreign key mismatch - \"{child}\" referencing \"{parent}\""
         ));
     }
+    // The engine names the columns inside a view by its own rules whenever it loads the schema.
+    if message.starts_with("cannot join using column ")
+        && Scanner::new(sql).nth(1)?.is("view")
+        && Scanner::new(sql).next()?.is("create")
+    {
+        return Some(format!(
+            "{message}; if a subquery or view has it in parentheses or with COLLATE, give it an alias there"
+        ));
+    }
     if let Some((number, rest)) = message.split_once(" ORDER BY term out of range") {
         return Some(format!(
             "{} ORDER BY term out of range{rest}",
@@ -100,7 +128,10 @@ fn words(connection: &Arc<Connection>, sql: &str, message: &str) -> Option<Strin
             let is_row = ["new", "old"]
                 .iter()
                 .any(|row| row.eq_ignore_ascii_case(table));
-            let is_written = column.contains('.') || qualified(sql, table).contains(&column);
+            let is_it = |text: &&str| {
+                *text == column || Scanner::new(text).any(|token| token.value() == column)
+            };
+            let is_written = column.contains('.') || qualified(sql, table).iter().any(is_it);
             (!is_row && !is_written).then(|| format!("no such column: {column}"))
         }
         "no such function" => {

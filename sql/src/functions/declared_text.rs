@@ -1,4 +1,5 @@
-//! `sqlite_schema.sql` as clients read it: a column that was declared STORED is shown as STORED.
+//! `sqlite_schema.sql` as clients read it: a column that was declared STORED is shown as STORED, and the module
+//! of a virtual table [as it was written](crate::virtual_tables::as_written).
 //!
 //! Such a column is [emulated](crate::schema::stored_columns) as a virtual one, and marked by a comment in the file. A
 //! query that reads the text is [patched](super::bytecode) to call [`run`] on it.
@@ -76,8 +77,8 @@ pub(super) fn run(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
         return Ok(arguments.get(0).clone());
     };
     let sql = sql.as_str();
-    let mut declared = sql.to_owned();
-    if sql.contains(" */ VIRTUAL") {
+    let mut declared = crate::virtual_tables::as_written(sql).unwrap_or_else(|| sql.to_owned());
+    if sql.contains(" */ VIRTUAL") && declared == sql {
         for (range, keyword) in marks(sql).collect::<Vec<_>>().into_iter().rev() {
             declared.replace_range(range, keyword);
         }

@@ -27,12 +27,11 @@ use turso_parser::ast::{
 
 use super::flatten_subqueries::is_position;
 use super::push_down_predicates::column;
+use crate::ast::naming::{number_duplicates, written};
 use crate::ast::properties;
 use crate::ast::scope::{Bindings, Reference, Scope, Source};
 use crate::ast::table_references::TableReferences;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::compat::queries::nesting::number_duplicates;
-use crate::compat::subquery_column_names::written;
 use inline_ctes::Definition;
 
 /// A scope of the names as they were written. Each of its tables has a [new name](Source::new_name).
@@ -66,8 +65,13 @@ pub(crate) fn name(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
         Stmt::Insert {
             with,
             body: InsertBody::Select(query, _),
+            returning,
             ..
         } => {
+            // The rules would also change the subqueries of RETURNING, whose names are not qualified.
+            if properties::ExprProperties::at(properties::shown(returning), schema)?.queries {
+                return ambiguous();
+            }
             let around = TableReferences::within(query, schema)?;
             names.define(with, &around, &mut outside)?;
             names.select(query, &outside, ColumnNaming::AsWritten)?

@@ -8,6 +8,7 @@ use limbo_core::vdbe::affinity::Affinity;
 use limbo_core::{Connection, Value};
 use turso_parser::ast::{Name, QualifiedName};
 
+use crate::ast::description::names_of_view;
 use crate::ast::scope::affinity::type_name;
 use crate::ast::scope::{Origin, Output};
 use crate::ast::visit::Result;
@@ -28,15 +29,16 @@ pub(super) fn replace(
         ..QualifiedName::single(Name::exact(view.to_owned()))
     };
     let main = connection.current_schema();
-    let outputs = match context::current() {
-        Some(client) => columns_of_view(&*client.schema_for_views(main)?, name),
-        None => columns_of_view(&main, name),
+    let schema = match context::current() {
+        Some(client) => client.schema_for_views(main)?,
+        None => main,
     };
-    let Some(outputs) = outputs else {
+    let Some(outputs) = columns_of_view(&schema, name.clone()) else {
         return Ok(());
     };
+    let names = names_of_view(&name, &schema).unwrap_or_else(|| unique_names(&outputs));
     let zero = || Value::from_i64(0);
-    let columns = unique_names(&outputs).into_iter().zip(&*outputs).zip(0..);
+    let columns = names.into_iter().zip(&*outputs).zip(0..);
     let described = columns.map(|((name, output), position)| {
         let (name, declared) = (Value::from_text(name), declared_type(output));
         let (position, declared) = (Value::from_i64(position), Value::from_text(declared));

@@ -6,6 +6,7 @@
 
 mod array_types;
 pub(crate) mod constraint_syntax;
+mod key_columns;
 mod rowid_type;
 
 use std::ops::{Deref, Range};
@@ -38,6 +39,7 @@ pub(crate) fn kept(sql: &str) -> Result<Option<StoredText>> {
         "stored",
         "references",
         "primary",
+        "unique",
         "constraint",
         "deferrable",
         "check",
@@ -46,16 +48,12 @@ pub(crate) fn kept(sql: &str) -> Result<Option<StoredText>> {
     if !begins || !changing.iter().any(|word| has_word(sql, word)) {
         return Ok(None);
     }
-    let Some(table) = TableText::of(sql) else {
+    let Some(TableText { end, next, .. }) = TableText::of(sql) else {
         return Ok(None);
     };
-    let edits = edits(&table)?;
-    let written = sql.get(..table.end).unwrap_or(sql);
-    let text = references_not_null::spelled_out(edits.apply(written));
-    Ok((text != written).then_some(StoredText {
-        text,
-        next: table.next,
-    }))
+    let written = sql.get(..end).unwrap_or(sql);
+    let text = kept_as(written, None)?.filter(|text| text != written);
+    Ok(text.map(|text| StoredText { text, next }))
 }
 
 /// Returns the text to store for a table, optionally under another name. Returns `None` if `sql` is not a CREATE TABLE
@@ -64,6 +62,7 @@ pub(crate) fn kept(sql: &str) -> Result<Option<StoredText>> {
 /// # Errors
 /// As for [`kept`].
 pub(crate) fn kept_as(sql: &str, name: Option<&str>) -> Result<Option<String>> {
+    let sql = &*key_columns::plain(sql);
     let Some(table) = TableText::of(sql) else {
         return Ok(None);
     };
@@ -77,7 +76,8 @@ pub(crate) fn kept_as(sql: &str, name: Option<&str>) -> Result<Option<String>> {
 
 /// Returns a CREATE TABLE with only the edits that the engine's parser needs, or `None` for another statement.
 pub(crate) fn with_parsable_constraints(sql: &str) -> Option<String> {
-    with_edit(sql, constraint_syntax::edit).map(references_not_null::spelled_out)
+    with_edit(&key_columns::plain(sql), constraint_syntax::edit)
+        .map(references_not_null::spelled_out)
 }
 
 /// Returns a CREATE TABLE with only the edit of its [key's type](rowid_type), or `None` for another statement.
@@ -276,7 +276,7 @@ impl Edits {
         self.replace(at..at, new);
     }
 
-    fn apply(mut self, text: &str) -> String {
+    pub(crate) fn apply(mut self, text: &str) -> String {
         self.0.sort_by_key(|(range, _)| range.start);
         let mut edited = String::with_capacity(text.len() + 64);
         let mut done = 0;

@@ -5,13 +5,13 @@ use std::num::NonZero;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-use limbo_core::{MAIN_DB_ID, PreparedProgram, StatementStatusCounter, TEMP_DB_ID};
+use limbo_core::{MAIN_DB_ID, PreparedProgram, QueryMode, StatementStatusCounter, TEMP_DB_ID};
 
 use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
 use crate::context::functions::Functions;
-use crate::dialect::{ColumnOrigin, StatementInfo};
+use crate::dialect::{Described, StatementInfo};
 use crate::engine::{scans, session_dependence};
 use crate::error::{Error, code};
 use crate::guard::{self, Kind, Marks};
@@ -275,28 +275,44 @@ impl Statement {
             Kind::Attach => 0,
             _ => self.inner.num_columns(),
         };
-        let name = |nth| self.inner.get_column_name(nth).into_owned();
-        let columns = Arc::new(Columns {
-            names: (0..count).map(name).collect(),
-            declared: (0..count).map(|nth| self.declared_type(nth)).collect(),
-            tables: (0..count).map(|nth| self.table(nth)).collect(),
+        let columns = Arc::new(match self.described(count) {
+            Some(described) => Columns {
+                names: match self.has_default_naming() {
+                    true => described.iter().map(|it| it.name.clone()).collect(),
+                    false => self.engine_columns(count).names,
+                },
+                declared: described.iter().map(|it| it.declared.clone()).collect(),
+                tables: described.iter().map(|it| it.table.clone()).collect(),
+            },
+            None => self.engine_columns(count),
         });
         self.columns = Some((Arc::clone(program), Arc::clone(&columns)));
         columns
     }
 
-    fn shown(&self, nth: usize) -> Option<&ColumnOrigin> {
-        self.findings.declared.as_ref()?.get(nth)?.as_ref()
+    /// Returns the description of the result. PRAGMA and EXPLAIN have none.
+    fn described(&self, count: usize) -> Option<&[Described]> {
+        let described = self.findings.result_columns.as_deref();
+        described.filter(|it| it.len() == count && self.inner.get_query_mode() == QueryMode::Normal)
     }
 
-    fn declared_type(&self, nth: usize) -> Option<String> {
-        let found = self.shown(nth).and_then(|shown| shown.declared.clone());
-        found.or_else(|| self.inner.get_column_decltype(nth))
+    /// Whether the deprecated settings `short_column_names` and `full_column_names` have their default values.
+    fn has_default_naming(&self) -> bool {
+        let connection = &self.inner.get_program().connection;
+        connection.get_short_column_names() && !connection.get_full_column_names()
     }
 
-    fn table(&self, nth: usize) -> Option<String> {
-        let found = self.shown(nth).map(|shown| shown.table.clone());
-        found.or_else(|| Some(self.inner.get_column_table_name(nth)?.into_owned()))
+    fn engine_columns(&self, count: usize) -> Columns {
+        let inner = &self.inner;
+        let name = |nth| inner.get_column_name(nth).into_owned();
+        let table = |nth| Some(inner.get_column_table_name(nth)?.into_owned());
+        Columns {
+            names: (0..count).map(name).collect(),
+            declared: (0..count)
+                .map(|nth| inner.get_column_decltype(nth))
+                .collect(),
+            tables: (0..count).map(table).collect(),
+        }
     }
 
     /// Returns the byte offset of the end of the statement in the text that it was prepared from. The next statement

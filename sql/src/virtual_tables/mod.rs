@@ -33,7 +33,7 @@ use turso_parser::ast::{Expr, Literal};
 
 use crate::context::temporary::ROOT;
 pub(crate) use state::State;
-pub(crate) use text::loadable_text;
+pub(crate) use text::{as_written, loadable_text};
 use unusable::Unusable;
 
 /// The name of the column that identifies a table.

@@ -7,8 +7,10 @@
 //!
 //! ```sql
 //! CREATE VIRTUAL TABLE HOUSING using FTS5('a' UNINDEXED, tokenize="ascii tokenchars '-'")
-//! CREATE VIRTUAL TABLE housing USING fts5("a" UNINDEXED, tokenize='ascii tokenchars ''-''')
+//! CREATE VIRTUAL TABLE housing USING fts5 /* using FTS5 */("a" UNINDEXED, tokenize='ascii tokenchars ''-''')
 //! ```
+//!
+//! The comment keeps the spelling of the module, so that clients can read it [as written](as_written).
 
 use ferrolite_search::Definition;
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
@@ -50,7 +52,12 @@ fn respelled(sql: &str) -> Option<String> {
         false => name,
     };
     let module_name = definition.module.to_ascii_lowercase();
-    let head = format!("{PREFIX}{name}{gap}{USING} {module_name}");
+    let clause = format!("{USING} {module_name}");
+    let spelled = sql.get(using.start..module.end())?;
+    let head = match spelled != clause && is_spelling(spelled, &module_name) {
+        true => format!("{PREFIX}{name}{gap}{clause} /* {spelled} */"),
+        false => format!("{PREFIX}{name}{gap}{clause}"),
+    };
     let written = sql.get(module.end()..tokens.last()?.end())?;
     let text = format!("{head}{written}");
     if !written.starts_with(['/', '-']) && is_loadable(&text) {
@@ -58,6 +65,26 @@ fn respelled(sql: &str) -> Option<String> {
     }
     let arguments: Vec<_> = definition.arguments.iter().map(|it| requoted(it)).collect();
     Some(format!("{head}({})", arguments.join(", ")))
+}
+
+/// Returns a stored text with USING and the module as they were written, if that differs.
+pub(crate) fn as_written(sql: &str) -> Option<String> {
+    let mut tokens = sql.starts_with(PREFIX).then(|| Scanner::new(sql))?;
+    let (using, module) = (tokens.find(|it| it.is(USING))?, tokens.next()?);
+    let comment = sql.get(module.end()..)?.strip_prefix(" /* ")?;
+    let (spelled, rest) = comment.split_once(" */")?;
+    let head = sql.get(..using.start)?;
+    is_spelling(spelled, module.text).then(|| format!("{head}{spelled}{rest}"))
+}
+
+/// Whether a text consists of USING and the name of a module, with any letter case, spacing and quotes.
+fn is_spelling(text: &str, module: &str) -> bool {
+    let words: Vec<_> = text.split_ascii_whitespace().collect();
+    let [using, name] = *words else {
+        return false;
+    };
+    let name = name.trim_matches(['"', '`', '[', ']']);
+    using.eq_ignore_ascii_case(USING) && name.eq_ignore_ascii_case(module)
 }
 
 /// Returns an argument without comments, and with a string literal only as its last token.

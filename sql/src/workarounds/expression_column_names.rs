@@ -1,34 +1,37 @@
-//! Names of expression columns: a column without an alias is named after its text.
+//! Names of a subquery's columns: the engine must not change them when it plans the subquery.
 //!
 //! ```sql
-//! SELECT (SELECT max(b) FROM u) FROM t
-//! SELECT (SELECT max(b) FROM u) AS "(SELECT max(b) FROM u)" FROM t
+//! SELECT * FROM (SELECT t.id, count(*), rank() OVER (ORDER BY u.id) AS r FROM t, u)
+//! SELECT * FROM (SELECT t.id AS id, count(*) AS "count(*)", rank() OVER (ORDER BY u.id) AS r FROM t, u)
 //! ```
 //!
-//! The engine does this itself, except where it turns a subquery into a join; the column is then called `max(b)`. In a
-//! subquery it even drops unnamed aggregates that appear next to a window function.
+//! Next to a window function, the engine drops unnamed aggregates, and numbers columns that share a name with one that
+//! the window reads. Where it turns a scalar subquery into a join, it uses the name of the inner column.
 
-use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, Stmt};
+use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select, Stmt};
 
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
+use crate::compat::queries::aliasing;
 
-pub(crate) struct ExpressionColumnNames {
+struct ExpressionColumnNames {
     /// The current depth of queries.
     depth: usize,
+    has_changed: bool,
 }
 
-impl ExpressionColumnNames {
-    pub(crate) fn new(stmt: &Stmt) -> Self {
-        let is_write = matches!(
+/// Returns whether it has added aliases that other clauses may mention.
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result<bool> {
+    let mut names = ExpressionColumnNames {
+        // All queries of a write are subqueries.
+        depth: usize::from(matches!(
             stmt,
             Stmt::Insert { .. } | Stmt::Update(_) | Stmt::Delete { .. }
-        );
-        // All queries of a write are subqueries.
-        Self {
-            depth: usize::from(is_write),
-        }
-    }
+        )),
+        has_changed: false,
+    };
+    visit::statement(stmt, scope, &mut names)?;
+    Ok(names.has_changed)
 }
 
 pub(crate) fn may_apply(expr: &Expr) -> bool {
@@ -44,23 +47,9 @@ fn has_window(expr: &Expr) -> bool {
     }
 }
 
-/// Uses the text of an unaliased column as its alias, if `needs` selects the column.
-fn name(columns: &mut [ResultColumn], needs: impl Fn(&Expr) -> bool) {
-    for column in columns {
-        if let ResultColumn::Expr(shown, alias) = column
-            && !alias.as_ref().is_some_and(As::is_explicit)
-            && !matches!(**shown, Expr::Id(_) | Expr::Qualified(..))
-            && needs(shown)
-        {
-            let written = alias.as_ref().map(|alias| alias.name().clone());
-            let name = written.unwrap_or_else(|| Name::exact(shown.to_string()));
-            *alias = Some(As::As(name));
-        }
-    }
-}
-
 impl Visitor for ExpressionColumnNames {
     const NEEDS_NAMES: bool = false;
+    const NEEDS_DEFINED: bool = true;
 
     fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
         self.depth += 1;
@@ -77,10 +66,11 @@ impl Visitor for ExpressionColumnNames {
             visit::expr(&mut term.expr, outer, &mut windows)?;
         }
         let needs_all = self.depth > 1 && windows.0;
-        name(columns, |shown| {
-            needs_all || matches!(shown, Expr::Subquery(_))
-        });
-        Ok(())
+        aliasing::name_columns(select, outer, |_, shown, text| {
+            let needs_alias = needs_all || matches!(shown, Expr::Subquery(_));
+            self.has_changed |= needs_all;
+            needs_alias.then(|| aliasing::in_subquery(shown, text))
+        })
     }
 
     fn select_done(&mut self, _: &mut Select, _: &Scope<'_>) -> Result {

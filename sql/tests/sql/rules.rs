@@ -326,7 +326,6 @@ fn a_rewriter_reports_rules_in_order_and_switches_them_off() {
     let all = [
         "expand_views",
         "double_quoted_strings",
-        "declared_types",
         "qualify_names",
         "flatten_subqueries",
         "optimizer",
@@ -336,7 +335,7 @@ fn a_rewriter_reports_rules_in_order_and_switches_them_off() {
     rewriter.trace_rules(&["flatten_subqueries"]).unwrap();
     let rewritten = rewriter.rewrite(sql).unwrap().unwrap();
     assert_eq!(rewritten, "SELECT 'b' FROM (SELECT a FROM t) AS v");
-    assert_eq!(rewriter.take_fired_rules(), all[..3]);
+    assert_eq!(rewriter.take_fired_rules(), all[..2]);
 
     assert!(rewriter.trace_rules(&["no_such_rule"]).is_err());
 }

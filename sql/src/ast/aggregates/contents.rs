@@ -1,7 +1,7 @@
 //! Where a statement has aggregates and window functions, as far as that can be determined without resolving names.
 
 use turso_parser::ast::{
-    Expr, FunctionTail, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
+    Expr, FunctionTail, Literal, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
 };
 
 use crate::ast::properties::window_terms;
@@ -68,11 +68,6 @@ impl Usage {
 
     pub(crate) fn has_groups(self) -> bool {
         self.aggregate || self.group_by
-    }
-
-    /// Whether a query without GROUP BY may return a bare column.
-    pub(crate) fn may_show_bare_column(self) -> bool {
-        self.aggregate && self.shows_column
     }
 
     /// Whether an aggregate or HAVING may be in a position where the engine accepts it, and SQLite does not.
@@ -440,39 +435,4 @@ pub(crate) fn each(
     }
     let mut terms = group_by.iter_mut().flat_map(|group| &mut group.exprs);
     terms.try_for_each(|term| act(term, Clause::GroupBy))
-}
-
-/// Returns the leftmost COLLATE in an expression, which determines the collation of the whole. Those in subqueries,
-/// FILTER and OVER do not count.
-pub(crate) fn explicit_collation(expr: &mut Expr) -> Result<Option<Name>> {
-    let mut leftmost = LeftmostCollate(None);
-    visit::expr(expr, &Scope::of(&EMPTY_SCHEMA), &mut leftmost)?;
-    Ok(leftmost.0)
-}
-
-struct LeftmostCollate(Option<Name>);
-
-impl Visitor for LeftmostCollate {
-    const NEEDS_NAMES: bool = false;
-
-    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            _ if self.0.is_some() => {}
-            Expr::Collate(_, name) => self.0 = Some(name.clone()),
-            Expr::Subquery(_) | Expr::Exists(_) | Expr::FunctionCallStar { .. } => {}
-            Expr::InSelect { lhs, .. } => visit::expr(lhs, scope, self)?,
-            // The traversal would visit the right operand first.
-            Expr::Binary(left, _, right) => {
-                visit::expr(left, scope, self)?;
-                visit::expr(right, scope, self)?;
-            }
-            Expr::FunctionCall { args, .. } => {
-                for argument in args {
-                    visit::expr(argument, scope, self)?;
-                }
-            }
-            _ => return Ok(Descend::Yes),
-        }
-        Ok(Descend::No)
-    }
 }

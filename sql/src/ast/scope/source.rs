@@ -9,7 +9,8 @@ use turso_parser::ast::Name;
 
 use super::affinity::ValueType;
 use super::is_rowid;
-use crate::ast::tables;
+use crate::ast::{naming, tables};
+use crate::functions::Collation;
 
 /// A table of a query.
 pub(crate) struct Source {
@@ -33,6 +34,31 @@ pub(super) enum Columns {
     Made(Rc<[Output]>),
 }
 
+impl Columns {
+    /// Gives the columns of a query the distinct names by which an enclosing query refers to them.
+    pub(super) fn numbered(self) -> Self {
+        match self {
+            Self::Made(outputs) if may_repeat(&outputs) => {
+                let mut outputs = outputs.to_vec();
+                naming::number_duplicates(outputs.iter_mut().map(|it| &mut it.name));
+                Self::Made(outputs.into())
+            }
+            other => other,
+        }
+    }
+}
+
+/// Whether all columns are known, and two of them may share a name. Only short lists are compared here.
+fn may_repeat(outputs: &[Output]) -> bool {
+    const MAX_COMPARED: usize = 64;
+    let is_repeated = |(position, output): (usize, &Output)| {
+        let mut earlier = outputs.iter().take(position);
+        earlier.any(|it| it.name.eq_ignore_ascii_case(&output.name))
+    };
+    (outputs.len() > MAX_COMPARED || outputs.iter().enumerate().any(is_repeated))
+        && !outputs.iter().any(|it| it.is_unknown)
+}
+
 /// A result column of a query.
 #[derive(Debug, Clone)]
 pub(crate) struct Output {
@@ -41,6 +67,10 @@ pub(crate) struct Output {
     pub(crate) origin: Option<Origin>,
     /// Its type, if that is known.
     pub(crate) value: Option<ValueType>,
+    /// Its collation, or `None` if that is not one of SQLite's.
+    pub(crate) collation: Option<Collation>,
+    /// It may be more than a table's column.
+    pub(crate) is_computed: bool,
     /// It represents any number of columns whose names are unknown.
     pub(crate) is_unknown: bool,
 }
@@ -51,6 +81,8 @@ impl Output {
             name,
             origin: None,
             value: None,
+            collation: Some(Collation::Binary),
+            is_computed: true,
             is_unknown: false,
         }
     }
@@ -182,7 +214,7 @@ impl Source {
     pub(crate) fn may_have(&self, name: &str) -> bool {
         match &self.columns {
             Columns::Of(table) => is_rowid(name) && matches!(**table, Table::Virtual(_)),
-            // The second column `a` of a subquery is called `a:1`.
+            // The second column `a` of a parenthesized join is called `a:1`.
             Columns::Made(_) => {
                 let numbered = name
                     .rsplit_once(':')
@@ -220,6 +252,8 @@ impl Source {
                 name: name.to_owned(),
                 origin: self.origin(Some(column)),
                 value: self.affinity(column).map(ValueType::of_column),
+                collation: self.collation(column),
+                is_computed: self.is_computed(column),
                 is_unknown: name == "*" && self.is_unknown(),
             })
             .collect()
@@ -230,6 +264,20 @@ impl Source {
             Columns::Of(table) => Some(table.columns().get(column)?.affinity()),
             Columns::Made(outputs) => Some(outputs.get(column)?.value?.affinity),
         }
+    }
+
+    fn collation(&self, column: usize) -> Option<Collation> {
+        match &self.columns {
+            Columns::Of(table) => match table.columns().get(column)?.collation_opt() {
+                Some(declared) => Collation::named(&declared.name()),
+                None => Some(Collation::Binary),
+            },
+            Columns::Made(outputs) => outputs.get(column)?.collation,
+        }
+    }
+
+    fn is_computed(&self, column: usize) -> bool {
+        matches!(&self.columns, Columns::Made(outputs) if outputs.get(column).is_some_and(|it| it.is_computed))
     }
 
     fn origin(&self, column: Option<usize>) -> Option<Origin> {
@@ -267,6 +315,17 @@ impl ResolvedColumn<'_> {
     pub(crate) fn affinity(&self) -> Option<Affinity> {
         let declared = |column| self.source.affinity(column);
         self.column.map_or(Some(Affinity::Integer), declared)
+    }
+
+    /// Returns the column's collation, or `None` if it is not one of SQLite's.
+    pub(crate) fn collation(&self) -> Option<Collation> {
+        let declared = |column| self.source.collation(column);
+        self.column.map_or(Some(Collation::Binary), declared)
+    }
+
+    /// Whether it is a column of a query, and may be more than a table's column.
+    pub(crate) fn is_computed(&self) -> bool {
+        self.column.is_some_and(|it| self.source.is_computed(it))
     }
 
     /// Whether the column is the rowid or its alias.

@@ -12,12 +12,12 @@ use turso_parser::ast::{
     With,
 };
 
-use super::nesting::{nest_with, number_duplicates};
+use super::nesting::nest_with;
+use crate::ast::naming::{self, written};
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Result, Visitor};
 use crate::ast::{from_clause, properties};
 use crate::checks::boolean_columns::{is_word, word};
-use crate::compat::subquery_column_names::written;
 
 /// Whether a query may return such a column.
 pub(crate) fn may_apply(query: &mut Select, outer: &Scope<'_>) -> bool {
@@ -75,6 +75,11 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     Ok(())
 }
 
+/// Renames the columns of the queries inside a query.
+pub(crate) fn rename_inside(query: &mut Select, outer: &Scope<'_>) -> Result {
+    visit::select(query, outer, &mut BooleanNames)
+}
+
 struct BooleanNames;
 
 impl Visitor for BooleanNames {
@@ -110,15 +115,8 @@ fn new_names(query: &Select, scope: &Scope<'_>) -> Option<Vec<String>> {
     if outputs.iter().any(|it| it.is_unknown) || !outputs.iter().any(|it| is_word(&it.name)) {
         return None;
     }
-    let names = outputs
-        .iter()
-        .enumerate()
-        .map(|(at, output)| match is_word(&output.name) {
-            true => positional(at),
-            false => output.name.clone(),
-        });
-    let mut names: Vec<String> = names.collect();
-    number_duplicates(&mut names);
+    let mut names: Vec<String> = outputs.iter().map(|it| it.name.clone()).collect();
+    naming::as_table(&mut names);
     Some(names)
 }
 

@@ -1,13 +1,11 @@
 //! Nesting of a query in the FROM clause of a new one, which has the same result.
 
-use std::collections::HashSet;
-
 use turso_parser::ast::{As, Expr, Name, OneSelect, ResultColumn, Select, SelectTable};
 
+use crate::ast::naming::{number_duplicates, written};
 use crate::ast::scope::{Output, ResolvedColumn, Scope};
 use crate::ast::{patterns, properties};
 use crate::compat::expand_in_table::all_of;
-use crate::compat::subquery_column_names::written;
 
 /// Replaces a query with `SELECT * FROM (query)`.
 pub(crate) fn nest(query: &mut Select) {
@@ -51,19 +49,6 @@ pub(crate) fn unique_names(outputs: &[Output]) -> Vec<String> {
     names
 }
 
-/// Numbers duplicate column names as SQLite does: `a`, `a:1`, `a:2`.
-pub(crate) fn number_duplicates(names: &mut [String]) {
-    let mut taken = HashSet::new();
-    for name in names {
-        let plain = name.clone();
-        let mut nth = 0;
-        while !taken.insert(name.to_ascii_lowercase()) {
-            nth += 1;
-            *name = format!("{plain}:{nth}");
-        }
-    }
-}
-
 /// Gives an alias to each result column that is not a column of the query's tables, so that its name does not depend on the engine.
 fn name_expressions(query: &mut Select, outer: &Scope<'_>) {
     let mut scope = Scope::for_query(query, outer);
@@ -73,15 +58,35 @@ fn name_expressions(query: &mut Select, outer: &Scope<'_>) {
     if let Some(from) = from {
         scope.add_from(from);
     }
+    // A parenthesized join numbers the columns that share a name.
+    let is_nested = from
+        .as_ref()
+        .is_some_and(super::nested_join_columns::may_apply);
+    // In a compound query, the engine numbers the duplicate names of a join in parentheses.
+    let has_group = from.iter().any(|from| {
+        let mut tables = std::iter::once(&from.select).chain(from.joins.iter().map(|it| &it.table));
+        tables.any(|it| matches!(**it, SelectTable::Sub(..)))
+    });
     let is_declared = |expr: &Expr| {
         let is_own = |found: ResolvedColumn<'_>| found.depth == 0 && found.column.is_some();
-        patterns::is_column(expr) && scope.column(expr).is_none_or(is_own)
+        !is_nested && patterns::is_column(expr) && scope.column(expr).is_none_or(is_own)
     };
     for column in columns {
         let ResultColumn::Expr(expr, alias) = column else {
             continue;
         };
-        if alias.as_ref().is_some_and(As::is_explicit) || is_declared(expr) {
+        if has_group
+            && !alias.as_ref().is_some_and(As::is_explicit)
+            && let Some(found) = scope.column(expr).filter(|_| is_declared(expr))
+        {
+            *alias = Some(As::As(Name::exact(found.name().to_owned())));
+        }
+        // A name that is not the text has been chosen by `subquery_column_names`, which adds the alias where it can.
+        let is_named =
+            |text: &As| written(expr).is_some_and(|it| it.as_str() == text.name().as_str());
+        let is_collated =
+            matches!(**expr, Expr::Collate(..)) && alias.as_ref().is_some_and(is_named);
+        if alias.as_ref().is_some_and(As::is_explicit) || is_declared(expr) || is_collated {
             continue;
         }
         let name = match written(expr).or(alias.as_ref().map(As::name)) {

@@ -19,7 +19,6 @@ use turso_parser::ast::{
 use crate::ast::scope::{self, ResolvedColumn, Scope, is_rowid};
 use crate::ast::visit::{Result, Visitor};
 use crate::ast::{patterns, properties};
-use crate::compat::subquery_column_names;
 
 pub(crate) struct SortTerms;
 
@@ -35,7 +34,7 @@ fn may_name_starred(query: &Select) -> bool {
     let is_name = |term: &SortedColumn| matches!(term_of(term), Expr::Id(_));
     query.body.compounds.is_empty()
         && query.order_by.iter().any(is_name)
-        && subquery_column_names::may_apply(query)
+        && properties::has_star(query)
         && matches!(first, OneSelect::Select { from: Some(from), .. }
             if !from.joins.is_empty() || scope::has_aliases(first))
 }

@@ -107,9 +107,13 @@ impl<'a> Catalog<'a> {
             // It would be a counter in the main database.
             info.counter = None;
         }
-        for origin in info.declared.iter_mut().flatten().flatten() {
-            if let Some((_, table)) = origin.table.split_once(SEPARATOR) {
-                origin.table = table.to_owned();
+        for column in info.result_columns.iter_mut().flatten() {
+            if let Some((_, table)) = column
+                .table
+                .as_ref()
+                .and_then(|it| it.split_once(SEPARATOR))
+            {
+                column.table = Some(table.to_owned());
             }
         }
         Ok(())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use turso_parser::ast::{ResolveType, Stmt};
 
 use crate::ast::patterns;
-use crate::checks::definitions;
+use crate::checks::{definitions, statements};
 use crate::compat::instead_of_ddl;
 use crate::context::temporary;
 use crate::ddl::{Definition, alter_table, virtual_tables};
@@ -20,6 +20,12 @@ use crate::workarounds::{strict_check_types, triggers};
 /// Stage 5: rules that need a client's statement as it was written, before views and subqueries are rewritten.
 pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
+        name: "temp_schema_qualifier",
+        kind: Check,
+        applies: |it| statements::may_name_temporary_schema(it.sent),
+        apply: |it| statements::check_temporary_schema(it.stmt),
+    },
+    Rule {
         name: "replace_reinsert",
         kind: Workaround,
         applies: |it| it.schema_has.triggers,
@@ -31,8 +37,12 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "trigger_new_row",
         kind: Workaround,
-        applies: |it| it.schema_has.triggers && triggers::may_fire(it.stmt, it.schemas),
+        applies: |it| it.schema_has.triggers,
         apply: |it| {
+            if !triggers::may_fire(it.stmt, it.schemas) {
+                return Ok(());
+            }
+
             it.info.edits.converts_new_row = true;
             Ok(())
         },
@@ -40,8 +50,12 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "returning_before_triggers",
         kind: Workaround,
-        applies: |it| it.schema_has.triggers && triggers::may_fire(it.stmt, it.schemas),
+        applies: |it| it.schema_has.triggers,
         apply: |it| {
+            if !triggers::may_fire(it.stmt, it.schemas) {
+                return Ok(());
+            }
+
             let is_observable = triggers::returning_order::is_observable(it.stmt)?;
             it.info.edits.returns_before_triggers = is_observable;
             Ok(())
@@ -57,8 +71,12 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "hidden_table_triggers",
         kind: Workaround,
-        applies: |it| it.on_temporary && matches!(it.stmt, Stmt::DropTable { .. }),
+        applies: |it| matches!(it.stmt, Stmt::DropTable { .. }),
         apply: |it| {
+            if !it.on_temporary {
+                return Ok(());
+            }
+
             let kept = triggers::hidden_table_triggers::find(it.stmt, &it.session.temporary);
             if !kept.is_empty() {
                 temporary_schema::invalidate_triggers(it.session)?;
@@ -82,8 +100,12 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "self_referencing",
         kind: Optimization,
-        applies: |it| it.schema_has.self_references && !it.on_temporary,
+        applies: |it| it.schema_has.self_references,
         apply: |it| {
+            if it.on_temporary {
+                return Ok(());
+            }
+
             it.info.tree = self_referencing::of(it.stmt, it.target);
             Ok(())
         },
@@ -108,8 +130,12 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
     Rule {
         name: "schema_text",
         kind: Compatibility,
-        applies: |it| it.is_run && !patterns::is_dml(it.stmt),
+        applies: |it| !patterns::is_dml(it.stmt),
         apply: |it| {
+            if !it.is_run {
+                return Ok(());
+            }
+
             let definition = Definition::of(it.stmt, it.parsed, it.target);
             it.info.definition = definition.map(Arc::new);
             Ok(())
@@ -144,6 +170,10 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: Compatibility,
         applies: |it| matches!(it.stmt, Stmt::AlterTable(_)),
         apply: |it| {
+            if !matches!(it.stmt, Stmt::AlterTable(_)) {
+                return Ok(());
+            }
+
             let visible = it.schemas.visible();
             let alteration = alter_table::Alteration::of(it.stmt, it.sent, visible)?;
             let definition = alteration.filter(|_| it.is_run).map(Definition::Alter);
@@ -174,6 +204,10 @@ pub(in crate::dialect) const ANALYSIS: &[Rule<Analysis<'static>>] = &[
         kind: Compatibility,
         applies: |it| temporary::creates_trigger(it.stmt, it.on_temporary),
         apply: |it| {
+            if !temporary::creates_trigger(it.stmt, it.on_temporary) {
+                return Ok(());
+            }
+
             let trace = it.session.trace.get();
             stages::for_temporary_trigger(it.stmt, it.schemas, Validity::AnySchema, trace)
         },

@@ -11,14 +11,16 @@ use crate::checks::{
 use crate::compat::aggregates::{
     aggregate_in_update, outer_aggregates, outer_group_terms, unused_windows,
 };
+use crate::compat::queries::json_subtypes;
 use crate::compat::queries::{
-    aggregate_values, boolean_names, compound_limit, compound_subquery, sort_terms,
+    aggregate_values, boolean_names, compound_limit, compound_subquery, nested_join_columns,
+    sort_terms,
 };
 use crate::compat::{
-    case_sensitive_like, constant_index_keys, dates_in_definitions, declared_types,
-    double_quoted_strings, expand_in_table, expand_views, insert_transfer, min_max_bare_columns,
-    on_forward_reference, order_by_names, result_alias_in_subquery, row_values, short_circuit,
-    subquery_column_names, upsert_subquery, view_dml,
+    case_sensitive_like, constant_index_keys, dates_in_definitions, double_quoted_strings,
+    expand_in_table, expand_views, insert_transfer, min_max_bare_columns, on_forward_reference,
+    order_by_names, result_alias_in_subquery, row_values, short_circuit, subquery_column_names,
+    upsert_subquery, view_dml,
 };
 use crate::context::settings;
 use crate::dialect::features::Features;
@@ -44,21 +46,25 @@ use crate::optimizer::subqueries::{
 };
 use crate::optimizer::{interrupt_points, prefer_filter_index, subquery_per_group};
 use crate::rule::Rule;
-use crate::rule::RuleKind::{Check, Compatibility, Optimization, Workaround};
+use crate::rule::RuleKind::{Check, Compatibility, ForeignKeys, Optimization, Workaround};
 use crate::schema::{autoincrement, without_rowid};
 use crate::virtual_tables::dml;
 use crate::workarounds::aggregates::{
     aggregate_arguments, grouped_subquery, inner_aggregates, repeated_group_term,
     ungrouped_bare_columns, window_collation, window_subquery,
 };
+use crate::workarounds::changed_table;
 use crate::workarounds::conflicts::upsert_resolution::Allowed;
-use crate::workarounds::conflicts::{update_order, upsert_resolution, upsert_target};
+use crate::workarounds::conflicts::{
+    replaced_parent, update_order, upsert_resolution, upsert_target,
+};
 use crate::workarounds::expression_indexes::{aggregate, json, seek};
 use crate::workarounds::queries::{
     compound_in, compound_real_column, correlated_cte, deferred_exists, exists_missing_function,
     in_rows, outer_join_partial_index, right_join_hash_input, right_join_subquery, rowid_scope,
     shadowing_cte, subquery_affinity, union_all_limit, update_derived_table,
 };
+use crate::workarounds::queries::{number_literals, recursive_cte_types};
 use crate::workarounds::{
     blob_concat, case_affinity, cte_scope, expression_column_names, nested_outer_rowid,
     replace_index_entry, rowid_auto_index, triggers, upsert_replace_constraint,
@@ -88,8 +94,12 @@ pub(in crate::dialect) const EXPANSION: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "virtual_table_dml",
         kind: Compatibility,
-        applies: |it| it.schema_has.virtual_tables && !it.outlives_schema(),
+        applies: |it| it.schema_has.virtual_tables,
         apply: |it| {
+            if it.outlives_schema() {
+                return Ok(());
+            }
+
             it.info.table_write = dml::statements::rewrite(it.stmt, it.scope)?;
             Ok(())
         },
@@ -136,23 +146,40 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             Ok(())
         },
     },
+    // Before the rules that expand `*`. `expand_views` does the same for the queries of views.
+    Rule {
+        name: "nested_join_columns",
+        kind: Compatibility,
+        applies: |it| it.features.nested_join,
+        apply: |it| it.visit(nested_join_columns::NestedJoinColumns::default()),
+    },
     // Before `expand_views`: the columns of a view are named differently from those of a subquery.
     Rule {
         name: "subquery_column_names",
         kind: Compatibility,
-        applies: |it| {
-            let is_in_trigger = !matches!(it.owner, Owner::Session { .. });
-            (it.features.star || it.features.double_quoted || is_in_trigger)
-                && it.features.subqueries
+        applies: |it| it.features.has_nested_query(),
+        apply: |it| {
+            let rewrite = match it.owner {
+                // The engine loads it from the text of its AST.
+                Owner::TemporaryTrigger(..) => subquery_column_names::prepare_for_printing,
+                Owner::Schema | Owner::Session { .. } => subquery_column_names::rewrite,
+            };
+            if rewrite(it.stmt, it.scope)? {
+                it.features = Features::of(it.stmt, it.scope)?;
+            }
+            Ok(())
         },
-        apply: |it| it.visit(subquery_column_names::SubqueryColumnNames),
     },
     // Before the remaining rules, so that they reach the queries of views.
     Rule {
         name: "expand_views",
         kind: Compatibility,
-        applies: |it| (it.features.views || it.features.in_table) && !it.outlives_schema(),
+        applies: |it| it.features.views || it.features.in_table,
         apply: |it| {
+            if it.outlives_schema() {
+                return Ok(());
+            }
+
             expand_views::rewrite(it.stmt, it.scope)?;
             it.features = Features::of(it.stmt, it.scope)?;
             Ok(())
@@ -192,8 +219,12 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "in_rows",
         kind: Workaround,
-        applies: |it| it.features.in_rows && !it.is_definition(),
+        applies: |it| it.features.in_rows,
         apply: |it| {
+            if it.is_definition() {
+                return Ok(());
+            }
+
             it.visit(in_rows::InRows)?;
             it.features = Features::of(it.stmt, it.scope)?;
             Ok(())
@@ -227,7 +258,19 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "expression_column_names",
         kind: Workaround,
         applies: |it| it.features.unnamed_column,
-        apply: |it| it.visit(expression_column_names::ExpressionColumnNames::new(it.stmt)),
+        apply: |it| {
+            if expression_column_names::rewrite(it.stmt, it.scope)? {
+                it.features = Features::of(it.stmt, it.scope)?;
+            }
+            Ok(())
+        },
+    },
+    // After the rules that name columns by their text, and before those that evaluate or compare literals.
+    Rule {
+        name: "number_literals",
+        kind: Workaround,
+        applies: |it| it.features.misread_number,
+        apply: |it| number_literals::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
     },
     // `expand_views` has done this already, except in a temporary trigger.
     Rule {
@@ -240,8 +283,12 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "constant_index_keys",
         kind: Compatibility,
-        applies: |it| it.features.double_quoted && it.is_definition(),
+        applies: |it| it.features.double_quoted,
         apply: |it| {
+            if !it.is_definition() {
+                return Ok(());
+            }
+
             constant_index_keys::rewrite(it.stmt, it.scope);
             Ok(())
         },
@@ -260,26 +307,32 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "match_spellings",
         kind: Compatibility,
-        applies: |it| it.searches(),
-        apply: |it| it.visit(match_spellings::MatchSpellings),
+        applies: |it| it.features.search,
+        apply: |it| match it.can_plan_searches() {
+            true => it.visit(match_spellings::MatchSpellings),
+            false => Ok(()),
+        },
     },
     // A table whose CHECK misuses a row must still load.
     Rule {
         name: "row_value_misuse",
         kind: Check,
-        applies: |it| it.features.row_values && !it.is_definition(),
-        apply: |it| row_value_misuse::check(it.stmt, it.scope),
+        applies: |it| it.features.row_values,
+        apply: |it| match it.is_definition() {
+            true => Ok(()),
+            false => row_value_misuse::check(it.stmt, it.scope),
+        },
     },
     // Before the rules for subqueries, which must see those that it builds. No index may be created that needs it,
     // because the VACUUM of an earlier release creates indexes again without the rules.
     Rule {
         name: "row_values",
         kind: Compatibility,
-        applies: |it| {
-            let is_index = matches!(it.stmt, Stmt::CreateIndex { .. });
-            it.features.row_values && (!is_index || matches!(it.owner, Owner::Schema))
-        },
+        applies: |it| it.features.row_values,
         apply: |it| {
+            if matches!(it.stmt, Stmt::CreateIndex { .. }) && !matches!(it.owner, Owner::Schema) {
+                return Ok(());
+            }
             row_values::rewrite(it.stmt, it.scope, it.measured.terms)?;
             it.features = Features::of(it.stmt, it.scope)?;
             Ok(())
@@ -290,14 +343,20 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "trigger_table_names",
         kind: Workaround,
         applies: |it| !matches!(it.owner, Owner::Session { .. }) && !it.is_definition(),
-        apply: |it| triggers::table_names::rewrite(it.stmt, it.scope),
+        apply: |it| match !matches!(it.owner, Owner::Session { .. }) && !it.is_definition() {
+            true => triggers::table_names::rewrite(it.stmt, it.scope),
+            false => Ok(()),
+        },
     },
     // After `double_quoted_strings`, which reveals the `"now"` in a call.
     Rule {
         name: "dates_in_definitions",
         kind: Compatibility,
         applies: |it| it.is_definition(),
-        apply: |it| dates_in_definitions::mark(it.stmt),
+        apply: |it| match it.is_definition() {
+            true => dates_in_definitions::mark(it.stmt),
+            false => Ok(()),
+        },
     },
     Rule {
         name: "trigger_rowid_affinity",
@@ -364,20 +423,6 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| upsert_subquery::may_apply(it.stmt),
         apply: |it| upsert_subquery::rewrite(it.stmt, it.scope, matches!(it.owner, Owner::Schema)),
     },
-    // Before `min_max_bare_columns` and the optimizer: the statement as written determines where a column comes from.
-    Rule {
-        name: "declared_types",
-        kind: Compatibility,
-        applies: |it| {
-            it.features.indirect
-                || it.features.min_max
-                || it.features.aggregates.may_show_bare_column()
-        },
-        apply: |it| {
-            it.info.declared = declared_types::types(it.stmt, it.scope);
-            Ok(())
-        },
-    },
     // After `without_rowid_reference`, which would reject the rowid that this adds.
     Rule {
         name: "aggregate_in_update",
@@ -392,14 +437,20 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "rowid_auto_index",
         kind: Workaround,
-        applies: |it| it.features.rowid && !it.is_definition(),
-        apply: |it| it.visit(rowid_auto_index::RowidAlias),
+        applies: |it| it.features.rowid,
+        apply: |it| match it.is_definition() {
+            true => Ok(()),
+            false => it.visit(rowid_auto_index::RowidAlias),
+        },
     },
     Rule {
         name: "blob_concat",
         kind: Workaround,
-        applies: |it| it.features.blob_concat && !it.is_definition(),
-        apply: |it| it.visit(blob_concat::BlobConcat),
+        applies: |it| it.features.blob_concat,
+        apply: |it| match it.is_definition() {
+            true => Ok(()),
+            false => it.visit(blob_concat::BlobConcat),
+        },
     },
     // After `rowid_auto_index` and `blob_concat`, which change the conflict target too.
     Rule {
@@ -419,6 +470,9 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
                     || upsert_subquery::may_apply(it.stmt))
         },
         apply: |it| {
+            if !upsert_resolution::may_apply(it.stmt) {
+                return Ok(());
+            }
             let Owner::Session {
                 session, schemas, ..
             } = it.owner
@@ -450,6 +504,31 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.schema_has.replace_constraints && matches!(it.stmt, Stmt::Insert { .. }),
         apply: |it| replace_index_entry::rewrite(it.stmt, it.target),
     },
+    Rule {
+        name: "replaced_parent",
+        kind: ForeignKeys,
+        applies: |it| {
+            let is_command = !matches!(it.owner, Owner::Session { .. });
+            it.schema_has.actions && replaced_parent::may_apply(it.stmt, it.target, is_command)
+        },
+        apply: |it| match it.enforces_keys() {
+            true => replaced_parent::rewrite(it.stmt, it.target),
+            false => Ok(()),
+        },
+    },
+    // Before the optimizations, which change the order of joins.
+    Rule {
+        name: "changed_table_joins",
+        kind: Workaround,
+        applies: |it| it.features.has_queries && changed_table::joins::may_apply(it.stmt),
+        apply: |it| changed_table::joins::rewrite(it.stmt, it.scope, it.enforces_keys()),
+    },
+    Rule {
+        name: "changed_table_conditions",
+        kind: Workaround,
+        applies: |it| it.features.has_queries && changed_table::joins::may_apply(it.stmt),
+        apply: |it| changed_table::conditions::rewrite(it.stmt, it.scope),
+    },
     // Before the rules that add or move aggregates.
     Rule {
         name: "aggregate_misuse",
@@ -472,6 +551,16 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.exists,
         apply: |it| it.visit(exists_missing_function::ExistsMissingFunction),
+    },
+    // Before the rules that replace columns with their expressions, or add subqueries.
+    Rule {
+        name: "json_subtypes",
+        kind: Compatibility,
+        applies: |it| it.features.json_subtype,
+        apply: |it| match !it.is_definition() || it.features.has_query() {
+            true => it.visit(json_subtypes::JsonSubtypes),
+            false => Ok(()),
+        },
     },
     // Before the remaining rules, which assume that an aggregate belongs to the query that contains it.
     Rule {
@@ -498,10 +587,11 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.min_max,
         apply: |it| it.visit(min_max_bare_columns::MinMaxBareColumns),
     },
+    // After `min_max_bare_columns`, which copies the argument of an aggregate into HAVING and ORDER BY.
     Rule {
         name: "order_by_names",
         kind: Compatibility,
-        applies: |it| it.features.order_by_names,
+        applies: |it| it.features.order_by_names || it.features.min_max,
         apply: |it| it.visit(order_by_names::OrderByNames::default()),
     },
     // Before the optimizer, which pushes the new conditions down and orders joins by them.
@@ -590,8 +680,12 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "search_queries",
         kind: Compatibility,
-        applies: |it| it.searches(),
+        applies: |it| it.features.search,
         apply: |it| {
+            if !it.can_plan_searches() {
+                return Ok(());
+            }
+
             if it.features.subqueries && !it.optimizes() {
                 search_queries::flatten(it.stmt, it.scope, it.measured)?;
             }
@@ -604,8 +698,11 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "row_in_subquery",
         kind: Optimization,
-        applies: |it| it.features.row_values && !it.features.right_join && it.optimizes(),
-        apply: |it| row_in_subquery::rewrite(it.stmt, it.scope),
+        applies: |it| it.features.row_values && it.optimizes(),
+        apply: |it| match it.features.right_join {
+            true => Ok(()),
+            false => row_in_subquery::rewrite(it.stmt, it.scope),
+        },
     },
     Rule {
         name: "keep_correlated_exists",
@@ -672,7 +769,10 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         name: "trigger_when_names",
         kind: Workaround,
         applies: |it| !matches!(it.owner, Owner::Session { .. }),
-        apply: |it| triggers::when_names::rewrite(it.stmt, it.scope),
+        apply: |it| match matches!(it.owner, Owner::Session { .. }) {
+            true => Ok(()),
+            false => triggers::when_names::rewrite(it.stmt, it.scope),
+        },
     },
     // After the optimizer, which brings the expressions of views together with their uses.
     Rule {
@@ -714,35 +814,53 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.conditions.or && it.optimizes(),
         apply: |it| or_to_in::rewrite(it.stmt, it.scope),
     },
+    // After the rules that add ranges and lists. The next rules respect its choice.
+    Rule {
+        name: "composite_index",
+        kind: Optimization,
+        applies: |it| {
+            it.schema_has.composite_indexes
+                && it.optimizes()
+                && it.features.conditions.searches(it.stmt, it.scope.schema)
+        },
+        apply: |it| {
+            let is_command = !it.optimizes_client_statement();
+            if optimizer::index_order::composite_index::rewrite(it.stmt, it.scope, is_command)? {
+                it.features = it.features.extended(it.stmt, it.scope)?;
+            }
+            Ok(())
+        },
+    },
     // This rule and the next two follow those that add ranges. A command of a trigger cannot have INDEXED BY.
     Rule {
         name: "prefer_range_index",
         kind: Optimization,
-        applies: |it| {
-            (it.features.conditions.range || it.features.conditions.pattern)
-                && it.optimizes_client_statement()
+        applies: |it| it.features.conditions.range || it.features.conditions.pattern,
+        apply: |it| match it.optimizes_client_statement() {
+            true => prefer_range_index::rewrite(it.stmt, it.scope),
+            false => Ok(()),
         },
-        apply: |it| prefer_range_index::rewrite(it.stmt, it.scope),
     },
     Rule {
         name: "skip_scan",
         kind: Optimization,
         applies: |it| {
             !it.scope.schema.analyze_stats.tables.is_empty()
-                && it.optimizes_client_statement()
                 && it.features.conditions.searches(it.stmt, it.scope.schema)
         },
-        apply: |it| skip_scan::rewrite(it.stmt, it.scope),
+        apply: |it| match it.optimizes_client_statement() {
+            true => skip_scan::rewrite(it.stmt, it.scope),
+            false => Ok(()),
+        },
     },
     Rule {
         name: "expression_in_subquery",
         kind: Optimization,
-        applies: |it| {
-            it.features.expression_index
-                && it.features.in_subquery
-                && it.optimizes_client_statement()
+        applies: |it| it.features.expression_index && it.features.in_subquery,
+        apply: |it| match it.optimizes_client_statement() {
+            true => expression_in_subquery::rewrite(it.stmt, it.scope),
+            false => Ok(()),
         },
-        apply: |it| expression_in_subquery::rewrite(it.stmt, it.scope),
     },
     // After the rules that choose an index by the conditions, to which it adds one.
     Rule {
@@ -759,15 +877,39 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "long_in_list",
         kind: Optimization,
-        applies: |it| it.features.conditions.long_list && !it.features.right_join && it.optimizes(),
-        apply: |it| long_in_list::rewrite(it.stmt, it.scope),
+        applies: |it| it.features.conditions.long_list && it.optimizes(),
+        apply: |it| match it.features.right_join {
+            true => Ok(()),
+            false => long_in_list::rewrite(it.stmt, it.scope),
+        },
     },
     // After the optimizations, which would remove the table that it adds.
     Rule {
         name: "update_derived_table",
         kind: Workaround,
         applies: |it| it.features.has_queries && matches!(it.stmt, Stmt::Update(_)),
-        apply: |it| update_derived_table::rewrite(it.stmt, it.scope),
+        apply: |it| update_derived_table::rewrite(it.stmt, it.scope, it.enforces_keys()),
+    },
+    // After the optimizations, which would remove the subqueries that it adds.
+    Rule {
+        name: "returning_changed_table",
+        kind: Workaround,
+        applies: |it| it.features.has_queries && changed_table::returning::may_apply(it.stmt),
+        apply: |it| changed_table::returning::rewrite(it.stmt, it.scope),
+    },
+    // After the rules that materialize a subquery.
+    Rule {
+        name: "mark_materialized",
+        kind: Workaround,
+        applies: |it| it.features.has_queries && changed_table::joins::may_apply(it.stmt),
+        apply: |it| changed_table::materialized_once::mark(it.stmt, it.scope),
+    },
+    // After the optimizations, which recognize only plain columns.
+    Rule {
+        name: "recursive_cte_types",
+        kind: Workaround,
+        applies: |it| it.features.has_with && it.features.compound,
+        apply: |it| recursive_cte_types::rewrite(it.stmt, it.scope),
     },
     // After the optimizer, which pushes conditions on the unconverted column into the arms. Before the next three
     // rules: the queries that they move into FROM keep their values.
@@ -891,6 +1033,18 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         applies: |it| it.features.exists,
         apply: |it| it.visit(deferred_exists::DeferredExists),
     },
+    // After the optimizer, which brings the conditions of views and subqueries together.
+    Rule {
+        name: "mirrored_comparisons",
+        kind: Workaround,
+        applies: |it| {
+            it.features.collated_comparisons + usize::from(it.schema_has.partial_indexes) > 1
+        },
+        apply: |it| match it.is_definition() && !it.features.has_query() {
+            true => Ok(()),
+            false => crate::workarounds::queries::mirrored_comparisons::rewrite(it.stmt, it.scope),
+        },
+    },
     // After the rules that add conditions to ON, or bring them into the spelling of an index.
     Rule {
         name: "outer_join_partial_index",
@@ -902,8 +1056,11 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "nested_outer_rowid",
         kind: Workaround,
-        applies: |it| it.features.rowid && !it.is_definition(),
-        apply: |it| it.visit(nested_outer_rowid::NestedOuterRowid),
+        applies: |it| it.features.rowid,
+        apply: |it| match it.is_definition() {
+            true => Ok(()),
+            false => it.visit(nested_outer_rowid::NestedOuterRowid),
+        },
     },
     // After the optimizer, which inlines most common table expressions.
     Rule {
@@ -918,15 +1075,6 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
         kind: Workaround,
         applies: |it| it.features.cte_and_subquery,
         apply: |it| it.visit(shadowing_cte::ShadowingCte::default()),
-    },
-    Rule {
-        name: "cte_column_case",
-        kind: Workaround,
-        applies: |it| it.features.has_with,
-        apply: |it| {
-            subquery_column_names::keep_case(it.stmt, it.scope);
-            Ok(())
-        },
     },
     // After `cte_scope`, which copies common table expressions. The engine expands those that remain.
     Rule {
@@ -956,13 +1104,16 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "trigger_when_tables",
         kind: Workaround,
-        applies: |it| it.features.has_queries && !it.outlives_schema(),
-        apply: |it| match it.owner {
-            Owner::Schema => triggers::when_tables::rewrite(it.stmt, it.scope, None),
-            Owner::TemporaryTrigger(schemas, _) => {
-                triggers::when_tables::rewrite(it.stmt, it.scope, Some(schemas))
-            }
-            Owner::Session { .. } => Ok(()),
+        applies: |it| it.features.has_queries,
+        apply: |it| match it.outlives_schema() {
+            true => Ok(()),
+            false => match it.owner {
+                Owner::Schema => triggers::when_tables::rewrite(it.stmt, it.scope, None),
+                Owner::TemporaryTrigger(schemas, _) => {
+                    triggers::when_tables::rewrite(it.stmt, it.scope, Some(schemas))
+                }
+                Owner::Session { .. } => Ok(()),
+            },
         },
     },
     // A command of a trigger cannot have NOT INDEXED.
@@ -975,7 +1126,10 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
                 (Stmt::Update(_), Owner::Session { .. })
             )
         },
-        apply: |it| update_order::rewrite(it.stmt, it.target),
+        apply: |it| match matches!(it.owner, Owner::Session { .. }) {
+            true => update_order::rewrite(it.stmt, it.target),
+            false => Ok(()),
+        },
     },
     Rule {
         name: "without_rowid_update",
@@ -1015,6 +1169,10 @@ pub(in crate::dialect) const SESSION: &[Rule<Rewrite<'static>>] = &[
         kind: Compatibility,
         applies: |it| it.is_on(settings::CASE_SENSITIVE_LIKE),
         apply: |it| {
+            if !it.is_on(settings::CASE_SENSITIVE_LIKE) {
+                return Ok(());
+            }
+
             it.info.is_like_case_sensitive = true;
             it.visit(case_sensitive_like::CaseSensitive)
         },
@@ -1028,6 +1186,10 @@ pub(in crate::dialect) const SESSION: &[Rule<Rewrite<'static>>] = &[
                 && matches!(it.owner, Owner::Session { schemas, .. } if triggers::may_fire(it.stmt, schemas))
         },
         apply: |it| {
+            if !it.is_on(settings::RECURSIVE_TRIGGERS) {
+                return Ok(());
+            }
+
             it.info.edits.recursion = Some(triggers::recursion::Recursion::of(it.stmt));
             Ok(())
         },
@@ -1045,10 +1207,11 @@ pub(in crate::dialect) const FINAL: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "aggregate_arguments",
         kind: Workaround,
-        applies: |it| {
-            it.features.added_aggregate && (!it.is_definition() || it.features.has_query())
+        applies: |it| it.features.added_aggregate,
+        apply: |it| match !it.is_definition() || it.features.has_query() {
+            true => it.visit(aggregate_arguments::AggregateArguments),
+            false => Ok(()),
         },
-        apply: |it| it.visit(aggregate_arguments::AggregateArguments),
     },
     Rule {
         name: "interrupt_points",

@@ -14,6 +14,12 @@ SELECT t.nope FROM t => 1 no such column: t.nope
 SELECT x.a FROM t => 1 no such column: x.a
 SELECT main.t.nope FROM t => 1 no such column: main.t.nope
 SELECT x.* FROM t => 1 no such table: x
+UPDATE t SET [nope] = 1 => 1 no such column: nope
+UPDATE t SET (a, "nope") = (1, 2) => 1 no such column: nope
+DELETE FROM t WHERE [x].[nope] => 1 no such column: x.nope
+DELETE FROM t WHERE t.[nope] => 1 no such column: t.nope
+INSERT INTO t(a) VALUES ([nope]) => 1 no such column: nope
+CREATE TABLE k(a, UNIQUE((a + 1))) => 1 expressions prohibited in PRIMARY KEY and UNIQUE constraints
 SELECT a FROM t ORDER BY nope => 1 no such column: nope
 SELECT a FROM t GROUP BY nope => 1 no such column: nope
 SELECT a FROM t WHERE nope = 1 => 1 no such column: nope
