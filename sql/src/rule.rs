@@ -1,8 +1,8 @@
 //! The rule interface, and the driver that runs a list of rules.
 //!
 //! A [`Rule`] is a named check or rewrite. The rules and their order are in `dialect/pipeline/`; the optimizer is one
-//! of them and has a list of its own. Tests can switch a rule off and see which rules fired through a [`Trace`]. A
-//! session without a trace pays for one atomic load per statement.
+//! of them and has a list of its own. Through a [`Trace`], tests can switch a rule off, run it regardless of its
+//! precondition, and see which rules fired. A session without a trace pays for one atomic load per statement.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -46,13 +46,18 @@ pub(crate) trait Stage {
 
     /// Captures everything that a rule of this stage can change. Only called for a [`Trace`].
     fn snapshot(input: &Self::Input<'_>) -> Snapshot;
+
+    /// Returns whether optimizations may run on this input. If not, a [`Trace`] cannot force them.
+    fn may_optimize(_input: &Self::Input<'_>) -> bool {
+        true
+    }
 }
 
 /// A named check or rewrite.
 pub(crate) struct Rule<S: Stage> {
     pub(crate) name: &'static str,
     pub(crate) kind: RuleKind,
-    /// A cheap test of whether the rule can have any effect.
+    /// A cheap test of whether the rule can have any effect. It only saves time: `apply` must be correct without it.
     pub(crate) applies: fn(&S::Input<'_>) -> bool,
     /// Rewrites the input, or rejects the statement.
     pub(crate) apply: fn(&mut S::Input<'_>) -> Result,
@@ -119,11 +124,10 @@ pub(crate) fn run<S: Stage>(
     trace: Option<&Trace>,
 ) -> Result {
     for rule in rules {
-        if (rule.applies)(input) {
-            match trace {
-                None => (rule.apply)(input)?,
-                Some(trace) => trace.apply(rule, input)?,
-            }
+        match trace {
+            None if (rule.applies)(input) => (rule.apply)(input)?,
+            None => {}
+            Some(trace) => trace.run(rule, input)?,
         }
     }
     Ok(())
@@ -155,18 +159,26 @@ impl Snapshot {
     }
 }
 
-/// The rules that are switched off for a session, and those that have fired.
+/// The rules that are switched off or forced for a session, and those that have fired.
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
     disabled: Mutex<Vec<&'static str>>,
+    forced: Mutex<Vec<&'static str>>,
     fired: Mutex<Vec<&'static str>>,
 }
 
 impl Trace {
-    /// Switches exactly these rules off, and clears the list of fired rules.
-    pub(crate) fn reset(&self, disabled: Vec<&'static str>) {
+    /// Switches exactly the `disabled` rules off, and clears the list of fired rules. The `forced` rules run even if their
+    /// preconditions do not hold; fired rules are then not recorded.
+    pub(crate) fn reset(&self, disabled: Vec<&'static str>, forced: Vec<&'static str>) {
         *self.disabled.lock() = disabled;
+        *self.forced.lock() = forced;
         self.fired.lock().clear();
+    }
+
+    /// Returns whether any rule is forced.
+    pub(crate) fn forces(&self) -> bool {
+        !self.forced.lock().is_empty()
     }
 
     /// Returns the rules that have fired since the last call, in order.
@@ -185,9 +197,14 @@ impl Trace {
     }
 
     #[cold]
-    fn apply<S: Stage>(&self, rule: &Rule<S>, input: &mut S::Input<'_>) -> Result {
-        if self.disabled.lock().contains(&rule.name) {
+    fn run<S: Stage>(&self, rule: &Rule<S>, input: &mut S::Input<'_>) -> Result {
+        let is_forced = self.forced.lock().contains(&rule.name)
+            && (rule.kind != RuleKind::Optimization || S::may_optimize(input));
+        if !(is_forced || (rule.applies)(input)) || self.disabled.lock().contains(&rule.name) {
             return Ok(());
+        }
+        if self.forces() {
+            return (rule.apply)(input);
         }
         let before = S::snapshot(input);
         let result = (rule.apply)(input);

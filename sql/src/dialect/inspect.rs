@@ -30,14 +30,20 @@ impl SessionContext {
 
     /// Starts to record which rules fire, and switches exactly the rules in `disabled` off.
     pub(crate) fn trace_rules(&self, disabled: &[&str]) -> Result<(), Error> {
+        self.reset_trace(disabled, &[])
+    }
+
+    /// Switches exactly the `disabled` rules off, and runs the `forced` ones regardless of their preconditions.
+    pub(crate) fn reset_trace(&self, disabled: &[&str], forced: &[&str]) -> Result<(), Error> {
         let rules = pipeline::rules();
-        let names = disabled.iter().map(|name| {
+        let find = |name: &&str| {
             let rule = rules.iter().find(|rule| rule.name == *name);
             rule.map(|rule| rule.name)
                 .ok_or_else(|| Error::statement(code::MISUSE, format!("no such rule: {name}")))
-        });
-        let names = names.collect::<Result<_, _>>()?;
-        self.trace.get_or_init(Trace::default).reset(names);
+        };
+        let known = |names: &[&str]| names.iter().map(find).collect::<Result<_, _>>();
+        let trace = self.trace.get_or_init(Trace::default);
+        trace.reset(known(disabled)?, known(forced)?);
         self.forget_rewritten();
         // The stand-in tables hold copies of the rewritten INSTEAD OF triggers.
         instead_of_triggers::set_stand_ins(self, false)?;

@@ -11,6 +11,12 @@ impl Session {
         self.client.trace_rules(disabled)
     }
 
+    /// Runs exactly these rules even where their preconditions do not hold, which must not change any result. For tests only.
+    #[doc(hidden)]
+    pub fn force_rules(&self, forced: &[&str]) -> Result<(), Error> {
+        self.client.reset_trace(&[], forced)
+    }
+
     /// Like [`Rewriter::take_fired_rules`](crate::Rewriter::take_fired_rules).
     #[doc(hidden)]
     #[must_use]

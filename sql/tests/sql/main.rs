@@ -17,6 +17,7 @@ mod import;
 mod layers;
 mod limits;
 mod pragmas;
+mod preconditions;
 mod queries;
 mod recorded_cases;
 mod rows;

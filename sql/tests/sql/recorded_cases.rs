@@ -1,8 +1,8 @@
 //! The SQL cases of `tests/sql/*.sql`, compared with answers recorded from stock SQLite.
 //!
 //! `tests/sql/run` documents the cases and their marks, and `tests/sql/run --record` writes the recordings. The comparison is that of the
-//! runner: types, integers, text, blobs and column names must be equal, and reals to 14 significant digits. The forms `temporary` and
-//! `quoted` and the check of the exported file run only there, through a node.
+//! runner: types, integers, text, blobs, column names and declared types must be equal, and reals to 14 significant digits.
+//! The other forms and the check of the exported file run only there, through a node.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ const SKIPPED_CASES: usize = 10;
 
 /// A case: its header line and the lines of its statements, as `tests/sql/recording.py` writes them.
 pub struct Case {
-    header: Value,
+    pub header: Value,
     pub statements: Vec<Value>,
 }
 
@@ -40,6 +40,8 @@ enum Difference {
     Refused,
     OtherRows,
     OtherOrder,
+    OtherNames,
+    OtherTypes,
 }
 
 pub fn case_files() -> Vec<PathBuf> {
@@ -106,9 +108,23 @@ fn recorded_rows(statement: &Value) -> Vec<String> {
         .collect()
 }
 
-/// Runs one statement and returns its rows, each as a JSON string. The column names come first, unless there are no rows.
+/// The result of a statement.
+#[derive(Debug, Default)]
+pub struct Answer {
+    /// The rows, each as a JSON string. The column names come first, unless there are no rows.
+    pub rows: Vec<String>,
+    pub names: Vec<String>,
+    pub types: Vec<Option<String>>,
+}
+
+/// Runs one statement and returns its [rows](Answer::rows).
 pub fn query(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
-    let mut rows = Vec::new();
+    answer(session, sql).map(|answer| answer.rows)
+}
+
+pub fn answer(session: &mut Session, sql: &str) -> Result<Answer, Error> {
+    let mut answer = Answer::default();
+    let rows = &mut answer.rows;
     let result = session.prepare(sql).and_then(|statement| {
         let Some(mut statement) = statement else {
             return Ok(());
@@ -123,21 +139,39 @@ pub fn query(session: &mut Session, sql: &str) -> Result<Vec<String>, Error> {
             }
             rows.push(Value::from_iter(statement.row().map(encode)).to_string());
         }
+        let columns = statement.columns();
+        (answer.names, answer.types) = (columns.names.clone(), columns.declared.clone());
         Ok(())
     });
     session.settle(drop);
-    result.map(|()| rows)
+    result.map(|()| answer)
 }
 
-fn compare(statement: &Value, answer: &Result<Vec<String>, Error>) -> Option<Difference> {
-    let mut rows = match (answer, statement["error"].is_string()) {
+fn compare(statement: &Value, answer: &Result<Answer, Error>) -> Option<Difference> {
+    let answer = match (answer, statement["error"].is_string()) {
         (Err(_), true) => return None,
         (Err(_), false) => return Some(Difference::Refused),
         (Ok(_), true) => return Some(Difference::Accepted),
-        (Ok(rows), false) => rows.clone(),
+        (Ok(_), false) if statement["any_rows"] == true => return None,
+        (Ok(answer), false) => answer,
     };
+    compare_rows(statement, answer.rows.clone()).or_else(|| compare_columns(statement, answer))
+}
+
+/// The recording has `names` only if there are no rows, and `types` only if a column has one.
+fn compare_columns(statement: &Value, answer: &Answer) -> Option<Difference> {
+    let listed = |member: &str| statement[member].as_array().cloned().unwrap_or_default();
+    if answer.rows.is_empty() && listed("names") != answer.names {
+        return Some(Difference::OtherNames);
+    }
+    let mut types = listed("types");
+    types.resize(answer.types.len(), Value::Null);
+    (json!(types) != json!(answer.types)).then_some(Difference::OtherTypes)
+}
+
+fn compare_rows(statement: &Value, mut rows: Vec<String>) -> Option<Difference> {
     let mut expected = recorded_rows(statement);
-    if rows == expected || statement["any_rows"] == true {
+    if rows == expected {
         return None;
     }
     rows.sort();
@@ -156,7 +190,7 @@ fn check_case(case: &Case, form: &str, prelude: &[&str]) -> Option<String> {
     }
     let (mut differs, mut accepts, mut report) = (false, false, String::new());
     for statement in &case.statements {
-        let answer = query(&mut session, statement["sql"].as_str().unwrap());
+        let answer = answer(&mut session, statement["sql"].as_str().unwrap());
         if let Some(difference) = compare(statement, &answer) {
             accepts |= difference == Difference::Accepted;
             differs |= difference != Difference::Accepted;
@@ -248,6 +282,23 @@ fn application_defined_aggregate() {
     assert!(checked > 100, "only {checked} cases were found");
 }
 
+#[test]
+fn comparison_includes_columns() {
+    let (_directory, _database, mut session) = open();
+    run(&mut session, "CREATE TABLE t(a DATE)").unwrap();
+    let answer = answer(&mut session, "SELECT a FROM t");
+    for (recorded, difference) in [
+        (json!({"names": ["a"], "types": ["DATE"]}), None),
+        (
+            json!({"names": ["(a)"], "types": ["DATE"]}),
+            Some(Difference::OtherNames),
+        ),
+        (json!({"names": ["a"]}), Some(Difference::OtherTypes)),
+    ] {
+        assert_eq!(compare(&recorded, &answer), difference, "{recorded}");
+    }
+}
+
 /// The comparison distinguishes types and large integers, and reports a statement that only SQLite refuses.
 #[test]
 fn comparison_is_exact() {
@@ -261,7 +312,7 @@ fn comparison_is_exact() {
         ("9007199254740993", json!(9_007_199_254_740_993_i64), true),
         ("9007199254740993", json!(9_007_199_254_740_992_i64), false),
     ] {
-        let answer = query(&mut session, &format!("SELECT {literal} AS v"));
+        let answer = answer(&mut session, &format!("SELECT {literal} AS v"));
         let difference = compare(&json!({"rows": [["v"], [recorded]]}), &answer);
         assert_eq!(difference.is_none(), is_equal, "{literal}");
         let difference = compare(&json!({"error": "refused"}), &answer);

@@ -112,15 +112,21 @@ pub(in crate::dialect) const PREPARATION: &[Rule<Preparation<'static>>] = &[
     Rule {
         name: "replace_triggers",
         kind: ForeignKeys,
-        applies: |it| !it.on_temporary && SchemaFeatures::may_replace(it.session, it.stmt),
-        apply: |it| parent_affinity::before_replace(it.session, it.stmt),
+        applies: |it| SchemaFeatures::may_replace(it.session, it.stmt),
+        apply: |it| match it.on_temporary {
+            true => Ok(()),
+            false => parent_affinity::before_replace(it.session, it.stmt),
+        },
     },
     // After `stored_asts` and `replace_triggers`, which remove the internal triggers that they do not expect.
     Rule {
         name: "trigger_carriers",
         kind: Compatibility,
         applies: |it| it.session.is_on(settings::RECURSIVE_TRIGGERS),
-        apply: |it| triggers::carriers::install(it.session, it.stmt),
+        apply: |it| match it.session.is_on(settings::RECURSIVE_TRIGGERS) {
+            true => triggers::carriers::install(it.session, it.stmt),
+            false => Ok(()),
+        },
     },
     // After the other changes of the schema: it remembers the address of the schema that it leaves.
     Rule {
