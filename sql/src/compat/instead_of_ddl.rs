@@ -105,7 +105,7 @@ fn change(stmt: &Stmt, sql: &str, schemas: &Schemas, on_temporary: bool) -> Resu
         true => schemas.temporary(),
         false => Some(schema),
     };
-    find(owner, schema, name, &view, if_not_exists)?;
+    is_new(owner, schema, name, &view, if_not_exists)?;
     Ok(Some(Change::Create {
         name: name.to_owned(),
         view,
@@ -128,25 +128,25 @@ pub(crate) fn nothing() -> Stmt {
     }
 }
 
-/// Returns the name of a new trigger's view as the schema spells it, or `None` if there is nothing to create.
+/// Checks a trigger's name and view. Returns false if there is nothing to create.
 /// `owner` is the schema of the trigger, unless that is empty, and `schema` is that of the view.
-pub(crate) fn find(
+pub(crate) fn is_new(
     owner: Option<&Schema>,
     schema: &Schema,
     name: &str,
     view: &str,
     if_not_exists: bool,
-) -> Result<Option<String>> {
+) -> Result<bool> {
     let refuse = |message: String| Err(LimboError::ParseError(message));
     let mut triggers = owner.into_iter().flat_map(|it| it.triggers(MAIN));
     if triggers.any(|trigger| trigger.name.eq_ignore_ascii_case(name)) {
         if if_not_exists {
-            return Ok(None);
+            return Ok(false);
         }
         return refuse(format!("trigger {name} already exists"));
     }
     match schema.get_view(MAIN, view) {
-        Some(view) => Ok(Some(view.name.clone())),
+        Some(_) => Ok(true),
         None if schema.has_table(MAIN, view) => {
             refuse(format!("cannot create INSTEAD OF trigger on table: {view}"))
         }

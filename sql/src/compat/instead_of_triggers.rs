@@ -114,8 +114,9 @@ fn targets(schema: &Schema) -> Vec<&str> {
         .filter(|trigger| trigger.time == TriggerTime::InsteadOf)
         .map(|trigger| trigger.table_name.as_str())
         .collect();
-    names.sort_unstable();
-    names.dedup();
+    // A temporary trigger spells the name as it was written.
+    names.sort_by_cached_key(|name| name.to_ascii_lowercase());
+    names.dedup_by(|a, b| a.eq_ignore_ascii_case(b));
     names
 }
 

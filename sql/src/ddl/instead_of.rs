@@ -7,7 +7,7 @@ use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Value};
 
 use crate::ast::visit::Result;
-use crate::compat::instead_of_ddl::{Change, ViewTriggers, find};
+use crate::compat::instead_of_ddl::{Change, ViewTriggers, is_new};
 use crate::context::SessionContext;
 use crate::schema::schema_rows;
 use crate::transaction::Nested;
@@ -50,13 +50,13 @@ impl ViewTriggers {
                     true => temporary.as_deref(),
                     false => Some(schema),
                 };
-                let Some(view) = find(owner, schema, name, view, *if_not_exists)? else {
+                if !is_new(owner, schema, name, view, *if_not_exists)? {
                     return Ok(());
-                };
+                }
                 if self.is_temporary {
                     schema_rows::begin_temporary_change(connection)?;
                 }
-                insert(connection, database(self.is_temporary), [name, &view, sql])?;
+                insert(connection, database(self.is_temporary), [name, view, sql])?;
                 if !self.is_temporary {
                     let version = connection.read_schema_version()?;
                     return connection.write_schema_version(version.wrapping_add(1));

@@ -90,11 +90,16 @@ impl EditedText {
             match item {
                 Item::Text(text) => self.text.push_str(text),
                 Item::Chain(chain) => {
-                    // The parentheses that separated it from the previous word may have been removed.
-                    self.text.push(' ');
+                    let start = self.text.len();
                     self.chain(&chain.0, " OR ", &mut |low, all| {
                         low.chain(all, " AND ", &mut Self::operand);
                     });
+                    // The parentheses that separated it from the previous word may have been removed. A needless space would
+                    // change the name of a result column.
+                    let (before, written) = self.text.split_at(start);
+                    if !before.ends_with(['(', ',']) && !written.starts_with(char::is_whitespace) {
+                        self.text.insert(start, ' ');
+                    }
                 }
             }
         }

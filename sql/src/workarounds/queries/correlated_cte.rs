@@ -37,7 +37,9 @@ pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>, has_quoted: bool) -> R
         && is_correlated(with, scope, &rule.quoted_columns)?
     {
         let mut with = properties::with_of(stmt).and_then(Option::take);
-        visit::statement(stmt, &with_copies(with.as_ref(), scope), &mut rule.copier)?;
+        let copies = with_copies(with.as_ref(), scope);
+        visit::statement(stmt, &copies, &mut rule.copier)?;
+        rule.copy_into_definitions(with.as_mut(), &copies)?;
         let references = TableReferences::in_statement(stmt, scope.schema)?;
         retain_used(&mut with, references, scope.schema)?;
         if let Some(place) = properties::with_of(stmt) {
@@ -83,6 +85,14 @@ struct CorrelatedCte {
     quoted_columns: HashSet<String>,
 }
 
+impl CorrelatedCte {
+    /// The subqueries of one definition may use another definition of the same WITH.
+    fn copy_into_definitions(&mut self, with: Option<&mut With>, copies: &Scope<'_>) -> Result {
+        let mut tables = with.into_iter().flat_map(|with| &mut with.ctes);
+        tables.try_for_each(|table| visit::select(&mut table.select, copies, &mut self.copier))
+    }
+}
+
 impl Visitor for CorrelatedCte {
     fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
         let Some(with) = &mut query.with else {
@@ -92,7 +102,9 @@ impl Visitor for CorrelatedCte {
             return Ok(());
         }
         let mut with = query.with.take();
-        visit::select(query, &with_copies(with.as_ref(), outer), &mut self.copier)?;
+        let copies = with_copies(with.as_ref(), outer);
+        visit::select(query, &copies, &mut self.copier)?;
+        self.copy_into_definitions(with.as_mut(), &copies)?;
         let references = TableReferences::within(query, outer.schema)?;
         retain_used(&mut with, references, outer.schema)?;
         query.with = with;

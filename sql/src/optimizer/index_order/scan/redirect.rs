@@ -54,7 +54,11 @@ impl Scan {
             value,
             dest: is_second,
         };
-        // The last of the key's registers is never written, and is therefore NULL.
+        let null = Insn::Null {
+            dest: key + fixed,
+            dest_end: None,
+        };
+        programs::append(program, [null]);
         programs::append(program, start.map(|start| copy(start.register, key, fixed)));
         let second = program.insns.len() + 2;
         programs::append(program, [pass(0), goto(second)]);
