@@ -77,32 +77,13 @@ impl Visitor for ShortCircuit {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        match expr {
-            Expr::Case {
-                base: None,
-                when_then_pairs,
-                ..
-            } => {
-                for (when, _) in when_then_pairs {
-                    guard(when, scope)?;
-                }
-            }
-            Expr::FunctionCall {
-                name,
-                args,
-                filter_over,
-                ..
-            } => {
-                let is = |other: &str| name.as_str().eq_ignore_ascii_case(other);
-                if let [condition, ..] = args.as_mut_slice()
-                    && (is("iif") || is("if"))
-                {
-                    guard(condition, scope)?;
-                }
-                filter(filter_over, scope)?;
-            }
-            Expr::FunctionCallStar { filter_over, .. } => filter(filter_over, scope)?,
-            _ => {}
+        for condition in branch_conditions(expr) {
+            guard(condition, scope)?;
+        }
+        if let Expr::FunctionCall { filter_over, .. } | Expr::FunctionCallStar { filter_over, .. } =
+            expr
+        {
+            filter(filter_over, scope)?;
         }
         Ok(Descend::Yes)
     }
@@ -132,6 +113,28 @@ impl Visitor for ShortCircuit {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns the conditions of a CASE without a base, or that of iif().
+pub(crate) fn branch_conditions(expr: &mut Expr) -> Vec<&mut Expr> {
+    match expr {
+        Expr::Case {
+            base: None,
+            when_then_pairs,
+            ..
+        } => when_then_pairs
+            .iter_mut()
+            .map(|(when, _)| &mut **when)
+            .collect(),
+        Expr::FunctionCall { name, args, .. }
+            if ["iif", "if"]
+                .iter()
+                .any(|it| name.as_str().eq_ignore_ascii_case(it)) =>
+        {
+            args.iter_mut().take(1).map(|it| &mut **it).collect()
+        }
+        _ => Vec::new(),
     }
 }
 
@@ -200,16 +203,23 @@ fn below_not(condition: &mut Expr, scope: &Scope<'_>) -> Result {
 
 /// Makes a condition short-circuit if an operand other than the first can fail.
 fn guard(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+    guard_operands(condition, scope, fails)
+}
+
+type Test = fn(&mut Expr, &Scope<'_>) -> Result<bool>;
+
+/// Makes a condition short-circuit before each operand that needs a guard.
+pub(crate) fn guard_operands(condition: &mut Expr, scope: &Scope<'_>, needs_guard: Test) -> Result {
     match condition {
         Expr::Parenthesized(list) => match list.as_mut_slice() {
-            [one] => guard(one, scope),
+            [one] => guard_operands(one, scope, needs_guard),
             _ => Ok(()),
         },
         Expr::Unary(UnaryOperator::Not, negated) => {
             let Some(operator) = operator(negated) else {
                 return Ok(());
             };
-            if !fails(negated, scope)? {
+            if !needs_guard(negated, scope)? {
                 return Ok(());
             }
             let negated = std::mem::replace(&mut **negated, Expr::Literal(Literal::Null));
@@ -222,14 +232,14 @@ fn guard(condition: &mut Expr, scope: &Scope<'_>) -> Result {
             if let Some(turned) = chain(terms, other) {
                 *condition = turned;
             }
-            guard(condition, scope)?;
+            guard_operands(condition, scope, needs_guard)?;
             // The statement may become text again, where an AND around it would bind more tightly.
             if matches!(condition, Expr::Binary(_, Operator::Or, _)) {
                 *condition = bracketed(std::mem::take(condition));
             }
             Ok(())
         }
-        Expr::Binary(_, Operator::And | Operator::Or, _) => in_order(condition, scope),
+        Expr::Binary(_, Operator::And | Operator::Or, _) => in_order(condition, scope, needs_guard),
         _ => Ok(()),
     }
 }
@@ -246,19 +256,19 @@ fn operator(expr: &Expr) -> Option<Operator> {
     }
 }
 
-fn in_order(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+fn in_order(condition: &mut Expr, scope: &Scope<'_>, needs_guard: Test) -> Result {
     let Some(operator) = operator(condition) else {
         return Ok(());
     };
-    if !fails(condition, scope)? {
+    if !needs_guard(condition, scope)? {
         return Ok(());
     }
     let whole = std::mem::replace(condition, Expr::Literal(Literal::Null));
     // Operands that may be evaluated together.
     let mut together: Vec<Vec<Expr>> = Vec::new();
     for mut term in terms(whole, operator) {
-        guard(&mut term, scope)?;
-        let is_guarded = fails(&mut term, scope)?;
+        guard_operands(&mut term, scope, needs_guard)?;
+        let is_guarded = needs_guard(&mut term, scope)?;
         match together.last_mut() {
             Some(last) if !is_guarded => last.push(term),
             _ => together.push(vec![term]),

@@ -19,4 +19,5 @@ pub(crate) mod replace_orphans;
 pub(crate) mod replace_reinsert;
 pub(crate) mod restrict_code;
 pub(crate) mod returning;
+pub(crate) mod returning_before_actions;
 pub(crate) mod self_referencing;

@@ -183,7 +183,7 @@ pub(crate) fn declared(key: &ForeignKey) -> Option<ForeignKey> {
 }
 
 /// Returns the declared ON DELETE and ON UPDATE actions of a key.
-pub(super) fn declared_actions(key: &ForeignKey) -> (RefAct, RefAct) {
+pub(crate) fn declared_actions(key: &ForeignKey) -> (RefAct, RefAct) {
     let declared = declared(key);
     let key = declared.as_ref().unwrap_or(key);
     (key.on_delete, key.on_update)

@@ -328,7 +328,8 @@ fn upserted(schema: &Schema, table: &str, upsert: &Upsert) -> Vec<Write> {
     updates.map(|update| complete(schema, update)).collect()
 }
 
-fn assigns_key(schema: &Schema, table: &str, sets: &[Set]) -> bool {
+/// Whether a SET clause may change a unique key.
+pub(crate) fn assigns_key(schema: &Schema, table: &str, sets: &[Set]) -> bool {
     let columns = sets.iter().flat_map(|set| &set.col_names);
     is_key(schema, table, columns.map(Name::as_str))
 }

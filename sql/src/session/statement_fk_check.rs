@@ -109,9 +109,7 @@ impl Session {
             is_touched && (is_autocommit || !key.deferred)
         };
         if statement.inner.num_columns() > 0 {
-            let is_immediate =
-                |child: &BTreeTable, key: &ForeignKey| !key.deferred && is_asked(child, key);
-            return self.retry_returning(statement, is_immediate);
+            return self.retry_returning(statement, is_asked);
         }
         if is_autocommit {
             let begun = crate::transaction::begin(&self.connection, "BEGIN IMMEDIATE");
@@ -140,7 +138,9 @@ impl Session {
         let queries = orphan_queries::queries(&self.connection, is_asked);
         self.client.recompile_statements();
         let start = || self.advance_atomically(statement);
-        let started = queries.and_then(|it| returning::with_check(&self.connection, it, start));
+        let commits = self.connection.get_auto_commit();
+        let started =
+            queries.and_then(|it| returning::with_check(&self.connection, it, commits, start));
         // The check is valid for this run only.
         self.client.recompile_statements();
         started.map_err(|error| self.explain_write(error))?

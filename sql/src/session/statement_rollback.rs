@@ -10,9 +10,11 @@
 //! Such a statement therefore runs inside a savepoint. If it returns rows, it runs once as a trial and then again, so
 //! that the client receives rows only if it succeeds.
 
+use limbo_core::vdbe::insn::Insn;
 use turso_parser::ast::ResolveType;
 
 use super::{Session, Statement, Step};
+use crate::engine::programs;
 use crate::error::{Error, code};
 use crate::foreign_keys::orphan_queries;
 use crate::virtual_tables::dml::flushing;
@@ -63,6 +65,11 @@ impl Session {
         }
         if done.is_ok() && has_pending_keys {
             done = self.check_pending_keys().map(|()| Step::Done);
+        }
+        if done.is_ok() && has_pending_keys && gives_rows {
+            // The engine would test its count only after the last row, when the statement can no longer be retried.
+            let counted = programs::run(&self.connection, [Insn::FkCheck { deferred: true }]);
+            done = counted.map_or_else(|error| Err(self.explain_write(error)), |()| done);
         }
         let changes = self.connection.changes();
         let keeps_changes = match &done {

@@ -3,7 +3,8 @@
 pub(crate) mod deleted_own_row;
 pub(crate) mod do_update_aborts;
 pub(crate) mod ignored_upsert;
-mod insert_program;
+pub(super) mod insert_program;
+pub(crate) mod replaced_parent;
 pub(crate) mod resolution_program;
 pub(crate) mod update_order;
 pub(crate) mod upsert_resolution;

@@ -3,6 +3,7 @@
 pub(crate) mod aggregates;
 pub(crate) mod blob_concat;
 pub(crate) mod case_affinity;
+pub(crate) mod changed_table;
 pub(crate) mod conflicts;
 pub(crate) mod cte_scope;
 pub(crate) mod ephemeral_counts;
