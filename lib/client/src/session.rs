@@ -13,7 +13,7 @@ mod preparation;
 
 use std::sync::Arc;
 
-use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Response};
+use ferrolite_wire::{ENGINE_RESTARTED_NO_STATEMENT_RUN, ErrorCode, NO_STATEMENT_RUN, Response};
 
 pub(crate) use self::call::{Call, PreparedSql};
 use self::guard::Guard;
@@ -253,7 +253,8 @@ impl Session {
 
     /// Whether a statement of a script may have committed before a later one failed with `error`.
     pub(crate) fn is_partly_committed(&self, call: &Call, error: &Error) -> bool {
-        let ran_none = matches!(error, Error::Server { code: ErrorCode::IOERR_NOT_LEADER, message } if message == NO_STATEMENT_RUN);
+        let ran_none = matches!(error, Error::Server { code: ErrorCode::IOERR_NOT_LEADER, message }
+            if message == NO_STATEMENT_RUN || message == ENGINE_RESTARTED_NO_STATEMENT_RUN);
         let report = self.connection.last_report();
         call.is_sent
             && call.runs_scripts()

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use ferrolite_wire::changes::{Changes, FullPosition, History};
-use ferrolite_wire::{ChangesFrom, ErrorCode, Value};
+use ferrolite_wire::{ChangesFrom, ENGINE_RESTARTED, ErrorCode, Value};
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -35,6 +35,11 @@ impl Failure {
             code,
             message: message.into(),
         }
+    }
+
+    /// Whether the code reports a change of leader, but the cause is that the SQL engine has failed.
+    pub(crate) fn is_engine_restart(&self) -> bool {
+        self.is_leadership_error() && self.message.starts_with(ENGINE_RESTARTED)
     }
 
     /// Whether the cause is that this node is not the leader, or has lost leadership.

@@ -46,6 +46,15 @@ impl Refusal {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "leader not found").with_code(UNDONE)
     }
 
+    /// The request had no effect because of `failure`, and may be retried.
+    pub(crate) fn undone(failure: &Failure) -> Self {
+        let mut refusal = Self::no_leader();
+        if failure.is_engine_restart() {
+            refusal.message.clone_from(&failure.message);
+        }
+        refusal
+    }
+
     /// A forwarded request was sent, and its response never arrived.
     pub(crate) fn lost(message: impl Into<String>) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, message).with_code(LOST)
@@ -65,7 +74,7 @@ impl Refusal {
 impl From<Failure> for Refusal {
     fn from(failure: Failure) -> Self {
         if failure.code == ErrorCode::IOERR_NOT_LEADER {
-            return Self::no_leader();
+            return Self::undone(&failure);
         }
         if matches!(
             failure.code,

@@ -9,6 +9,15 @@ use std::fmt;
 /// The message of [`ErrorCode::IOERR_NOT_LEADER`] for a multi-statement request in which no statement took effect.
 pub const NO_STATEMENT_RUN: &str = "not leader: no statement was run";
 
+/// The beginning of a message of [`ErrorCode::IOERR_NOT_LEADER`] whose cause is not a change of leader. The code still
+/// means that the statement had no effect and that the connection's transaction is lost, so clients retry as usual.
+pub const ENGINE_RESTARTED: &str =
+    "the SQL engine failed on another client's statement and was restarted";
+
+/// Replaces [`NO_STATEMENT_RUN`] if the cause is [`ENGINE_RESTARTED`].
+pub const ENGINE_RESTARTED_NO_STATEMENT_RUN: &str =
+    "the SQL engine failed on another client's statement and was restarted: no statement was run";
+
 /// The code of a FAILURE: an SQLite result code, possibly extended, or a protocol error code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ErrorCode(pub u64);

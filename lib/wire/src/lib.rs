@@ -52,7 +52,7 @@ pub mod state_report;
 mod tuple;
 mod value;
 
-pub use code::{ErrorCode, NO_STATEMENT_RUN};
+pub use code::{ENGINE_RESTARTED, ENGINE_RESTARTED_NO_STATEMENT_RUN, ErrorCode, NO_STATEMENT_RUN};
 pub use error::WireError;
 pub use frame::{DEFAULT_MAX_BODY_BYTES, Header, Progress, Version, WORD_BYTES, take_message};
 pub use node::{NodeInfo, NodesFormat, Role};

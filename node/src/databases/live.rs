@@ -89,6 +89,8 @@ pub(crate) struct LiveDatabase {
     writer_queued: Notify,
     /// Whether the database was closed because it is being deleted.
     is_deleted: AtomicBool,
+    /// Whether the database is closed because its engine has failed.
+    has_failed: AtomicBool,
     /// See [`extension`](Self::extension).
     extensions: [Extension; 2],
     /// Predicts which transactions write after they have read.
@@ -111,6 +113,7 @@ impl LiveDatabase {
             closing: Notify::new(),
             writer_queued: Notify::new(),
             is_deleted: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
             extensions: Default::default(),
             write_predictor: WritePredictor::default(),
             usage: Usage::default(),
@@ -305,6 +308,15 @@ impl LiveDatabase {
     /// Whether the database was closed because it is being deleted.
     pub(crate) fn is_deleted(&self) -> bool {
         self.is_deleted.load(Ordering::Acquire)
+    }
+
+    /// Records that the engine has failed, before the database is closed for that reason.
+    pub(crate) fn mark_failed(&self) {
+        self.has_failed.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn has_failed(&self) -> bool {
+        self.has_failed.load(Ordering::Acquire)
     }
 
     /// Waits until the database is closed.

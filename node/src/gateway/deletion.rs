@@ -30,7 +30,7 @@ impl Connection {
         Ok(Response::Empty)
     }
 
-    /// Replaces a "not leader" failure with the real cause if the database was deleted.
+    /// Replaces a "not leader" failure with the real cause if the database was deleted or its engine has failed.
     pub(super) fn explain(&self, database: Option<u64>, failure: Failure) -> Failure {
         let database = database.and_then(|id| self.databases.get(usize::try_from(id).ok()?));
         match database {
@@ -39,7 +39,8 @@ impl Connection {
             {
                 Failure::deleted(&database.name)
             }
-            _ => failure,
+            Some(database) => database.explain(failure),
+            None => failure,
         }
     }
 }

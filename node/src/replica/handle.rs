@@ -77,6 +77,7 @@ impl Handle {
 
     /// Reports that the engine of `database` can no longer be trusted. The database is closed and reopened.
     pub(crate) fn engine_failed(&self, database: &Arc<LiveDatabase>, reason: impl ToString) {
+        database.mark_failed();
         self.send(Event::EngineFailed {
             database: Arc::clone(database),
             reason: reason.to_string(),

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use ferrolite_wire::{ErrorCode, Response, WireError};
+use ferrolite_wire::{
+    ENGINE_RESTARTED, ENGINE_RESTARTED_NO_STATEMENT_RUN, ErrorCode, NO_STATEMENT_RUN, Response,
+    WireError,
+};
 
 use crate::databases::live::{Lost, OpenRefusal};
 use crate::error::Error;
@@ -44,6 +47,29 @@ impl Failure {
             "the SQL engine failed on this statement; see the node's log",
         )
         .closing()
+    }
+
+    /// The engine has failed in a group commit, which may have had writes of several clients.
+    pub(super) fn group_commit_failed() -> Self {
+        Self {
+            message: "the SQL engine failed on this statement, or on another client's that was queued with it; see the \
+                      node's log"
+                .to_owned(),
+            ..Self::engine_failed()
+        }
+    }
+
+    /// Names the failed engine as the cause of "not leader". The code remains, because drivers retry on it.
+    pub(super) fn after_engine_failure(mut self) -> Self {
+        if self.code == ErrorCode::IOERR_NOT_LEADER {
+            self.message = match self.message == NO_STATEMENT_RUN {
+                true => ENGINE_RESTARTED_NO_STATEMENT_RUN.to_owned(),
+                false => format!(
+                    "{ENGINE_RESTARTED}: this statement had no effect, and any open transaction was rolled back"
+                ),
+            };
+        }
+        self
     }
 
     /// Adapts the failure for a statement that certainly had no effect.

@@ -150,6 +150,9 @@ impl WebSession {
     /// Converts a failure, and remembers it if it is fatal: the client's next statements would be meant for a lost
     /// transaction.
     async fn note(&mut self, mut failure: failure::Failure) -> Failure {
+        if let Some(kept) = &self.kept {
+            failure = kept.database.explain(failure);
+        }
         let ends = failure.close;
         if !ends && let Some(kept) = &mut self.kept {
             Box::pin(missing_table::add_hint(kept, &mut failure)).await;

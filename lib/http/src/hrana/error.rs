@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use ferrolite_wire::ErrorCode;
+use ferrolite_wire::{ENGINE_RESTARTED, ErrorCode};
 use hyper::{Response, StatusCode};
 use serde::Deserialize;
 
@@ -46,7 +46,11 @@ impl StreamError {
     pub(super) fn after_part(self, note: &str) -> Self {
         match &*self.code {
             "LEADER_CHANGED" => {
-                let message = format!("SQLite error: leadership lost{note}");
+                let cause = match self.message.starts_with(ENGINE_RESTARTED) {
+                    true => ENGINE_RESTARTED,
+                    false => "leadership lost",
+                };
+                let message = format!("SQLite error: {cause}{note}");
                 Self::new(ErrorCode::IOERR.name(), message)
             }
             "SQLITE_BUSY" | "SQLITE_LOCKED" | "STREAM_EXPIRED" => {
@@ -71,6 +75,9 @@ impl StreamError {
 impl From<Failure> for StreamError {
     fn from(failure: Failure) -> Self {
         if failure.code == ErrorCode::IOERR_NOT_LEADER {
+            if failure.is_engine_restart() {
+                return Self::new("LEADER_CHANGED", failure.message + "; send it again");
+            }
             let message = "the leader changed: this statement had no effect, and any open transaction was rolled back; send it again";
             return Self::new("LEADER_CHANGED", message);
         }

@@ -99,6 +99,7 @@ async fn resume<N: Node>(
             stream.session.renew(permit);
             stream.session.begin_request(resent);
             stream.may_have_committed = false;
+            stream.continues_transaction = stream.session.in_transaction();
             return Ok(*stream);
         }
         Some(Found::Gone(loss)) => loss,
@@ -113,7 +114,7 @@ async fn resume<N: Node>(
         Loss::Transaction => first.is_some_and(baton::rolls_back),
     };
     if !is_known {
-        let message = "The stream has expired due to inactivity, a leader change or a permission change; its transaction and settings are lost";
+        let message = "The stream has expired due to inactivity, a leader change, a failure of the SQL engine or a permission change; its transaction and settings are lost";
         return Err(Refusal::bad_request(message).with_code("STREAM_EXPIRED"));
     }
     service.streams.check_capacity()?;

@@ -35,6 +35,8 @@ pub(crate) struct Stream<S> {
     stored: HashMap<i64, Arc<str>>,
     /// The current request may have committed a write, so it cannot be sent to another leader.
     pub(super) may_have_committed: bool,
+    /// A transaction was open when the current request arrived, so no new stream can repeat it.
+    pub(super) continues_transaction: bool,
     /// The current request comes from a WebSocket, which accepts a [`retraction`] and cannot move to another node.
     pub(super) is_socket: bool,
     /// The state that statements have left in the session.
@@ -55,6 +57,7 @@ impl<S: Session> Stream<S> {
             extent: AccessLevel::Reads,
             stored: HashMap::new(),
             may_have_committed: false,
+            continues_transaction: false,
             is_socket: false,
             left: Loss::Nothing,
             has_lost_counts: false,
@@ -165,7 +168,7 @@ impl<S: Session> Stream<S> {
         }
         let mut rows = Observer::new(rows);
         match self.session.run(statement, &mut rows).await {
-            Err(failure) if self.is_undone(&failure) => Err(Refusal::no_leader().into()),
+            Err(failure) if self.is_undone(&failure) => Err(self.undone(failure, text).into()),
             ran => {
                 self.may_have_committed = self.may_have_committed
                     || !self.session.in_transaction() && Effect::of_first(text) != Effect::Reads;
@@ -193,6 +196,16 @@ impl<S: Session> Stream<S> {
         failure.code == ErrorCode::IOERR_NOT_LEADER
             && !self.may_have_committed
             && !self.session.has_hidden_write()
+    }
+
+    /// Refuses a request that had no effect. Its retry would find the stream expired without knowing the cause, so a
+    /// failed engine is reported at once, except to a rollback.
+    fn undone(&self, failure: Failure, sql: &str) -> Refusal {
+        if failure.is_engine_restart() && self.continues_transaction && !baton::rolls_back(sql) {
+            let message = format!("The stream has expired: {}", failure.message);
+            return Refusal::bad_request(message).with_code("STREAM_EXPIRED");
+        }
+        Refusal::undone(&failure)
     }
 
     /// Runs a statement, and writes its result.
@@ -243,7 +256,9 @@ impl<S: Session> Stream<S> {
     async fn describe(&mut self, text: &Text, out: &mut String) -> Result<(), RequestError> {
         let sql = self.sql(text.sql.as_deref(), text.sql_id)?;
         let described = match self.session.describe(&sql).await {
-            Err(failure) if self.is_undone(&failure) => return Err(Refusal::no_leader().into()),
+            Err(failure) if self.is_undone(&failure) => {
+                return Err(self.undone(failure, &sql).into());
+            }
             described => described?,
         };
         out.push_str(r#"{"params":["#);

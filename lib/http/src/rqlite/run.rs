@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ferrolite_sql_text::statements;
-use ferrolite_wire::ErrorCode;
+use ferrolite_wire::{ENGINE_RESTARTED, ErrorCode};
 use hyper::StatusCode;
 
 use super::change_count::ChangeCount;
@@ -127,7 +127,7 @@ pub(super) async fn answer(
                     && !session.has_hidden_write()
                     && (options.extent == AccessLevel::Reads || !may_write(statements));
             if is_undone && out.rewind(start) {
-                return Err(Refusal::no_leader());
+                return Err(Refusal::undone(&failure));
             }
             if options.has_lost_snapshot(&failure) && out.rewind(start) {
                 return Err(Refusal::new(
@@ -429,7 +429,10 @@ async fn run_with_timeout(
 
 /// Adjusts an error for the fact that earlier statements have succeeded.
 fn after_others(failure: Failure) -> Failure {
-    if failure.code == ErrorCode::IOERR_NOT_LEADER {
+    if failure.is_engine_restart() {
+        let message = format!("{ENGINE_RESTARTED}: whether the request took effect is unknown");
+        Failure::new(ErrorCode::IOERR_LEADERSHIP_LOST, message)
+    } else if failure.code == ErrorCode::IOERR_NOT_LEADER {
         Failure::new(ErrorCode::IOERR_LEADERSHIP_LOST, failure.message)
     } else {
         failure
@@ -444,6 +447,7 @@ fn is_fatal(failure: &Failure) -> bool {
 /// The error message, in rqlite's wording where clients match on it.
 fn rqlite_message(failure: &Failure, kind: Kind) -> &str {
     match failure.code {
+        _ if failure.is_engine_restart() => &failure.message,
         ErrorCode::IOERR_LEADERSHIP_LOST => "leadership lost while committing log",
         ErrorCode::IOERR_NOT_LEADER => "not leader",
         ErrorCode::BUSY_TOO_STALE => "stale read",

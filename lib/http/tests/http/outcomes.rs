@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::{ENGINE_RESTARTED, ErrorCode, Value};
 use serde_json::{Value as Json, json};
 
 use crate::client::{Client, leading};
@@ -70,6 +70,32 @@ async fn committed_results_precede_a_leader_change() {
     assert_eq!(
         response["results"],
         json!([{ "rows_affected": 1 }, lost, lost])
+    );
+}
+
+#[tokio::test]
+async fn a_failed_engine_is_not_reported_as_a_leader_change() {
+    let (node, mut client) = leader().await;
+    let restarted = failing(ErrorCode::IOERR_NOT_LEADER, ENGINE_RESTARTED);
+    node.on("INSERT restarted", restarted);
+    let response = post(
+        &mut client,
+        "/db/request",
+        json!(["INSERT", "INSERT restarted"]),
+    )
+    .await;
+    let unknown = format!("{ENGINE_RESTARTED}: whether the request took effect is unknown");
+    assert_eq!(
+        response["results"],
+        json!([{ "rows_affected": 1 }, { "error": unknown }])
+    );
+    let execute = |sql| json!({ "type": "execute", "stmt": { "sql": sql } });
+    let body = json!({ "requests": [execute("INSERT"), execute("INSERT restarted")] });
+    let response = post(&mut client, "/v2/pipeline", body).await;
+    let message = format!("{ENGINE_RESTARTED}; send it again");
+    assert_eq!(
+        response["results"][1]["error"],
+        json!({ "code": "LEADER_CHANGED", "message": message })
     );
 }
 

@@ -153,6 +153,19 @@ impl ClientDatabase {
         }
     }
 
+    /// Names the cause of a failure if the engine of the session, or of an attached database, has failed.
+    pub(crate) fn explain(&self, failure: Failure) -> Failure {
+        match &self.state {
+            SessionState::Open(session)
+                if session.database.has_failed()
+                    || session.links.any(|link| link.database.has_failed()) =>
+            {
+                failure.after_engine_failure()
+            }
+            _ => failure,
+        }
+    }
+
     /// Whether there is a session whose database is open.
     pub(crate) fn is_usable(&self) -> bool {
         match &self.state {

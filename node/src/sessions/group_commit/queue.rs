@@ -220,7 +220,7 @@ pub(in crate::sessions) async fn run(
             WriteOutcome::of(request, verdict, &released)
         }
         // The runner panicked inside the engine, or the node is shutting down.
-        Err(_) => WriteOutcome::Failed(Failure::engine_failed()),
+        Err(_) => WriteOutcome::Failed(Failure::group_commit_failed()),
     }
 }
 

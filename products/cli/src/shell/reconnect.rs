@@ -25,7 +25,7 @@ use std::time::Duration;
 use ferrolite_client::{
     Builder, Client, DatabaseInfo, ExecResult, Session, StaleClient, Staleness,
 };
-use ferrolite_wire::{ErrorCode, Value};
+use ferrolite_wire::{ENGINE_RESTARTED, ErrorCode, Value};
 use tokio::time::Instant;
 
 use crate::cluster;
@@ -113,6 +113,8 @@ pub struct ReconnectingSession {
     savepoints: Savepoints,
     /// The open transaction was rolled back with its connection.
     is_lost: bool,
+    /// The server has reported that its SQL engine failed during the open transaction.
+    has_engine_failed: bool,
     /// The SQL that undoes the current batch. It is set until the batch succeeds, so that a cancelled batch is undone
     /// too.
     undo: Option<&'static str>,
@@ -142,6 +144,7 @@ impl ReconnectingSession {
             in_transaction: false,
             savepoints: Savepoints::default(),
             is_lost: false,
+            has_engine_failed: false,
             undo: None,
             last_used: Instant::now(),
             notify,
@@ -253,7 +256,7 @@ impl ReconnectingSession {
         self.drop_dead_session().await;
         if self.in_transaction && self.session.is_none() {
             self.is_lost = true;
-            return Err(transaction_lost());
+            return Err(self.transaction_lost());
         }
         self.open().await
     }
@@ -296,7 +299,10 @@ impl ReconnectingSession {
         if !session.is_closed() && self.last_used.elapsed() > PROBE_AFTER_IDLE {
             // Any response from a leader is enough. The actual statement reports engine errors.
             match session.query::<i64>("SELECT 1", ()).await {
-                Err(error) if error.is_not_leader() || session.is_closed() => self.session = None,
+                Err(error) if error.is_not_leader() || session.is_closed() => {
+                    self.note(&error);
+                    self.session = None;
+                }
                 Err(error) if self.in_transaction && is_aborted(&error) => return Some(error),
                 _ => {}
             }
@@ -470,6 +476,8 @@ impl ReconnectingSession {
 
     /// Records an error from direct use of the session. Drops the session if its server is no longer the leader.
     pub fn note(&mut self, error: &ferrolite_client::Error) {
+        self.has_engine_failed |= self.in_transaction
+            && matches!(error, ferrolite_client::Error::Server { message, .. } if message.starts_with(ENGINE_RESTARTED));
         if matches!(self.source, Source::Leader(_)) && leader_lost(error) {
             self.session = None;
         }
@@ -489,31 +497,35 @@ impl ReconnectingSession {
     }
 
     fn end_transaction(&mut self) {
-        (self.in_transaction, self.is_lost) = (false, false);
+        (self.in_transaction, self.is_lost, self.has_engine_failed) = (false, false, false);
         self.savepoints = Savepoints::default();
     }
 
     /// Handles a statement of a transaction that was rolled back with its connection.
     fn run_in_lost(&mut self, control: Option<&Control>) -> Result<StatementOutcome> {
         self.is_lost = true;
+        let lost = self.transaction_lost();
         let outcome = self.savepoints.in_aborted(control);
         if outcome.ends {
             self.end_transaction();
         }
         match outcome.succeeds {
             true => Ok(StatementOutcome::Nothing),
-            false => Err(transaction_lost()),
+            false => Err(lost),
         }
     }
-}
 
-fn transaction_lost() -> Error {
-    Error::Input {
-        message: "the connection to the server was lost, and the open transaction was rolled back"
-            .to_owned(),
-        advice: Some(
-            "run the transaction again from its BEGIN, or end it with ROLLBACK".to_owned(),
-        ),
+    fn transaction_lost(&self) -> Error {
+        let cause = match self.has_engine_failed {
+            true => ENGINE_RESTARTED,
+            false => "the connection to the server was lost",
+        };
+        Error::Input {
+            message: format!("{cause}, and the open transaction was rolled back"),
+            advice: Some(
+                "run the transaction again from its BEGIN, or end it with ROLLBACK".to_owned(),
+            ),
+        }
     }
 }
 
