@@ -107,8 +107,8 @@ pub fn real(value: f64) -> String {
     format!("({scaled}/{TWO_TO_200}/{TWO_TO_200})")
 }
 
-/// Like [`real`], but also exact in Ferrolite, whose engine can miss the last bit of a decimal with an extreme exponent.
-/// Such a value is written as a moderate one, multiplied or divided by powers of two.
+/// Like [`real`], but also exact where Ferrolite can miss the last bit of a decimal with an extreme exponent: in earlier
+/// releases, and in indexes. Such a value is written as a moderate one, multiplied or divided by powers of two.
 pub fn real_in_script(value: f64) -> String {
     let scale = 2f64.powi(200);
     let (mut scaled, mut factors) = (value, String::new());

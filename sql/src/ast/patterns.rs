@@ -13,10 +13,6 @@ pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
         }
     }
     let expr = match expr {
-        Expr::Collate(inner, _) => inner,
-        expr => expr,
-    };
-    let expr = match expr {
         Expr::MergedColumn(with_affinity) => with_affinity.last()?,
         expr => expr,
     };

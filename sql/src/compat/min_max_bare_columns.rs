@@ -16,7 +16,7 @@
 
 use limbo_core::vdbe::affinity::Affinity;
 use turso_parser::ast::{
-    As, Expr, GroupBy, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn, UnaryOperator,
+    As, Expr, GroupBy, Literal, Name, OneSelect, ResultColumn, Select, SortedColumn,
 };
 
 use super::aggregates::split;
@@ -24,8 +24,8 @@ use crate::ast::aggregates::contents::{self, is_aggregate};
 use crate::ast::aggregates::ownership::is_of;
 use crate::ast::patterns::{extreme, is_column};
 use crate::ast::properties;
-use crate::ast::scope::affinity::with_affinity;
-use crate::ast::scope::{Origin, ResolvedColumn, Scope, aliased_in};
+use crate::ast::scope::collation::like_column;
+use crate::ast::scope::{ResolvedColumn, Scope, aliased_in};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::functions::{self, Collation, Extreme};
 
@@ -54,15 +54,11 @@ struct Selector {
 
 impl Selector {
     /// Returns `None` if the collation is not one of SQLite's.
-    fn of(mut aggregate: Aggregate, scope: &Scope<'_>) -> Result<Option<Self>> {
-        let collation = match contents::explicit_collation(&mut aggregate.argument)? {
-            Some(name) => Collation::named(name.as_str()),
-            None => collation(&aggregate.argument, scope),
-        };
-        Ok(collation.map(|collation| Self {
+    fn of(aggregate: Aggregate, scope: &Scope<'_>) -> Option<Self> {
+        Some(Self {
+            collation: scope.collation(&aggregate.argument)?,
             aggregate,
-            collation,
-        }))
+        })
     }
 
     /// Returns an aggregate that computes the packed `value` of the selected row.
@@ -132,14 +128,13 @@ fn one_select(one: &mut OneSelect, order_by: &mut [SortedColumn], outer: &Scope<
         let unfiltered = last.0.into_iter().rfind(|it| it.filter.is_none());
         unfiltered.filter(|_| !is_grouped).unwrap_or(FIRST_ROW)
     });
-    let Some(selector) = Selector::of(aggregate, &scope)? else {
+    let Some(selector) = Selector::of(aggregate, &scope) else {
         return Ok(());
     };
-    let fallback = fallback.map(|it| Selector::of(it, &scope)).transpose()?;
     show_each(columns, &scope);
     let mut beside = BareColumns {
         selector,
-        fallback: fallback.flatten(),
+        fallback: fallback.and_then(|it| Selector::of(it, &scope)),
         grouped: Vec::new(),
         scope: &scope,
     };
@@ -213,20 +208,6 @@ impl Visitor for Extremes {
     }
 }
 
-/// Returns the collation of an expression without COLLATE, or `None` if it is not one of SQLite's.
-pub(crate) fn collation(expr: &Expr, scope: &Scope<'_>) -> Option<Collation> {
-    match expr {
-        Expr::Cast { expr: inner, .. } | Expr::Unary(UnaryOperator::Positive, inner) => {
-            collation(inner, scope)
-        }
-        Expr::Parenthesized(inner) if inner.len() == 1 => collation(inner.first()?, scope),
-        _ => match scope.column_through_joins(expr) {
-            Some(found) => found.collation(),
-            None => Some(Collation::Binary),
-        },
-    }
-}
-
 /// Expands each `*`, and pins the names of the result columns so that later changes keep them.
 pub(crate) fn show_each(columns: &mut Vec<ResultColumn>, scope: &Scope<'_>) {
     let shown = std::mem::take(columns).into_iter();
@@ -293,19 +274,6 @@ fn is_of_result(term: &Expr, columns: &[ResultColumn]) -> bool {
     }
 }
 
-impl ResolvedColumn<'_> {
-    /// Returns the column's collation, or `None` if it is not one of SQLite's.
-    fn collation(&self) -> Option<Collation> {
-        let Some(Origin { table, column }) = self.origin() else {
-            return Some(Collation::Binary);
-        };
-        let column = column.and_then(|column| table.columns().get(column));
-        column.map_or(Some(Collation::Binary), |column| {
-            Collation::named(&column.collation().name())
-        })
-    }
-}
-
 /// Replaces each bare column with its value in the row that has the extreme key.
 struct BareColumns<'s> {
     selector: Selector,
@@ -338,14 +306,8 @@ impl Visitor for BareColumns<'_> {
             return Ok(Descend::No);
         }
         let value = std::mem::replace(expr, Expr::Literal(Literal::Null));
-        let call = match found.affinity() {
-            None | Some(Affinity::None) => self.call(value),
-            Some(affinity) => with_affinity(self.call(value), affinity),
-        };
-        *expr = match collation {
-            Collation::Binary => call,
-            _ => Expr::Collate(Box::new(call), Name::exact(collation.name().to_owned())),
-        };
+        let affinity = found.affinity().unwrap_or(Affinity::None);
+        *expr = like_column(self.call(value), affinity, collation);
         Ok(Descend::No)
     }
 }

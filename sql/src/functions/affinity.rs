@@ -1,14 +1,22 @@
 //! Explicit affinity conversions. `ferrolite_as_number(x)` and `ferrolite_as_text(x)` convert a value as a comparison
-//! with a numeric or a text column does.
+//! with a numeric or a text column does. `ferrolite_as_real(x)` converts an integer as reading a REAL column does.
 
 use limbo_core::{LimboError, Value};
 
 pub(crate) const NUMBER: &str = "ferrolite_as_number";
+pub(crate) const REAL: &str = "ferrolite_as_real";
 pub(crate) const TEXT: &str = "ferrolite_as_text";
 
 pub(super) fn as_number(value: &Value) -> Result<Value, LimboError> {
     match value {
         Value::Text(text) if is_number(text.as_str()) => Ok(value.exec_cast("NUMERIC")?),
+        _ => Ok(value.clone()),
+    }
+}
+
+pub(super) fn as_real(value: &Value) -> Result<Value, LimboError> {
+    match value {
+        Value::Numeric(_) => Ok(value.exec_cast("REAL")?),
         _ => Ok(value.clone()),
     }
 }

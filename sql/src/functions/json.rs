@@ -7,6 +7,7 @@ mod binary;
 mod edit;
 pub(super) mod hidden_columns;
 mod path;
+pub(crate) mod subtype;
 mod valid;
 
 use limbo_core::json::{self, Conv, JsonCacheCell};

@@ -13,11 +13,12 @@
 //! 1, the nearest double (8 bytes), the remainder (8 bytes)  a number
 //! 2 or 3, the bytes, 0 0                                    a string or a blob; a 0 in it is written 0 1
 //! the row number (8 bytes)
-//! 0 | 1 and 8 bytes | 2 and 8 bytes | 3 and a string | 4 and a blob    the value
+//! 0 | 1 and 8 bytes | 2 and 8 bytes | 3 and a string | 4 and a blob | 5 and JSON    the value
 //! ```
 
 use std::sync::atomic::{self, AtomicU64};
 
+use limbo_core::types::{Text, TextSubtype};
 use limbo_core::{Numeric, Value};
 
 use super::arguments::bytes;
@@ -109,7 +110,11 @@ pub(super) fn pack(extreme: Extreme, arguments: &[Value]) -> Value {
             packed.extend(f64::from(*number).to_be_bytes());
         }
         Value::Text(text) => {
-            packed.push(3);
+            packed.push(if text.subtype == TextSubtype::Json {
+                5
+            } else {
+                3
+            });
             packed.extend(text.as_str().as_bytes());
         }
         Value::Blob(blob) => {
@@ -204,6 +209,7 @@ fn value(packed: &[u8]) -> Option<Value> {
         2 => Value::from_f64(f64::from_be_bytes(value.try_into().ok()?)),
         3 => Value::build_text(String::from_utf8(value.to_vec()).ok()?),
         4 => Value::from_blob(value.to_vec()),
+        5 => Value::Text(Text::json(String::from_utf8(value.to_vec()).ok()?)),
         _ => return None,
     })
 }

@@ -17,6 +17,7 @@ mod compile_options;
 mod concat;
 pub(crate) mod dates;
 pub(crate) mod declared_text;
+pub(crate) mod exact_reals;
 mod extensions;
 pub(crate) mod foreign_keys;
 mod json;
@@ -46,6 +47,7 @@ use table::Guard;
 pub(crate) use arguments::checked;
 pub(crate) use bytecode::{call_template, guard as guard_functions};
 pub(crate) use concat::JOINED;
+pub(crate) use json::subtype;
 pub(crate) use min_max_row::{BESIDE, Collation, Extreme};
 pub(crate) use pattern::{Case, MAX_PATTERN_BYTES, Pattern};
 pub(crate) use table::exists as function_exists;
@@ -70,9 +72,12 @@ const OWN_FUNCTIONS: [&str; 6] = [
 ];
 
 /// Added functions with their numbers of arguments.
-const FUNCTIONS: [(&str, RangeInclusive<usize>); 13] = [
+const FUNCTIONS: [(&str, RangeInclusive<usize>); 16] = [
     (affinity::NUMBER, 1..=1),
+    (affinity::REAL, 1..=1),
     (affinity::TEXT, 1..=1),
+    (subtype::WITH_SUBTYPE, 2..=2),
+    (subtype::CAST_TO_TEXT, 1..=1),
     (packed::FUNCTION, 0..=usize::MAX),
     (min_max_row::MAX, 2..=3),
     (min_max_row::MIN, 2..=3),
@@ -231,6 +236,9 @@ fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
     let first = arguments.first()?;
     match name {
         affinity::NUMBER => Some(affinity::as_number(first)),
+        affinity::REAL => Some(affinity::as_real(first)),
+        subtype::WITH_SUBTYPE => Some(Ok(subtype::set(first, arguments.get(1)))),
+        subtype::CAST_TO_TEXT => Some(subtype::cast_to_text(first)),
         affinity::TEXT => Some(affinity::as_text(first)),
         min_max_row::MAX => Some(Ok(min_max_row::pack(Extreme::Max, arguments))),
         min_max_row::MIN => Some(Ok(min_max_row::pack(Extreme::Min, arguments))),

@@ -11,7 +11,6 @@ use limbo_core::schema::{Index, IndexColumn, Schema, Table};
 use turso_parser::ast::{As, Expr, Literal, OneSelect, ResultColumn, Select, SelectTable, Stmt};
 
 use super::value_ranges::compares;
-use crate::ast::aggregates::contents;
 use crate::ast::from_clause;
 use crate::ast::properties::{self, MAIN};
 use crate::ast::scope::{Scope, is_rowid};
@@ -244,8 +243,7 @@ impl Tables {
 
 /// Whether an expression may take its collation from a COLLATE in one of its operands.
 fn collates(expr: &Expr) -> bool {
-    !matches!(expr, Expr::Qualified(..))
-        && !matches!(contents::explicit_collation(&mut expr.clone()), Ok(None))
+    crate::ast::scope::collation::explicit(expr).is_some()
 }
 
 /// Whether an expression of kind `other` that equals one of kind `one` also equals every value that the latter equals.

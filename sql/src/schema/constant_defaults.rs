@@ -69,6 +69,10 @@ fn number(digits: &str) -> Option<Value> {
             u64::from_str_radix(hex, 16).ok()?.cast_signed(),
         ));
     }
+    if let Some(real) = super::exact_numbers::respelled(digits.trim_start_matches('-')) {
+        let sign = if digits.starts_with('-') { -1.0 } else { 1.0 };
+        return Some(Value::from_f64(sign * real));
+    }
     let integer = digits.parse().map(Value::from_i64).ok();
     integer.or_else(|| digits.parse().map(Value::from_f64).ok())
 }

@@ -91,7 +91,11 @@ impl Scope<'_> {
     pub(super) fn value_type(&self, expr: &Expr) -> Option<ValueType> {
         Some(match expr {
             Expr::Id(_) | Expr::Name(_) | Expr::Qualified(..) | Expr::DoublyQualified(..) => {
-                ValueType::of_column(self.column(expr)?.affinity()?)
+                match self.column_through_joins(expr)? {
+                    // Of the columns of NEW and OLD, only the rowid has an affinity.
+                    found if found.source.is_row && !found.is_rowid() => ValueType::ANY,
+                    found => ValueType::of_column(found.affinity()?),
+                }
             }
             Expr::Collate(inner, _) => ValueType {
                 is_cast: false,

@@ -16,7 +16,9 @@ use turso_parser::ast::{
 use super::build::{self, column};
 use crate::ast::aggregates::contents::{self, Clause, Contents, Shape};
 use crate::ast::aggregates::ownership::{Position, Query, Role};
-use crate::ast::scope::{Scope, aliased_in};
+use crate::ast::json::may_have_subtype;
+use crate::ast::patterns::extreme;
+use crate::ast::scope::{Scope, aliased_in, collation};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{chains, properties};
 use crate::compat::min_max_bare_columns::{show_each, spell_out};
@@ -126,7 +128,7 @@ pub(crate) fn sort_compound_by_position(select: &mut Select) {
 
 /// Expands `*`, and replaces the aliases and positions that would mean something else after a split. Returns false if
 /// the query is invalid, and has to be left to the engine.
-pub(super) fn resolve_result_references(
+pub(crate) fn resolve_result_references(
     one: &mut OneSelect,
     order_by: &mut [SortedColumn],
     query: &Query<'_>,
@@ -323,7 +325,7 @@ impl Visitor for Lift<'_> {
         let is_window = !at.is_in_subquery && contents::is_window(expr);
         match self.query.role(expr, at)? {
             Role::Column => *expr = self.lift(expr),
-            Role::Aggregate | Role::OuterAggregate => *expr = self.lift_call(expr)?,
+            Role::Aggregate | Role::OuterAggregate => *expr = self.lift_call(expr),
             Role::Alias if at.is_in_subquery => {
                 if let Some(mut shown) = aliased(self.result, expr).map(copied)
                     && !Contents::of(&mut shown)?.window
@@ -331,7 +333,7 @@ impl Visitor for Lift<'_> {
                     *expr = *properties::bracketed(shown);
                 }
             }
-            _ if is_window && self.stage == Stage::Windows => *expr = self.lift_call(expr)?,
+            _ if is_window && self.stage == Stage::Windows => *expr = self.lift_call(expr),
             _ if is_window && self.stage == Stage::WindowOperands => {
                 if self.is_in_window {
                     return Ok(Descend::Yes);
@@ -372,21 +374,25 @@ impl Lift<'_> {
 
     /// Like [`lift`](Self::lift), for an aggregate or a window function. Unlike a column, a call may have a subtype,
     /// and has no collation unless an argument has an explicit one.
-    fn lift_call(&mut self, call: &mut Expr) -> Result<Expr> {
+    fn lift_call(&mut self, call: &mut Expr) -> Expr {
         let reference = self.lift(call);
+        let has_subtype = self.keeps_subtype && extreme(call).is_some() && may_have_subtype(call);
         let name = contents::call(call).map_or("", |(name, ..)| name);
         let is_one_of = |names: &[&str]| names.iter().any(|it| it.eq_ignore_ascii_case(name));
         let value = if is_one_of(&["count", "sum", "avg", "total"]) {
             reference
         } else if self.keeps_subtype && is_one_of(&["json_group_array", "json_group_object"]) {
             functions::expr("json", vec![reference])
+        } else if has_subtype {
+            let subtype = self.lift(&functions::expr("subtype", vec![call.clone()]));
+            functions::expr(functions::subtype::WITH_SUBTYPE, vec![reference, subtype])
         } else {
             opaque(reference)
         };
-        Ok(match contents::explicit_collation(call)? {
+        match collation::explicit(call).cloned() {
             Some(collation) => Expr::Collate(Box::new(value), collation),
             None => value,
-        })
+        }
     }
 
     /// Gives each result column that has become a column of the subquery its former name as an alias.

@@ -18,7 +18,6 @@ use turso_parser::ast::{
 
 use super::compound_subquery::{is_compound, nest_operand};
 use super::nesting::nest_with;
-use crate::ast::aggregates::contents;
 use crate::ast::patterns::is_column;
 use crate::ast::properties::{self, ExprProperties};
 use crate::ast::scope::Scope;
@@ -84,19 +83,15 @@ impl Visitor for CompoundLimit {
 /// nested query has. A column on the left overrides both, unless the last arm has COLLATE.
 fn check_collations(left: &Expr, query: &Select, outer: &Scope<'_>) -> Result {
     let scope = Scope::for_query(query, outer);
-    let first = collations(&query.body.select, &scope)?;
+    let first = collations(&query.body.select, &scope);
     let last = query.body.compounds.last();
-    let last = last
-        .map(|arm| collations(&arm.select, &scope))
-        .transpose()?;
+    let last = last.map(|arm| collations(&arm.select, &scope));
     let row = row_values::values(left);
     for (at, (first, last)) in first.iter().zip(last.iter().flatten()).enumerate() {
         let left = row.and_then(|row| row.get(at)).map_or(left, |value| value);
         let differs = match row_values::unwrapped(left) {
             Expr::Collate(..) => false,
-            left if is_column(left) => {
-                last.is_explicit && min_max_bare_columns::collation(left, outer) != last.collation
-            }
+            left if is_column(left) => last.is_explicit && outer.collation(left) != last.collation,
             _ => first.collation != last.collation,
         };
         if differs {
@@ -116,7 +111,7 @@ struct ColumnCollation {
 }
 
 /// Returns the collations of the result columns of an arm.
-fn collations(arm: &OneSelect, outer: &Scope<'_>) -> Result<Vec<ColumnCollation>> {
+fn collations(arm: &OneSelect, outer: &Scope<'_>) -> Vec<ColumnCollation> {
     let mut scope = Scope::within(outer);
     let values: Vec<Expr> = match arm {
         OneSelect::Values(rows) => rows
@@ -134,15 +129,9 @@ fn collations(arm: &OneSelect, outer: &Scope<'_>) -> Result<Vec<ColumnCollation>
                 .collect()
         }
     };
-    let collations = values.into_iter().map(|mut value| {
-        let explicit = contents::explicit_collation(&mut value)?;
-        Ok(ColumnCollation {
-            is_explicit: explicit.is_some(),
-            collation: match explicit {
-                Some(name) => Collation::named(name.as_str()),
-                None => min_max_bare_columns::collation(&value, &scope),
-            },
-        })
+    let collations = values.iter().map(|value| ColumnCollation {
+        is_explicit: crate::ast::scope::collation::explicit(value).is_some(),
+        collation: scope.collation(value),
     });
     collations.collect()
 }

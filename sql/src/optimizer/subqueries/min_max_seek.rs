@@ -28,6 +28,7 @@ use turso_parser::ast::{
 use super::build::{limit, number, subquery};
 use super::columns::{self, References, own};
 use crate::ast::aggregates::contents;
+use crate::ast::json::{may_have_subtype, reads_subtype};
 use crate::ast::patterns::{extreme, is_column, is_literal_or_parameter};
 use crate::ast::properties::{self, ExprProperties, MAIN};
 use crate::ast::row_values::unwrapped;
@@ -78,6 +79,8 @@ struct Usage<'s> {
     has_bare_column: bool,
     /// Another aggregate, a window function, a subquery or an unknown name.
     has_other: bool,
+    /// A function that reads the JSON subtype, which the value would lose in a subquery.
+    reads_subtype: bool,
     /// The explicit aliases of the result.
     aliases: Vec<String>,
 }
@@ -114,6 +117,7 @@ impl Visitor for Usage<'_> {
         {
             self.has_other = true;
         } else {
+            self.reads_subtype |= reads_subtype(expr);
             return Ok(Descend::Yes);
         }
         Ok(Descend::No)
@@ -198,6 +202,7 @@ fn one_select(
         call: None,
         has_bare_column: contents::has_star(columns),
         has_other: uses_alias,
+        reads_subtype: false,
         aliases: aliases.map(str::to_owned).collect(),
     };
     let mut evaluated: Vec<&mut Expr> = properties::shown(columns).collect();
@@ -209,6 +214,9 @@ fn one_select(
     let (Some(mut call), false) = (usage.call, usage.has_other) else {
         return Ok(false);
     };
+    if usage.reads_subtype && may_have_subtype(&mut call.argument) {
+        return Ok(false);
+    }
     let Some(access) = access(&mut call, from, where_clause.as_deref(), &scope)? else {
         return Ok(false);
     };

@@ -11,7 +11,7 @@
 use turso_parser::ast::{Expr, Literal, Select};
 
 use crate::ast::aggregates::contents::{self, Shape};
-use crate::ast::scope::Scope;
+use crate::ast::scope::{Scope, collation};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 
 pub(crate) struct WindowCollation;
@@ -47,7 +47,7 @@ impl Visitor for RepeatCollate {
             _ if contents::is_window(expr) || contents::is_aggregate(expr) => {
                 self.is_call = true;
                 visit::expr(expr, scope, self)?;
-                if let Some(collation) = contents::explicit_collation(expr)? {
+                if let Some(collation) = collation::explicit(expr).cloned() {
                     let call = std::mem::replace(expr, Expr::Literal(Literal::Null));
                     *expr = Expr::Collate(Box::new(call), collation);
                 }

@@ -12,29 +12,10 @@
 use turso_parser::ast::{Expr, OneSelect, Stmt};
 
 use super::{Keys, disguise_all};
+use crate::ast::json::reads_subtype;
 use crate::ast::properties;
 use crate::ast::scope::Scope;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-
-/// The functions that read the subtype of an argument.
-const READERS: [&str; 16] = [
-    "json_array",
-    "json_group_array",
-    "json_group_object",
-    "json_insert",
-    "json_object",
-    "json_quote",
-    "json_replace",
-    "json_set",
-    "jsonb_array",
-    "jsonb_group_array",
-    "jsonb_group_object",
-    "jsonb_insert",
-    "jsonb_object",
-    "jsonb_replace",
-    "jsonb_set",
-    "subtype",
-];
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     let keys = Keys::of(stmt, scope)?;
@@ -47,8 +28,8 @@ impl Visitor for Readers<'_> {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
-        if let Expr::FunctionCall { name, args, .. } = expr
-            && (READERS.iter()).any(|reader| reader.eq_ignore_ascii_case(name.as_str()))
+        if reads_subtype(expr)
+            && let Expr::FunctionCall { args, .. } = expr
         {
             for argument in args {
                 compute(argument, scope, self.0)?;

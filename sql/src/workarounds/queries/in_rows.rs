@@ -9,24 +9,27 @@
 //! query only if that can change the result, because the engine evaluates a list faster.
 
 use limbo_core::vdbe::affinity::Affinity;
-use turso_parser::ast::{CompoundOperator, CompoundSelect, Expr, OneSelect, ResultColumn, Select};
+use turso_parser::ast::{
+    CompoundOperator, CompoundSelect, Expr, OneSelect, ResultColumn, Select, UnaryOperator,
+};
 
 use crate::ast::aggregates::contents::{is_aggregate, is_subquery};
 use crate::ast::patterns::{is_column, is_literal_or_parameter};
-use crate::ast::properties::{alone, without_collation};
+use crate::ast::properties::alone;
 use crate::ast::row_values::{unwrapped, values};
 use crate::ast::scope::Scope;
 use crate::ast::scope::affinity::compares_like;
+use crate::ast::scope::collation::explicit;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::compat::min_max_bare_columns::collation;
+use crate::functions::Collation;
 
 pub(crate) struct InRows;
 
 type Row = [Box<Expr>];
 
-/// Whether the expression is an IN with VALUES or a list of rows, in which a value may have an affinity.
+/// Whether the expression is an IN with VALUES or a list of rows, in which a value may have an affinity or a collation.
 pub(crate) fn may_apply(expr: &Expr) -> bool {
-    let is_typed = |row: &Row| row.iter().any(|value| may_have_affinity(value));
+    let is_typed = |row: &Row| row.iter().any(|value| may_be_typed(value));
     match expr {
         Expr::InList { lhs, rhs, .. } => {
             values(lhs).is_some() && rhs.iter().filter_map(|row| values(row)).any(is_typed)
@@ -39,9 +42,12 @@ pub(crate) fn may_apply(expr: &Expr) -> bool {
     }
 }
 
-fn may_have_affinity(value: &Expr) -> bool {
-    let value = unwrapped(without_collation(unwrapped(value)));
-    is_column(value) || matches!(value, Expr::Cast { .. } | Expr::Subquery(_))
+fn may_be_typed(value: &Expr) -> bool {
+    match unwrapped(value) {
+        Expr::Cast { .. } | Expr::Subquery(_) | Expr::MergedColumn(_) => true,
+        Expr::Unary(UnaryOperator::Positive, operand) => may_be_typed(operand),
+        value => is_column(value) || explicit(value).is_some(),
+    }
 }
 
 impl Visitor for InRows {
@@ -105,12 +111,19 @@ fn is_mixed(left: &Row, rows: &[&Row], scope: &Scope<'_>) -> bool {
         let applied = |right: &Expr| Some(applied(scope.affinity(left)?, scope.affinity(right)?));
         let affinities = applied(last).zip(applied(value));
         affinities.is_some_and(|(one, other)| !compares_like(one, other))
-            || !is_column(left) && collation(last, scope) != collation(value, scope)
+            || collation(left, last, scope) != collation(left, value, scope)
     };
     others.iter().any(|row| {
         let mut columns = left.iter().zip(*last).zip(*row);
         columns.any(|((left, last), value)| differs(left, last, value))
     })
+}
+
+/// Returns the collation of `right` and whether it is explicit, unless `left` determines that of a comparison.
+fn collation(left: &Expr, right: &Expr, scope: &Scope<'_>) -> Option<(Option<Collation>, bool)> {
+    let is_explicit = explicit(right).is_some();
+    let is_left = explicit(left).is_some() || is_column(left) && !is_explicit;
+    (!is_left).then(|| (scope.collation(right), is_explicit))
 }
 
 /// Returns the affinity that a comparison applies to operands with these affinities.
