@@ -173,6 +173,19 @@ impl SessionContext {
         !self.settings_matter.load(Ordering::Relaxed) || self.settings().is_on(settings::OPTIMIZER)
     }
 
+    /// Returns the schemas of the temporary and the attached databases, by their numbers.
+    pub(crate) fn other_schemas(&self) -> Vec<(usize, std::sync::Weak<Schema>)> {
+        let temporary = self.temporary.schema();
+        let temporary = temporary.map(|it| (limbo_core::TEMP_DB_ID, Arc::downgrade(&it)));
+        let mut all = Vec::from_iter(temporary);
+        if !self.attached.is_empty() {
+            let list = self.attached.list();
+            let linked = list.iter().filter_map(|it| Some((it.id()?, &it.schema)));
+            all.extend(linked.map(|(id, schema)| (id, Arc::downgrade(schema))));
+        }
+        all
+    }
+
     /// Runs `act` with this session active on the thread. The engine may parse the text at address `text` for it.
     pub(crate) fn enter<T>(self: &Arc<Self>, text: usize, act: impl FnOnce() -> T) -> T {
         let active = Active {

@@ -13,6 +13,7 @@ use crate::context::SessionContext;
 use crate::context::temporary::Schemas;
 use crate::foreign_keys::deferred_violations;
 use crate::optimizer::conditions::partial_index_condition::excludes_null;
+use crate::optimizer::index_order::composite_index;
 
 /// The objects that a schema may contain. Only `false` is conclusive.
 #[derive(Debug, Clone, Copy)]
@@ -25,6 +26,8 @@ pub(super) struct SchemaFeatures {
     pub(super) autoincrement: bool,
     pub(super) expression_indexes: bool,
     pub(super) partial_indexes: bool,
+    /// A table with a composite index and another one.
+    pub(super) composite_indexes: bool,
     /// A partial index whose condition has IS NOT NULL.
     pub(super) not_null_indexes: bool,
     /// A PRIMARY KEY or UNIQUE constraint with `ON CONFLICT REPLACE`.
@@ -46,6 +49,7 @@ impl SchemaFeatures {
         autoincrement: true,
         expression_indexes: true,
         partial_indexes: true,
+        composite_indexes: true,
         not_null_indexes: true,
         replace_constraints: true,
         self_references: true,
@@ -94,6 +98,7 @@ impl SchemaFeatures {
             autoincrement: any_table(&|table| table.has_autoincrement),
             expression_indexes: keys.any(|key| key.expr.is_some()),
             partial_indexes: schema.indexes(MAIN).any(|it| it.where_clause.is_some()),
+            composite_indexes: composite_index::may_apply(schema),
             not_null_indexes: schema.indexes(MAIN).any(|index| excludes_null(index)),
             replace_constraints: any_table(&|table| table.rowid_alias_conflict_clause == replace)
                 || schema

@@ -3,9 +3,11 @@
 //! [`redundant_sort_keys`] removes the terms that cannot affect the order. [`join_order_for_limit`] makes the engine read a
 //! table in the requested order, and [`group_by_rowid`] and [`group_by_index`] let it form groups in that order. Where the
 //! engine sorts nevertheless, [`mark_sort_keys`] and [`partial_sort`] end the scan once the first rows are known.
-//! [`distinct_by_index`] skips duplicates.
+//! [`distinct_by_index`] skips duplicates. [`composite_index`] chooses among indexes with the same first columns.
 
 mod access_path;
+mod common_equality;
+pub(crate) mod composite_index;
 pub(crate) mod distinct_by_index;
 pub(crate) mod group_by_index;
 pub(crate) mod group_by_rowid;

@@ -259,7 +259,7 @@ fn indexed_by(key: Option<&Key>, schema: &Schema) -> Option<Indexed> {
 }
 
 /// Returns the table that a statement changes as a table in FROM.
-fn as_source(target: &QualifiedName, indexed: Option<Indexed>) -> SelectTable {
+pub(super) fn as_source(target: &QualifiedName, indexed: Option<Indexed>) -> SelectTable {
     let name = QualifiedName {
         alias: None,
         ..target.clone()

@@ -15,8 +15,8 @@ use super::table_rows::{self, Constraint};
 use super::{Result, refuse, rename};
 use crate::ast::tables::has_rowid;
 use crate::parser::schema_text::Columns;
-use crate::schema::constant_defaults;
 use crate::schema::schema_rows::Row;
+use crate::schema::{composite_key, constant_defaults};
 
 pub(super) fn add(editor: &Editor<'_>, column: &ColumnDefinition, text: &str) -> Result {
     let name = column.col_name.as_str();
@@ -94,6 +94,9 @@ fn needs_empty_table(
 }
 
 pub(super) fn remove(editor: &Editor<'_>, column: &str) -> Result {
+    if composite_key::contains(&editor.table, column) {
+        return refuse(format!("cannot drop PRIMARY KEY column: \"{column}\""));
+    }
     let mut rows = rename::with_string_literals(editor)?;
     let dependents = Dependents::before(editor, &rows, DROP_COLUMN);
     // The reasons why the column itself cannot be dropped come first.
@@ -138,7 +141,7 @@ pub(super) fn redefine(
             "cannot alter column \"{name}\" to the name \"{new_name}\"; use ALTER TABLE RENAME COLUMN"
         ));
     }
-    if old.primary_key() && !has_rowid(&editor.table) {
+    if composite_key::contains(&editor.table, name) && !has_rowid(&editor.table) {
         return refuse(format!(
             "cannot alter column \"{name}\": it is in the PRIMARY KEY of a WITHOUT ROWID table"
         ));

@@ -95,11 +95,12 @@ fn without(text: &str, clause: Range<usize>) -> Option<String> {
 
 /// Replaces the NOT NULL constraint of a column by the clause `new`, or removes it.
 pub(super) fn set_not_null(editor: &Editor<'_>, column: &str, new: Option<&str>) -> Result {
-    let Some((nth, known)) = editor.table.get_column(column) else {
+    let Some((nth, _)) = editor.table.get_column(column) else {
         return refuse(format!("no such column: {column}"));
     };
     // The key of a WITHOUT ROWID table is never NULL.
-    if new.is_none() && known.primary_key() && !has_rowid(&editor.table) {
+    let is_in_key = crate::schema::composite_key::contains(&editor.table, column);
+    if new.is_none() && is_in_key && !has_rowid(&editor.table) {
         return Ok(());
     }
     let edit = |table: TableText<'_>| {

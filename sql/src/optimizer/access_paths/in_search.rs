@@ -13,7 +13,7 @@
 use turso_parser::ast::{Expr, Stmt, UnaryOperator};
 
 use super::statistics;
-use crate::ast::scope::Scope;
+use crate::ast::scope::{Scope, is_rowid};
 use crate::ast::visit::Result;
 use crate::optimizer::conditions::each_filter;
 
@@ -40,14 +40,30 @@ fn weight(term: &Expr, scope: &Scope<'_>) -> Option<Expr> {
     else {
         return None;
     };
-    let column = scope.column(lhs);
-    let column = column.filter(|it| it.depth == 0 && it.leads_index(scope.schema))?;
-    let rows = statistics::row_count(column.source.table()?.get_name(), scope.schema)?;
+    let source = match (scope.column(lhs), &**lhs) {
+        (Some(it), _) if it.depth == 0 && it.leads_index(scope.schema) => it.source,
+        // Other rules use the rowid of a WITHOUT ROWID table, which clients cannot name.
+        (None, Expr::Qualified(table, name)) if is_rowid(name.as_str()) => {
+            scope.candidates(Some(table.as_str())).next()?
+        }
+        _ => return None,
+    };
+    let rows = statistics::row_count(source.table()?.get_name(), scope.schema)?;
     let is_needed = |count: &u32| f64::from(*count) * rows.sqrt() < SEEK;
     let operators = (OWN_OPERATORS..=MAX_OPERATORS).take_while(is_needed);
-    let mut weighted = lhs.clone();
-    for _ in operators {
-        weighted = Box::new(Expr::Unary(UnaryOperator::Positive, weighted));
+    let count = operators.count();
+    (count > 0).then(|| weighted(lhs, count))
+}
+
+/// Returns the condition that makes the engine search for the values of a column in a table of any size.
+pub(crate) fn greatest_weight(column: &Expr) -> Expr {
+    weighted(column, (OWN_OPERATORS..=MAX_OPERATORS).count())
+}
+
+fn weighted(column: &Expr, operators: usize) -> Expr {
+    let mut operand = Box::new(column.clone());
+    for _ in 0..operators {
+        operand = Box::new(Expr::Unary(UnaryOperator::Positive, operand));
     }
-    (weighted != *lhs).then_some(Expr::NotNull(weighted))
+    Expr::NotNull(operand)
 }

@@ -91,7 +91,7 @@ fn has_rivals(table: &QualifiedName, condition: &Expr, schema: &Schema) -> bool 
     searched > 1
 }
 
-fn column_name(expr: &Expr) -> Option<&str> {
+pub(crate) fn column_name(expr: &Expr) -> Option<&str> {
     match expr {
         Expr::Id(name) | Expr::Qualified(_, name) | Expr::DoublyQualified(_, _, name) => {
             Some(name.as_str())

@@ -2,7 +2,10 @@
 //!
 //! The engine assumes that 50 rows fit on a page. It scans a table of a few such pages, or builds an automatic index on
 //! it, rather than seek a rowid, and no hint prevents that. Such a table is therefore reported as [`MIN_ROWS`] large.
-//! The engine would also take the size of a partial index for that of its table. The stored statistics do not change.
+//! The engine would also take the size of a partial index for that of its table.
+//!
+//! A table may have grown since ANALYZE. Its statistics must not make a scan, or a search by some columns of an index,
+//! seem as cheap as the lookup of a unique key. The stored statistics do not change.
 
 use limbo_core::schema::{Index, Schema};
 
@@ -11,13 +14,20 @@ use crate::ast::properties::MAIN;
 /// The number of rows from which the engine prefers a seek, also for each value of an IN list.
 const MIN_ROWS: u64 = 512;
 
+/// The number of rows from which it prefers a single lookup in a unique index.
+const MIN_TINY_ROWS: u64 = 4;
+
+/// SQLite's threshold for a skip-scan: the average number of rows with the same value in the skipped column.
+pub(crate) const MIN_SKIPPED_ROWS: f64 = 18.0;
+
 /// Returns the query to run instead of the one by which the engine loads the statistics. It adds a last row for each
-/// table, which sets the row count.
+/// table, which sets the row count. A proper prefix of an index has at least two rows per value.
 pub(crate) fn adjusted_query(sql: &str) -> Option<String> {
     (sql == "SELECT tbl, idx, stat FROM sqlite_stat1").then(|| {
         format!(
-            "{sql} UNION ALL \
-             SELECT tbl, NULL, CAST(CASE WHEN size BETWEEN 51 AND {MIN_ROWS} THEN {MIN_ROWS} ELSE size END AS TEXT) \
+            "SELECT tbl, idx, replace(replace(stat, ' 1 ', ' 2 '), ' 1 ', ' 2 ') FROM sqlite_stat1 UNION ALL \
+             SELECT tbl, NULL, CAST(CASE WHEN size BETWEEN 51 AND {MIN_ROWS} THEN {MIN_ROWS} \
+             ELSE max(size, {MIN_TINY_ROWS}) END AS TEXT) \
              FROM (SELECT tbl, max(CAST(stat AS INTEGER)) AS size FROM sqlite_stat1 GROUP BY tbl) WHERE size > 0"
         )
     })

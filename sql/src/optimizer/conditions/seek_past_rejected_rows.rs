@@ -34,13 +34,16 @@ const STEPS_BEFORE_SEEK: i64 = 4;
 /// The number of seeks without such steps that follow one that was needed.
 const DIRECT_SEEKS: i64 = 3;
 
-pub(crate) fn applies(program: &PreparedProgram, schema: &Schema) -> bool {
-    !rejections::find(program, schema).is_empty()
+/// The schemas of the databases other than the main one, by their numbers.
+type Others = [(usize, std::sync::Weak<Schema>)];
+
+pub(crate) fn applies(program: &PreparedProgram, schema: &Schema, others: &Others) -> bool {
+    !rejections::find(program, schema, others).is_empty()
 }
 
-pub(crate) fn edit(program: &mut PreparedProgram, schema: &Schema) {
+pub(crate) fn edit(program: &mut PreparedProgram, schema: &Schema, others: &Others) {
     let mut initial_values = Vec::new();
-    for (index_loop, rejection) in rejections::find(program, schema) {
+    for (index_loop, rejection) in rejections::find(program, schema, others) {
         let skip = Skip {
             index_loop: &index_loop,
             rejection: &rejection,

@@ -13,28 +13,18 @@ use limbo_core::schema::Index;
 use turso_parser::ast::{Indexed, Name, Stmt};
 
 use super::single_table::{SingleTable, choose_indexes};
-use crate::ast::properties::MAIN;
 use crate::ast::scope::Scope;
 use crate::ast::visit::Result;
-
-/// SQLite's threshold for the average number of rows with the same value in the first column.
-const MIN_ROWS_PER_VALUE: u64 = 18;
+use crate::optimizer::access_paths::statistics;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
     choose_indexes(stmt, scope, choose)
 }
 
 fn choose(table: &SingleTable<'_>) -> Result<Option<Indexed>> {
-    let statistics = &table.scope.schema.analyze_stats;
     let has_few_values = |index: &Index| {
-        let all = statistics.table_stats(MAIN, &index.table_name);
-        let rows = all.and_then(|it| {
-            it.index_stats
-                .get(&index.name)?
-                .avg_rows_per_distinct_prefix
-                .first()
-        });
-        rows.is_some_and(|rows| *rows >= MIN_ROWS_PER_VALUE)
+        let rows = statistics::rows_per_value(index, table.scope.schema).next();
+        rows.is_some_and(|rows| rows >= statistics::MIN_SKIPPED_ROWS)
     };
     if !table
         .indexes()

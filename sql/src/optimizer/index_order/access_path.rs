@@ -3,7 +3,7 @@
 //! Without statistics the estimates are those that SQLite documents: all tables are equally large, one value in an
 //! index has ten rows, and a bound leaves a quarter of the rows.
 
-use limbo_core::schema::{Column, EXPR_INDEX_SENTINEL, Index, Table};
+use limbo_core::schema::{Column, EXPR_INDEX_SENTINEL, Index, Schema, Table};
 use limbo_core::vdbe::CollationSeq;
 use turso_parser::ast::{Expr, Indexed, Literal, Name, Operator, SortOrder};
 
@@ -21,6 +21,8 @@ const ONE_BOUND: f64 = 1.0 / 4.0;
 const TWO_BOUNDS: f64 = 1.0 / 64.0;
 /// Statistics do not count NULLs, and a column that has any often has many.
 const NULLS: f64 = 1.0 / 2.0;
+/// The cost of skipping to the next value of a column, in rows.
+const SKIP: f64 = 10.0;
 const PARTIAL_INDEX: f64 = 1.0 / 2.0;
 
 /// A way to read a table: by an index, or by rowid.
@@ -36,7 +38,13 @@ pub(super) struct AccessPath<'a> {
     pub(super) fraction: f64,
     /// It finds at most one row.
     pub(super) is_unique: bool,
+    /// Equalities and lists fix all columns of a unique key.
+    pub(super) is_whole_key: bool,
     pub(super) uses_list: bool,
+    pub(super) starts_with_list: bool,
+    pub(super) finds_null: bool,
+    /// The column after the fixed ones has a bound.
+    pub(super) is_bounded: bool,
 }
 
 struct PathColumn<'a> {
@@ -69,6 +77,56 @@ impl AccessPath<'_> {
             Some(index) if index.where_clause.is_some() => None,
             Some(index) => Some(Indexed::IndexedBy(Name::exact(index.name.clone()))),
         }
+    }
+
+    /// Returns the number of the index's columns that narrow the search.
+    pub(super) fn searched(&self) -> usize {
+        let declared = self.index.map_or(1, |it| it.columns.len());
+        declared.min(self.equal + usize::from(self.is_bounded))
+    }
+
+    /// Returns the rows that it reads if it skips through the values of its next column to an equality on the one after
+    /// that. ANALYZE must have found few such values.
+    pub(super) fn rows_with_skip(&self, terms: &[&Term<'_>], schema: &Schema) -> Option<f64> {
+        let next = self.columns.get(self.equal + 1)?;
+        let mut equalities = terms.iter().filter(|it| it.test == Test::Equal);
+        let is_served = equalities.any(|it| next.is(it.operand, it.collation));
+        let index = self.index.filter(|_| is_served && !self.uses_list)?;
+        let rows: Vec<f64> = statistics::entries(index, schema)
+            .into_iter()
+            .chain(statistics::rows_per_value(index, schema))
+            .collect();
+        let [searched, skipped, found, ..] = *rows.get(self.equal..)? else {
+            return None;
+        };
+        (skipped >= statistics::MIN_SKIPPED_ROWS).then_some(searched / skipped * (found + SKIP))
+    }
+
+    /// Whether it has the operand of a term among its columns.
+    pub(super) fn contains(&self, term: &Term<'_>) -> bool {
+        self.columns.iter().any(|it| it.operand == term.operand)
+    }
+
+    /// Whether a term is an equality on its first column.
+    pub(super) fn begins_with(&self, term: &Term<'_>) -> bool {
+        let first = self.columns.first();
+        term.test == Test::Equal && first.is_some_and(|it| it.is(term.operand, term.collation))
+    }
+
+    /// Whether both paths have the same first column.
+    pub(super) fn begins_like(&self, other: &Self) -> bool {
+        let firsts = self.columns.first().zip(other.columns.first());
+        firsts.is_some_and(|(own, other)| own.is(other.operand, other.collation))
+    }
+
+    /// Whether it searches by all columns that another path does, and by more. It then never reads more rows, whatever
+    /// the estimates are.
+    pub(super) fn extends(&self, other: &Self) -> bool {
+        let own = || self.columns.iter().take(self.searched());
+        let mut others = other.columns.iter().take(other.searched());
+        self.searched() > other.searched()
+            && other.index.is_none_or(|it| it.where_clause.is_none())
+            && others.all(|it| own().any(|own| own.is(it.operand, it.collation)))
     }
 
     /// Returns the position of a key among the columns of the path.
@@ -205,6 +263,7 @@ impl<'a> Query<'a> {
         };
         let (mut equal, mut needs, mut seeks) = (0, 0, 1.0);
         let (mut uses_list, mut finds_null, mut is_unique) = (false, false, false);
+        let (mut starts_with_list, mut is_bounded) = (false, false);
         for column in &columns {
             let about = || {
                 terms
@@ -217,7 +276,9 @@ impl<'a> Query<'a> {
                 Test::Above | Test::Below => None,
             });
             let Some((values, term)) = fixing.min_by_key(|(values, it)| (*values, it.needs)) else {
-                found *= match [Test::Above, Test::Below].map(|it| about().any(|t| t.test == it)) {
+                let bounds = [Test::Above, Test::Below].map(|it| about().any(|t| t.test == it));
+                is_bounded = bounds.contains(&true);
+                found *= match bounds {
                     [true, true] => TWO_BOUNDS,
                     [false, false] => 1.0,
                     _ => ONE_BOUND,
@@ -229,6 +290,7 @@ impl<'a> Query<'a> {
                 Some(average) => *average as f64,
                 None => (found * FURTHER_EQUALITY).min(EQUAL_ROWS),
             };
+            starts_with_list |= equal == 0 && values > 0;
             equal += 1;
             needs |= term.needs;
             seeks *= f64::from(values.max(1));
@@ -248,7 +310,11 @@ impl<'a> Query<'a> {
             needs,
             fraction: (seeks * found.max(1.0) / all).min(1.0),
             is_unique: is_unique && !uses_list,
+            is_whole_key: is_unique,
             uses_list,
+            starts_with_list,
+            finds_null,
+            is_bounded,
         }
     }
 }

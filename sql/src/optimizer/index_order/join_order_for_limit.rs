@@ -89,8 +89,14 @@ fn remove_parentheses(one: &mut OneSelect) -> usize {
 fn in_index_order(query: &Query<'_>) -> Option<Vec<Step>> {
     let first = query.keys.first().filter(|_| !query.sorts_groups)?.table;
     let (path, order) = ordered_path(query, &query.keys, query.key_count)?;
+    let paths = query.paths(first, &query.tables.get(first)?.filters, |_| true);
+    let has_rival = paths.iter().filter(|it| it.searched() > 0).count() > 1;
     // The engine finds this plan itself.
-    if query.tables.len() == 1 && order.is_complete && best_filter(query, first) >= path.fraction {
+    if query.tables.len() == 1
+        && order.is_complete
+        && !has_rival
+        && best_filter(query, first) >= path.fraction
+    {
         return None;
     }
     Some(join(query, first, path.hint())?.0)
@@ -115,12 +121,22 @@ pub(super) fn ordered_path<'a>(
             .then(others.keys.cmp(&its.keys))
             .then(width(one).cmp(&width(other)))
     })?;
-    let excess = match query.tables.len() > 1 || path.index.is_none() {
+    let excess = max_excess(query, &path);
+    let filters = query.paths(first, &table.filters, |term| term.needs == 0);
+    let has_listed_key = filters.iter().any(|it| it.is_whole_key && it.equal > 1);
+    let is_best =
+        !path.is_unique && !has_listed_key && path.fraction <= best_filter(query, first) * excess;
+    is_best.then_some((path, order))
+}
+
+/// Returns how many times the rows of the best filter a path may read if it provides the order.
+pub(super) fn max_excess(query: &Query<'_>, path: &AccessPath<'_>) -> f64 {
+    let terms = query.tables.first().map_or(&[][..], |it| &it.filters.terms);
+    let filters_in_index = query.rows(0).is_some() && terms.iter().all(|it| path.contains(it));
+    match query.tables.len() > 1 || path.index.is_none() || filters_in_index {
         true => MAX_EXCESS,
         false => MAX_EXCESS_WITH_LOOKUPS,
-    };
-    let is_best = !path.is_unique && path.fraction <= best_filter(query, first) * excess;
-    is_best.then_some((path, order))
+    }
 }
 
 /// Starts with a table that has a condition, and among those with the one for which the fewest other rows are read.

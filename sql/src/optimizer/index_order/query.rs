@@ -1,4 +1,4 @@
-//! Analysis of a query with LIMIT: its tables, its sort keys, and the conditions that an index can serve.
+//! Analysis of a query: its tables, its sort keys, and the conditions that an index can serve.
 //!
 //! Names need not be qualified. A query with a name that cannot be resolved is not analysed.
 
@@ -42,6 +42,46 @@ pub(super) struct Query<'a> {
     columns: &'a [ResultColumn],
     order_by: &'a [SortedColumn],
     group_by: &'a [Box<Expr>],
+    condition: Option<&'a Expr>,
+}
+
+/// The parts of a query that are analysed.
+pub(super) struct Clauses<'a> {
+    pub(super) columns: &'a [ResultColumn],
+    pub(super) from: &'a FromClause,
+    pub(super) condition: Option<&'a Expr>,
+    pub(super) group_by: &'a [Box<Expr>],
+    pub(super) order_by: &'a [SortedColumn],
+}
+
+impl<'a> Clauses<'a> {
+    /// Analyses a query with or without LIMIT, whose tables are those of `scope`.
+    pub(super) fn analyse(&self, scope: &'a Scope<'a>) -> Option<Query<'a>> {
+        let mut query = self.empty(scope);
+        query.add_tables(self.from)?;
+        if query.add_keys().is_none() {
+            query.keys.clear();
+        }
+        query.add_conditions(self.from, self.condition)?;
+        Some(query)
+    }
+
+    fn empty(&self, scope: &'a Scope<'a>) -> Query<'a> {
+        Query {
+            schema: scope.schema,
+            tables: Vec::new(),
+            keys: Vec::new(),
+            key_count: 0,
+            groups: Vec::new(),
+            sorts_groups: false,
+            is_fixed: false,
+            scope,
+            columns: self.columns,
+            order_by: self.order_by,
+            group_by: self.group_by,
+            condition: self.condition,
+        }
+    }
 }
 
 /// A table or subquery in FROM.
@@ -119,24 +159,17 @@ fn analyse_with<T>(
     let around = Scope::for_query(select, outer);
     let mut scope = Scope::within(&around);
     scope.add_from(from);
-    let mut query = Query {
-        schema: outer.schema,
-        tables: Vec::new(),
-        keys: Vec::new(),
-        key_count: 0,
-        groups: Vec::new(),
-        sorts_groups: false,
-        is_fixed: false,
-        scope: &scope,
+    let clauses = Clauses {
         columns,
-        order_by: &select.order_by,
+        from,
+        condition: where_clause.as_deref(),
         group_by: group_by.as_ref().map_or(&[], |it| &it.exprs),
+        order_by: &select.order_by,
     };
+    let mut query = clauses.empty(&scope);
     let is_known = query.add_tables(from).is_some()
         && add_keys(&mut query).is_some()
-        && query
-            .add_conditions(from, where_clause.as_deref())
-            .is_some();
+        && query.add_conditions(from, clauses.condition).is_some();
     Ok(is_known.then(|| decide(&query)).flatten())
 }
 

@@ -9,12 +9,17 @@ use std::rc::Rc;
 use super::keys::Key;
 use super::sources::{Join, Rows, Set, Source};
 use super::terms::{Choice, Filter, Term, Test};
+use crate::optimizer::access_paths::statistics::MIN_SKIPPED_ROWS;
 
 const TABLE_ROWS: f64 = 1e6;
 /// The rows per value of a column that is not unique.
 const EQUAL_ROWS: f64 = 10.0;
 /// The share of those rows that an equality on a further column of the index leaves.
 const FURTHER_COLUMN: f64 = 0.9;
+/// The factor for the rows per value of a [shared](Source::is_shared) first column, such as a tenant.
+const SHARED_COLUMN: f64 = 10.0;
+/// The factor for several columns of a unique key, which usually find the rows of one parent.
+const PART_OF_KEY: f64 = 0.25;
 /// The size of a range in an OR relative to a single one. A pattern has two, of which one is usually empty.
 const RANGE_OF_CHOICE: f64 = 1.0 / 4.0;
 /// The share of a table that a partial index has.
@@ -284,6 +289,11 @@ impl<'j> Plan<'j> {
             |term: &&Term| term.is_join() && !term.is_implied && !is_asked(&term.column);
         if source.is_table() && step.built == 0.0 && terms.iter().any(is_checked) {
             share *= JOINED;
+            // The same rows are read again for each earlier row, whose number may be underestimated.
+            let is_shared = matches!(step.by[..], [only] if source.is_shared(&only.column));
+            if is_shared && !step.is_single && !self.is_by_keys() {
+                step.each.cost *= SHARED_COLUMN;
+            }
         }
         // A query is expected to find something.
         let least = match step.by.iter().any(|term| term.needs != 0) {
@@ -475,6 +485,17 @@ fn search<'j>(source: &'j Source, key: &'j Key, terms: &[&'j Term]) -> Option<St
             continue;
         }
         let bounds = [Test::Above, Test::Below].map(|test| about().find(|term| term.test == test));
+        let is_next = |term: &&Term| term.is_join() && term.column == key.column(equal + 1);
+        if let Some(&each) = key.rows_per_value.get(equal)
+            && each >= MIN_SKIPPED_ROWS
+            && (1..key.columns.len() - 1).contains(&equal)
+            && bounds.iter().all(Option::is_none)
+            && terms.iter().any(is_next)
+        {
+            // The loop skips to the matching rows of each value.
+            (seeks, rows, equal) = (seeks * (rows / each).max(1.0), each, equal + 1);
+            continue;
+        }
         rows *= match bounds {
             [Some(_), Some(_)] => TWO_BOUNDS,
             [None, None] => 1.0,
@@ -483,6 +504,15 @@ fn search<'j>(source: &'j Source, key: &'j Key, terms: &[&'j Term]) -> Option<St
         };
         by.extend(bounds.into_iter().flatten());
         break;
+    }
+    let is_guess = by.len() == 1 && equal == 1 && key.rows_per_value.is_empty();
+    if is_guess && source.is_shared(key.column(0)) {
+        // The index may be newer than the statistics of another one.
+        let measured = source.rows_per_value(key.column(0));
+        rows = measured.unwrap_or(rows * SHARED_COLUMN);
+    }
+    if key.is_unique && equal > 1 && key.rows_per_value.is_empty() {
+        rows *= PART_OF_KEY;
     }
     // A unique index may contain NULL many times, and IS finds all of them.
     let is_unique =

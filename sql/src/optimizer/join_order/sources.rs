@@ -99,6 +99,31 @@ impl Source {
         matches!(&self.rows, Rows::Table { keys, .. } if keys.iter().any(|key| key.column(0) == term.column))
     }
 
+    /// Whether many rows probably share each value of a column. It begins a composite key whose second column has a
+    /// term, or a unique composite key and another one.
+    pub(super) fn is_shared(&self, column: &str) -> bool {
+        let Rows::Table { keys, .. } = &self.rows else {
+            return false;
+        };
+        let alike = || keys.iter().filter(|it| it.column(0) == column);
+        alike().any(|key| {
+            key.columns.get(1).is_some_and(|second| {
+                key.is_unique && alike().count() > 1
+                    || self.terms.iter().any(|term| term.column == *second)
+            })
+        })
+    }
+
+    /// Returns the average number of rows per value of a column, if the statistics of any key tell.
+    pub(super) fn rows_per_value(&self, column: &str) -> Option<f64> {
+        let Rows::Table { keys, .. } = &self.rows else {
+            return None;
+        };
+        let complete = keys.iter().filter(|it| it.predicate.is_none());
+        let mut alike = complete.filter(|it| it.column(0) == column);
+        alike.find_map(|it| it.rows_per_value.first().copied())
+    }
+
     /// Removes the partial indexes that may lack some of the rows.
     fn retain_complete_keys(&mut self) {
         if let Rows::Table { keys, .. } = &mut self.rows {
@@ -255,7 +280,10 @@ impl Join {
         for condition in &known {
             self.add_condition(condition, inner, false, push)?;
         }
-        for condition in Ranges::of(&known, push.tables, push.schema)?.values() {
+        let ranges = Ranges::of(&known, push.tables, push.schema)?;
+        let bounds = ranges.bounds().filter(|(it, _)| self.continues_key(it));
+        let bounds: Vec<_> = bounds.map(|(_, condition)| condition).collect();
+        for condition in ranges.values().chain(bounds) {
             if !known.contains(condition) {
                 self.add_condition(condition, inner, true, push)?;
             }
@@ -283,6 +311,19 @@ impl Join {
             }
         }
         Ok(())
+    }
+
+    /// Whether a column is the second one of a unique key.
+    fn continues_key(&self, column: &Expr) -> bool {
+        let Expr::Qualified(table, name) = column else {
+            return false;
+        };
+        let is_second =
+            |key: &Key| key.is_unique && key.column(1).eq_ignore_ascii_case(name.as_str());
+        self.sources.iter().any(|source| {
+            matches!(&source.rows, Rows::Table { keys, .. }
+                if source.name == table.as_str() && keys.iter().any(is_second))
+        })
     }
 
     /// Records a condition for the sources whose rows it filters, which are those in `chooses`.

@@ -1,6 +1,7 @@
 //! Queries and data changes, compared with SQLite's results.
 
 mod compat;
+mod composite_keys;
 mod compounds;
 mod conditions;
 mod fuzz_rewriter;

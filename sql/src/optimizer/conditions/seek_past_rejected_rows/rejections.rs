@@ -7,13 +7,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use limbo_core::schema::{IndexColumn, Schema};
+use limbo_core::schema::{IndexColumn, Schema, Table};
 use limbo_core::vdbe::BranchOffset;
 use limbo_core::vdbe::affinity::Affinity;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Func, PreparedProgram};
 use turso_parser::ast::SortOrder;
 
+use super::Others;
 use super::index_loop::{IndexLoop, body, index_loops};
 use crate::ast::properties::MAIN;
 use crate::engine::instructions::{index_of, numbered};
@@ -48,7 +49,11 @@ pub(super) enum Boundary {
 }
 
 /// Returns the rejections of all loops in a program.
-pub(super) fn find(program: &PreparedProgram, schema: &Schema) -> Vec<(IndexLoop, Rejection)> {
+pub(super) fn find(
+    program: &PreparedProgram,
+    schema: &Schema,
+    others: &Others,
+) -> Vec<(IndexLoop, Rejection)> {
     let loops: Vec<IndexLoop> = index_loops(program).collect();
     if loops.is_empty() {
         return Vec::new();
@@ -63,7 +68,8 @@ pub(super) fn find(program: &PreparedProgram, schema: &Schema) -> Vec<(IndexLoop
     let entries: HashMap<usize, usize> = entries.collect();
     let mut found = Vec::new();
     for index_loop in loops {
-        let mut analysis = Analysis::new(program, schema, &index_loop);
+        let mut analysis = Analysis::new(program, &index_loop);
+        analysis.table = table(program, &index_loop, schema, others);
         let first = body(program, &index_loop);
         // Other edits enter a loop at its start too, where an outer join would set its flag.
         let is_entered = |at: usize| {
@@ -86,6 +92,28 @@ pub(super) fn find(program: &PreparedProgram, schema: &Schema) -> Vec<(IndexLoop
         found.extend(rejections.map(|rejection| (index_loop.clone(), rejection)));
     }
     found
+}
+
+/// Returns the table of a loop's index. Tables of different databases may have the same name.
+fn table(
+    program: &PreparedProgram,
+    index_loop: &IndexLoop,
+    main: &Schema,
+    others: &Others,
+) -> Option<Arc<Table>> {
+    let name = &index_loop.index.table_name;
+    let mut indexes = main.get_indices(MAIN, name);
+    if indexes.any(|it| Arc::ptr_eq(it, &index_loop.index)) {
+        return main.get_table(MAIN, name);
+    }
+    let database = numbered(program).find_map(|(_, instruction)| match *instruction {
+        Insn::OpenRead { cursor_id, db, .. } | Insn::OpenWrite { cursor_id, db, .. } => {
+            (cursor_id == index_loop.cursor_id).then_some(db)
+        }
+        _ => None,
+    })?;
+    let (_, schema) = others.iter().find(|(id, _)| *id == database)?;
+    schema.upgrade()?.get_table(MAIN, name)
 }
 
 /// What a register holds.
@@ -123,7 +151,8 @@ struct Test {
 
 struct Analysis<'p> {
     program: &'p PreparedProgram,
-    schema: &'p Schema,
+    /// The table of the index, if it is known.
+    table: Option<Arc<Table>>,
     index_loop: &'p IndexLoop,
     /// The cursor on the table whose row the index entry refers to.
     table_cursor: Option<usize>,
@@ -138,10 +167,10 @@ struct Analysis<'p> {
 }
 
 impl<'p> Analysis<'p> {
-    fn new(program: &'p PreparedProgram, schema: &'p Schema, index_loop: &'p IndexLoop) -> Self {
+    fn new(program: &'p PreparedProgram, index_loop: &'p IndexLoop) -> Self {
         Self {
             program,
-            schema,
+            table: None,
             index_loop,
             table_cursor: None,
             registers: HashMap::new(),
@@ -472,13 +501,7 @@ impl<'p> Analysis<'p> {
         let Some(key) = index.columns.get(column) else {
             return Affinity::Integer;
         };
-        // The index of a temporary table may have the name of a permanent one.
-        let mut indexes = self.schema.get_indices(MAIN, &index.table_name);
-        let is_known = indexes.any(|it| Arc::ptr_eq(it, index));
-        let table = self
-            .schema
-            .get_table(MAIN, &index.table_name)
-            .filter(|_| is_known);
+        let table = self.table.as_ref();
         let declared = table.and_then(|it| Some(it.columns().get(key.pos_in_table)?.affinity()));
         declared.unwrap_or(Affinity::Blob)
     }

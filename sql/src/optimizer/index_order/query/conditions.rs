@@ -24,6 +24,7 @@ pub(crate) struct Conditions<'a> {
 }
 
 /// A comparison of an operand with values that do not depend on its row.
+#[derive(Clone, Copy)]
 pub(crate) struct Term<'a> {
     pub(crate) operand: Operand<'a>,
     pub(crate) test: Test,

@@ -1,8 +1,8 @@
 //! The tables and columns of a query that an expression refers to.
 
-use limbo_core::schema::Column;
+use limbo_core::schema::{Column, Index};
 use limbo_core::vdbe::CollationSeq;
-use turso_parser::ast::Expr;
+use turso_parser::ast::{Expr, ResultColumn};
 
 use super::{Query, Set};
 use crate::ast::patterns;
@@ -50,11 +50,30 @@ impl<'a> Query<'a> {
         sources.position(|it| std::ptr::eq(it, source))
     }
 
+    /// Whether an index has the columns of a table that the result and WHERE refer to.
+    pub(crate) fn is_covered_by(&self, table: usize, index: &Index) -> bool {
+        let has = |at: usize| index.column_table_pos_to_index_pos(at).is_some();
+        let covers = |expr: &Expr| {
+            let used = self.uses(expr).into_iter().flat_map(|it| it.columns);
+            used.filter(|(of, _)| *of == table).all(|(_, at)| has(at))
+        };
+        let declared = self.tables.get(table).and_then(|it| it.table);
+        let declared = declared.map_or(&[][..], |it| it.columns());
+        let mut all = declared.iter().enumerate();
+        let has_all = all.all(|(at, column)| column.is_rowid_alias() || has(at));
+        self.condition.is_none_or(covers)
+            && self.columns.iter().all(|column| match column {
+                ResultColumn::Expr(expr, _) => covers(expr),
+                ResultColumn::Star | ResultColumn::TableStar(_) => has_all,
+            })
+    }
+
     /// Returns what an expression refers to, or `None` if one of its names is not a column.
     pub(super) fn uses(&self, expr: &Expr) -> Option<Uses<'_>> {
         let mut uses = Uses {
             query: self,
             tables: 0,
+            columns: Vec::new(),
             may_use_alias: false,
             is_unresolved: false,
         };
@@ -71,6 +90,8 @@ impl<'a> Query<'a> {
 pub(super) struct Uses<'q> {
     query: &'q Query<'q>,
     pub(super) tables: Set,
+    /// The positions of the table and of the column, for each column other than the rowid.
+    columns: Vec<(usize, usize)>,
     /// An unqualified name is also the alias of another expression.
     pub(super) may_use_alias: bool,
     is_unresolved: bool,
@@ -84,6 +105,9 @@ impl Uses<'_> {
         };
         if let Some(table) = self.query.position(column.source) {
             self.tables |= 1 << table;
+            if let Operand::Column(at) = operand_of(&column) {
+                self.columns.push((table, at));
+            }
         }
         if let Expr::Id(name) | Expr::Name(name) = name
             && let Some(aliased) = aliased_in(self.query.columns, name.as_str())
