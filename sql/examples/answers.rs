@@ -1,7 +1,7 @@
 //! Prints the engine's results for randomly generated SQL as JSON. `tests/workloads/beside-sqlite` compares them with
 //! stock SQLite's.
 //!
-//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --rich | --views | --plans] SEEDS STEPS [FIRST-SEED]`. Each seed is one
+//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --rich | --views | --plans | --schemas] SEEDS STEPS [FIRST-SEED]`. Each seed is one
 //! client with a new database; the option chooses another [generator](ferrolite_workloads::grammar). Each line is an
 //! object with `seed`, the statement in the format of `ferrolite_workloads::grammar::json`, and either `names`,
 //! `types`, `rows` and `instructions`, or `error`. A query also runs with the optimizer off; if that result is not the same, it is in
@@ -9,7 +9,7 @@
 //! skipped. A panic is an error that begins with `panic:`, and ends its seed.
 //!
 //! With `--plans`, every step also runs with the optimizer off, and without each optimization that has changed it. The
-//! results that are not the same are in `without`, by the name of the rule.
+//! results that are not the same are in `without`, by the name of the rule. `--schemas` is the same with a random schema.
 //!
 //! With `--rich`, the statements are only printed, so that they can be respelled and then replayed.
 //!
@@ -265,9 +265,16 @@ fn views(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
     vec![statements]
 }
 
-/// The first step creates the database.
 fn plans(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
-    let mut plans = Plans::new(rng);
+    steps_of(Plans::new(rng), steps)
+}
+
+fn schemas(rng: Rng, steps: usize) -> Vec<Vec<Statement>> {
+    steps_of(Plans::with_random_schema(rng), steps)
+}
+
+/// The first step creates the database.
+fn steps_of(mut plans: Plans, steps: usize) -> Vec<Vec<Statement>> {
     let mut all = vec![plans.schema()];
     all.extend((0..steps).map(|_| plans.next_step().statements));
     all
@@ -308,7 +315,7 @@ fn main() -> Fallible<()> {
     // The message of a panic is printed as its statement's error.
     std::panic::set_hook(Box::new(|_| {}));
     let mut args = std::env::args().skip(1).peekable();
-    let usage = "usage: answers [--typed | --rich | --views | --plans] SEEDS STEPS [FIRST-SEED] | answers --replay";
+    let usage = "usage: answers [--typed | --rich | --views | --plans | --schemas] SEEDS STEPS [FIRST-SEED] | answers --replay";
     let mode = args.next_if(|arg| arg.starts_with("--"));
     let generate: Generate = match mode.as_deref() {
         None => general,
@@ -316,6 +323,7 @@ fn main() -> Fallible<()> {
         Some("--rich") => rich,
         Some("--views") => views,
         Some("--plans") => plans,
+        Some("--schemas") => schemas,
         Some("--replay") => return replay(),
         Some(_) => return Err(usage.into()),
     };
@@ -337,7 +345,7 @@ fn main() -> Fallible<()> {
         let mut client = Client::new()?;
         for (nth, step) in generate(Rng::with_seed(seed), steps).iter().enumerate() {
             match mode.as_deref() {
-                Some("--plans") if nth > 0 => {
+                Some("--plans" | "--schemas") if nth > 0 => {
                     client.step_without_each_rule(seed, step, &mut out)?
                 }
                 _ => client.step(seed, step, &mut out)?,

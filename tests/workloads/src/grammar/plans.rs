@@ -13,8 +13,9 @@ use crate::grammar::statement::{Kind, Statement, Step, Value};
 
 const SCHEMA: &str = include_str!("plans/schema.sql");
 const TEMPLATES: &str = include_str!("plans/templates.txt");
+const SCHEMAS: &str = include_str!("plans/schemas.txt");
 
-/// Generates the database of a forum, and statements on it. No step changes the database.
+/// Generates a database, and statements on it. No step changes the database.
 #[derive(Debug, Clone)]
 pub struct Plans {
     rng: Rng,
@@ -22,16 +23,29 @@ pub struct Plans {
     rules: BTreeMap<&'static str, Vec<&'static str>>,
     /// The expansions of `@rule` in the current step.
     fixed: BTreeMap<&'static str, String>,
+    /// Those of the schema, which hold in every step.
+    fixed_by_schema: BTreeMap<&'static str, String>,
     productions: Vec<Production>,
 }
 
 impl Plans {
-    /// Creates a generator that takes all its choices from `rng`.
+    /// Creates a generator for the database of a forum. It takes all its choices from `rng`.
     #[must_use]
     pub fn new(rng: Rng) -> Self {
+        Self::of(TEMPLATES, rng)
+    }
+
+    /// Creates a generator that also draws the schema from `plans/schemas.txt`: overlapping composite keys and indexes,
+    /// with no, partial, stale or full statistics.
+    #[must_use]
+    pub fn with_random_schema(rng: Rng) -> Self {
+        Self::of(SCHEMAS, rng)
+    }
+
+    fn of(templates: &'static str, rng: Rng) -> Self {
         let mut rules = BTreeMap::<_, Vec<_>>::new();
         let mut name = "";
-        for line in TEMPLATES.lines().filter(|line| !line.starts_with("--")) {
+        for line in templates.lines().filter(|line| !line.starts_with("--")) {
             if let Some(alternative) = line.strip_prefix("    ") {
                 rules.entry(name).or_default().push(alternative);
             } else if let Some((head, rest)) = line.split_once(':') {
@@ -43,12 +57,18 @@ impl Plans {
             rng,
             rules,
             fixed: BTreeMap::new(),
+            fixed_by_schema: BTreeMap::new(),
             productions: Vec::new(),
         }
     }
 
-    /// Returns the statements that create the tables and their rows. For half of the seeds they end with ANALYZE.
+    /// Returns the statements that create the tables and their rows. For about half of the seeds they include ANALYZE.
     pub fn schema(&mut self) -> Vec<Statement> {
+        if self.rules.contains_key("schema") {
+            let text = self.expand("$schema");
+            self.fixed_by_schema = std::mem::take(&mut self.fixed);
+            return text.split("; ").map(|sql| statement(sql, false)).collect();
+        }
         let analyze = self.rng.bool().then_some("ANALYZE");
         let all = SCHEMA.split_terminator(";\n").chain(analyze);
         all.map(|sql| statement(sql, false)).collect()
@@ -56,7 +76,7 @@ impl Plans {
 
     /// Returns the next step, in which exactly one statement has productions.
     pub fn next_step(&mut self) -> Step {
-        self.fixed.clear();
+        self.fixed.clone_from(&self.fixed_by_schema);
         let text = self.expand("$step");
         let binds = self.rng.bool();
         let statements = text.split("; ").map(|sql| match sql.strip_prefix('!') {
