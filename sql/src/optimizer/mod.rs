@@ -264,6 +264,10 @@ impl Stage for Optimizer<'static> {
     fn snapshot(input: &Optimizer<'_>) -> Snapshot {
         Snapshot::of(&input.stmt)
     }
+
+    fn may_optimize(input: &Optimizer<'_>) -> bool {
+        input.is_qualified
+    }
 }
 
 /// Returns the statement's tables, and collects them first if no earlier rule has.
