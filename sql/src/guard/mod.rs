@@ -244,33 +244,11 @@ pub(crate) fn statement_end(mut tokens: Scanner<'_>) -> usize {
 /// The tokens of a [`Scanner`] up to the first semicolon, each without its enclosing quotes.
 pub(crate) struct Words<'a> {
     rest: &'a str,
-    /// Whether the last word was quoted.
-    quoted: bool,
 }
 
 impl<'a> Words<'a> {
     pub(crate) fn of(sql: &'a str) -> Self {
-        Self {
-            rest: sql,
-            quoted: false,
-        }
-    }
-
-    /// Returns the input from the next word on.
-    pub(crate) fn next_on(&mut self) -> &'a str {
-        let next = Scanner::new(self.rest).next();
-        next.and_then(|token| self.rest.get(token.start..))
-            .unwrap_or_default()
-    }
-
-    /// Returns the input after the last word.
-    pub(crate) fn rest(&self) -> &'a str {
-        self.rest
-    }
-
-    /// Returns whether the last word was quoted.
-    pub(crate) fn is_quoted(&self) -> bool {
-        self.quoted
+        Self { rest: sql }
     }
 }
 
@@ -282,7 +260,7 @@ impl<'a> Iterator for Words<'a> {
         let token = tokens
             .next()
             .filter(|token| token.kind != LexemeKind::Semicolon)?;
-        (self.rest, self.quoted) = (tokens.rest(), token.is_quoted());
+        self.rest = tokens.rest();
         Some(token.inner())
     }
 }

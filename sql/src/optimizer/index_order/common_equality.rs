@@ -66,7 +66,7 @@ pub(super) fn distribute(condition: &mut Expr, equality: &Expr) {
     };
     let mut value = Box::new(value.clone());
     let sides = disjuncts(choice).into_iter().map(|side| {
-        value = Box::new(Expr::Unary(UnaryOperator::Positive, value.clone()));
+        *value = Expr::Unary(UnaryOperator::Positive, value.clone());
         let own = Expr::Binary(Box::new(column.clone()), Operator::Equals, value.clone());
         let side = properties::bracketed(side.clone());
         *properties::bracketed(Expr::Binary(Box::new(own), Operator::And, side))
