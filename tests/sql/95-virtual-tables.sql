@@ -153,7 +153,6 @@ SELECT name FROM sqlite_schema ORDER BY name;
 SELECT * FROM box;
 
 -- @ renaming and maintenance
--- differs when quoted: the name of the module is stored without quotes
 CREATE VIRTUAL TABLE Box USING rtree_i32(id, lo, hi);
 CREATE TABLE t(a, b);
 CREATE VIEW v AS SELECT box.id, lo FROM box;

@@ -40,15 +40,18 @@ fn sessions_share_the_current_statistics() {
     };
     run(
         &mut writer,
-        &["CREATE TABLE t(a UNIQUE)", "INSERT INTO t VALUES (1), (2)"],
+        &[
+            "CREATE TABLE t(a UNIQUE)",
+            "INSERT INTO t VALUES (1), (2), (4), (5), (6)",
+        ],
     );
     for (statements, expected) in [
-        (&["ANALYZE"][..], Some(2)),
+        (&["ANALYZE"][..], Some(5)),
         (
             &["BEGIN", "INSERT INTO t VALUES (3)", "ANALYZE", "COMMIT"],
-            Some(3),
+            Some(6),
         ),
-        (&["CREATE TABLE u(a)"], Some(3)),
+        (&["CREATE TABLE u(a)"], Some(6)),
         (&["UPDATE sqlite_stat1 SET stat = '700 1'"], Some(700)),
         (&["DELETE FROM sqlite_stat1"], None),
     ] {
@@ -59,7 +62,7 @@ fn sessions_share_the_current_statistics() {
         assert!(Arc::ptr_eq(&first, &second), "{statements:?}");
     }
     run(&mut writer, &["ANALYZE", "ALTER TABLE t ADD COLUMN b"]);
-    assert_eq!(rows(&writer), Some(3));
+    assert_eq!(rows(&writer), Some(6));
 }
 
 #[test]

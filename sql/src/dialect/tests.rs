@@ -107,7 +107,7 @@ fn bare_columns_come_from_the_row_of_the_maximum() {
         &[
             (
                 "SELECT dev, max(at), v FROM t GROUP BY dev",
-                "SELECT dev, max (at), coalesce (CAST (NULL AS BLOB), ferrolite_beside (max (ferrolite_max (at, v, 'nocase')))) FROM t GROUP BY dev",
+                "SELECT dev, max (at), coalesce (CAST (NULL COLLATE binary AS BLOB), ferrolite_beside (max (ferrolite_max (at, v, 'nocase')))) FROM t GROUP BY dev",
             ),
             (
                 "SELECT max(v, at), dev FROM t",
