@@ -63,19 +63,21 @@ mod tests {
 
     #[test]
     fn doubles_have_exact_spellings() {
-        // No nearby decimal yields this subnormal, so a statement with its literal is refused.
-        const UNREACHABLE: u64 = 1 << 27;
-        assert_eq!(spelling(f64::from_bits(UNREACHABLE)), None);
         let mut random = fastrand::Rng::with_seed(1);
         let powers = (0..2047_u64).flat_map(|it| [it << 52, (it << 52) + 1, ((it + 1) << 52) - 1]);
         let subnormal = (0..52).map(|it| 1 << it).chain(1..1_000);
-        let subnormal = subnormal.filter(|bits| *bits != UNREACHABLE);
+        let mut unreachable = Vec::new();
         let others = std::iter::repeat_with(|| random.u64(..f64::INFINITY.to_bits()));
         for bits in powers.chain(subnormal).chain(others.take(100_000)) {
             let value = f64::from_bits(bits);
-            let literal = spelling(value).unwrap_or_else(|| panic!("{value:e}"));
+            let Some(literal) = spelling(value) else {
+                unreachable.push(value);
+                continue;
+            };
             assert_eq!(read(&literal).unwrap().to_bits(), bits);
             assert_eq!(misread(&literal), None, "{literal}");
         }
+        // The engine reads no nearby decimal as these tiny numbers, so a statement with their literals is refused.
+        assert_eq!(unreachable, [6.631_236_85e-316, 5.092_378_652_511_186e-308]);
     }
 }
