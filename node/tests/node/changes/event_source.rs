@@ -16,7 +16,7 @@ use crate::support::{client, eventually, start};
 const ACCEPT: &str = "Accept: text/event-stream\r\n";
 const RETRY: &str = "retry: 500\n: 503 Service Unavailable\n";
 
-/// Without a leader the client is told to retry, and can resume afterwards. Other clients and permanent failures keep their status.
+/// Without a leader the client receives a retry delay, and can resume afterwards. Other clients and permanent failures keep their status.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_leader() {
     let root = tempfile::tempdir().unwrap();

@@ -96,7 +96,7 @@ fn find(program: &PreparedProgram) -> Vec<Subquery> {
     }
     // An INSERT may write its first rows while its query still runs, so only its RETURNING clause is edited.
     let start = insert_program::write(program).map_or(0, |it| it.address);
-    // The WHEN condition of a trigger is evaluated anew for each row.
+    // The WHEN condition of a trigger is evaluated again for each row.
     let conditions = numbered(program).filter_map(|(start, it)| match it {
         Insn::ResetOnce { region_end } => Some(start..address(*region_end)?),
         _ => None,
