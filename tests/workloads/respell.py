@@ -1,5 +1,7 @@
 """Respells the statements of one client, and runs each of their conditions in queries and in writes."""
 
+import functools
+import itertools
 import random
 import re
 import sqlite3
@@ -10,6 +12,14 @@ import stock
 from spellings import Text
 
 QUERY = re.compile(r"CREATE (TEMP )?VIEW (\S+?)(\(.*?\))? AS (.*)")
+
+
+def with_outer_rows(condition: str, sources: list[str]) -> Iterator[str]:
+    """Yields a WHERE clause, and then forms in which some of `sources` supply the rows of the enclosing queries that it may name."""
+    qualifiers = set(re.findall(r"(\w+)\W?\.", condition.lower()))
+    named = [it for it in sources if it not in condition and qualifiers & set(re.findall(r"\w+", it.lower()))]
+    for chosen in itertools.chain.from_iterable(itertools.combinations(named or sources, count) for count in range(4)):
+        yield functools.reduce(lambda inner, source: f"WHERE EXISTS (SELECT 1 FROM {source} {inner})", chosen, condition)
 
 
 class Respeller:
@@ -110,19 +120,20 @@ class Respeller:
             yield self.statement(f"SELECT count(*) FROM ({query} LIMIT {self.rng.randint(2, 9)} OFFSET {self.rng.randint(1, 3)})", "Read")
 
     def conditions(self, text: Text) -> Iterator[dict]:
-        """Runs each WHERE clause that does not depend on an enclosing query as `SELECT *`, `SELECT column`, UPDATE and DELETE."""
+        """Runs each WHERE clause as `SELECT *`, `SELECT column`, UPDATE and DELETE."""
         main = next((at for at in text.siblings(1, set()) if text[at].text in ("SELECT", "INSERT", "UPDATE", "DELETE")), 1)
         prefix = text.sql[: text[main].start]
-        for at in text.positions():
-            if text[at].text not in ("FROM", "UPDATE"):
-                continue
-            end = text.end_of(at + 1, {"WHERE", "SET"} | spellings.AFTER_WHERE)
-            where = text.end_of(end + 1, {"WHERE"} | spellings.AFTER_WHERE) + 1
+        ends = {at: text.end_of(at + 1, {"WHERE", "SET"} | spellings.AFTER_WHERE) for at in text.positions() if text[at].text in ("FROM", "UPDATE")}
+        sources = {at: text.span(at + 1, end) for at, end in ends.items()}
+        for at, source in sources.items():
+            where = text.end_of(ends[at] + 1, {"WHERE"} | spellings.AFTER_WHERE) + 1
             if text[where].text != "WHERE":
                 continue
-            source, condition = text.span(at + 1, end), text.span(where, text.end_of(where, spellings.AFTER_WHERE))
-            if self.compiles(query := f"{prefix}SELECT * FROM {source} {condition}"):
-                yield from self.condition(prefix, source, condition, self.schema.columns(query)[0])
+            others = [other for position, other in sources.items() if position != at]
+            for condition in with_outer_rows(text.span(where, text.end_of(where, spellings.AFTER_WHERE)), others):
+                if self.compiles(query := f"{prefix}SELECT * FROM {source} {condition}"):
+                    yield from self.condition(prefix, source, condition, self.schema.columns(query)[0])
+                    break
 
     def condition(self, prefix: str, source: str, condition: str, names: list[str]) -> Iterator[dict]:
         rest = f"FROM {source} {condition}"
