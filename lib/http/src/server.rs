@@ -176,6 +176,13 @@ impl<N: Node> Server<N> {
         self.heartbeats.send_overdue()
     }
 
+    /// Returns a function to call, within the runtime, before a statement allocates much memory. If this node then
+    /// vanishes, forwarding nodes do not send their requests in flight to the next leader.
+    pub fn large_allocation_notice(&self) -> impl Fn() + Send + Sync + use<N> {
+        let connections = self.heartbeats.clone();
+        move || connections.announce()
+    }
+
     /// Shuts down gracefully: lets each connection finish its current request, closes idle streams, which rolls back
     /// their transactions, and writes the queued writes. To limit the wait, apply a timeout to the future.
     pub async fn end(&self) {

@@ -108,9 +108,13 @@ impl Web {
         if !idle.is_zero() {
             options.limits.stream = idle;
         }
-        let view = NodeAdapter::new(parts, Arc::clone(&history));
+        let pool = Arc::<pool::Pool>::default();
+        let view = NodeAdapter::new(parts, Arc::clone(&pool), Arc::clone(&history));
+        let server = Server::with_compatibility(Arc::new(view), options, browsers, compatibility);
+        pool.notice
+            .get_or_init(|| Box::new(server.large_allocation_notice()));
         Self {
-            server: Server::with_compatibility(Arc::new(view), options, browsers, compatibility),
+            server,
             handle,
             users,
             history,

@@ -32,10 +32,10 @@ pub(super) struct NodeAdapter {
 }
 
 impl NodeAdapter {
-    pub(super) fn new(parts: Parts, history: Arc<History>) -> Self {
+    pub(super) fn new(parts: Parts, pool: Arc<Pool>, history: Arc<History>) -> Self {
         Self {
             parts,
-            pool: Arc::default(),
+            pool,
             started: SystemTime::now(),
             history,
         }

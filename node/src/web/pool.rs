@@ -5,7 +5,7 @@
 //! counters of earlier writes is reused only for the same user. A session is closed early if the node needs to close
 //! its database.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ferrolite_http::Permit;
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::sessions::client_database::ClientDatabase;
-use crate::sessions::interrupts::Interrupts;
+use crate::sessions::interrupts::{Interrupts, Observer};
 
 /// Maximum number of idle sessions.
 const MAX_IDLE: usize = 256;
@@ -30,7 +30,19 @@ pub(super) struct PooledSession {
 
 /// See the [module](self).
 #[derive(Default)]
-pub(super) struct Pool(Mutex<Waiting>);
+pub(super) struct Pool {
+    waiting: Mutex<Waiting>,
+    /// The server's function that warns forwarding nodes.
+    pub(super) notice: OnceLock<Box<dyn Fn() + Send + Sync>>,
+}
+
+impl Observer for Pool {
+    fn note_large_allocation(&self) {
+        if let Some(notice) = self.notice.get() {
+            notice();
+        }
+    }
+}
 
 #[derive(Default)]
 struct Waiting {
@@ -43,7 +55,7 @@ struct Waiting {
 impl Pool {
     /// Takes a session on the database `name` for the holder of `permit`.
     pub(super) fn take(&self, name: &str, permit: &Permit) -> Option<PooledSession> {
-        let mut waiting = self.0.lock();
+        let mut waiting = self.waiting.lock();
         let mut sessions = waiting.sessions.iter();
         let found = sessions.rposition(|(_, kept)| {
             kept.database.name == name
@@ -57,7 +69,7 @@ impl Pool {
 
     /// Keeps a session, unless the pool is full.
     pub(super) fn keep(self: &Arc<Self>, kept: PooledSession) {
-        let mut waiting = self.0.lock();
+        let mut waiting = self.waiting.lock();
         if waiting.sessions.len() >= MAX_IDLE {
             drop(waiting);
             drop(kept);
@@ -88,7 +100,7 @@ impl Pool {
 
     /// Closes the sessions that have waited for too long, or whose database is to be closed. Returns whether none is left.
     fn evict(&self) -> bool {
-        let mut waiting = self.0.lock();
+        let mut waiting = self.waiting.lock();
         let is_due = |(since, kept): &mut (Instant, PooledSession)| {
             since.elapsed() >= IDLE_TIMEOUT || kept.database.should_release()
         };

@@ -17,6 +17,7 @@ use super::pool::{Pool, PooledSession};
 use crate::context::Context;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions};
 use crate::sessions::failure;
+use crate::sessions::interrupts::Interrupts;
 use crate::sessions::result_set::{self, FiniteResultSet, Part, ResultSet};
 use crate::sessions::staleness::Staleness;
 use crate::sessions::streaming::{Client, RowFormat};
@@ -93,7 +94,7 @@ impl WebSession {
             Some(kept) => kept,
             None => {
                 check_name(name)?;
-                let begun = Self::begin(context, permit, name, staleness).await;
+                let begun = Self::begin(context, pool, permit, name, staleness).await;
                 begun.map_err(http_failure)?
             }
         };
@@ -109,11 +110,12 @@ impl WebSession {
 
     async fn begin(
         context: &Context,
+        pool: &Arc<Pool>,
         permit: &Permit,
         name: &str,
         staleness: Option<Staleness>,
     ) -> Result<PooledSession, failure::Failure> {
-        let interrupts = Arc::default();
+        let interrupts = Arc::new(Interrupts::observed_by(Arc::<Pool>::downgrade(pool)));
         let options = OpenOptions {
             name,
             level: level(permit.rights()),

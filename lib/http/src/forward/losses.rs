@@ -5,7 +5,7 @@
 
 use tokio::time::Instant;
 
-use crate::heartbeat::INTERVAL;
+use crate::heartbeat::{INTERVAL, LastHeard};
 use crate::refusal::Refusal;
 
 /// The leaders that one request has lost so far.
@@ -18,22 +18,42 @@ pub(crate) struct Losses {
 /// An attempt whose response never arrived.
 pub(super) struct Attempt {
     pub(super) leader: u64,
-    pub(super) sent_at: Instant,
-    /// When the leader last sent anything on the attempt's connection.
-    pub(super) heard_at: Instant,
+    pub(super) sent: Sent,
     /// Whether the leader was known to be replaced when the attempt ended.
     pub(super) is_replaced: bool,
+}
+
+/// The moment at which a request was sent, and the activity of its connection.
+pub(super) struct Sent {
+    at: Instant,
+    heartbeats: u64,
+    last_heard: LastHeard,
+}
+
+impl Sent {
+    pub(super) fn now(last_heard: &LastHeard) -> Self {
+        Self {
+            at: Instant::now(),
+            heartbeats: last_heard.heartbeats(),
+            last_heard: last_heard.clone(),
+        }
+    }
+
+    /// Whether the leader has outlived the request by an interval, or has announced a large allocation since.
+    fn was_running(&self) -> bool {
+        self.last_heard.get() >= self.at + INTERVAL
+            || self.last_heard.heartbeats() >= self.heartbeats + 2
+    }
 }
 
 impl Losses {
     pub(super) fn record(&mut self, attempt: &Attempt) {
         // A node that outlives its leadership has handed it over, or was deposed.
-        if attempt.is_replaced && attempt.heard_at.elapsed() < 2 * INTERVAL {
+        if attempt.is_replaced && attempt.sent.last_heard.get().elapsed() < 2 * INTERVAL {
             return;
         }
-        let was_running = attempt.heard_at >= attempt.sent_at + INTERVAL;
         let is_second = *self.first.get_or_insert(attempt.leader) != attempt.leader;
-        self.is_final |= was_running || is_second;
+        self.is_final |= attempt.sent.was_running() || is_second;
     }
 
     /// Returns the error for a read that must not be sent again.

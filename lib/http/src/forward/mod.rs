@@ -15,17 +15,16 @@ use hyper::header::{
 };
 use hyper::http::{HeaderValue, request, uri};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri, Version};
-use tokio::time::Instant;
 
 use self::keepalive::Keepalives;
-use self::losses::Attempt;
 pub(crate) use self::losses::Losses;
+use self::losses::{Attempt, Sent};
 use self::pool::{ConnectionPool, PooledConnection};
 use crate::access::Rights;
 use crate::body::Body;
 use crate::compatibility::Tenant;
 use crate::cross_origin::BROWSER_HEADERS;
-use crate::heartbeat::{LastHeard, SILENCE_TIMEOUT};
+use crate::heartbeat::SILENCE_TIMEOUT;
 use crate::node::{Leader, Node};
 use crate::query_string::QueryString;
 use crate::refusal::{self, Refusal};
@@ -203,7 +202,7 @@ impl Forwarder {
             // Unless it has crashed or is partitioned, the former leader reports the outcome itself.
             tokio::time::sleep(FORMER_LEADER_GRACE).await;
         };
-        let mut sent = (Instant::now(), link.last_heard.clone());
+        let mut sent = Sent::now(&link.last_heard);
         let (answer, is_deposed) = tokio::select! {
             answer = self.exchange(&**node, link, request, &mut sent) => (answer, false),
             () = is_lost => {
@@ -215,8 +214,7 @@ impl Forwarder {
             let now = node.leader(|_| true).await;
             losses.record(&Attempt {
                 leader,
-                sent_at: sent.0,
-                heard_at: sent.1.get(),
+                sent,
                 is_replaced: is_deposed || (now != Leader::Unknown && now != Leader::At(leader)),
             });
         }
@@ -232,7 +230,7 @@ impl Forwarder {
         node: &N,
         mut link: PooledConnection,
         mut request: Request<Body>,
-        sent: &mut (Instant, LastHeard),
+        sent: &mut Sent,
     ) -> Result<Response<Body>, Refusal> {
         let response = loop {
             let mut error = match link.sender.try_send_request(request).await {
@@ -245,7 +243,7 @@ impl Forwarder {
             };
             request = unsent;
             link = self.connect(node, link.member).await?;
-            *sent = (Instant::now(), link.last_heard.clone());
+            *sent = Sent::now(&link.last_heard);
         };
         self.pool.keep(link);
         let mut response = response.map(Body::Forwarded);

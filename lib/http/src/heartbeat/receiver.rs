@@ -18,17 +18,21 @@ const GRACE: Duration = Duration::from_millis(20);
 /// Buffer space for one read.
 const READ_BYTES: usize = 16 << 10;
 
-/// When a connection last delivered anything.
+/// When a connection last delivered anything, and the number of its heartbeats so far.
 #[derive(Debug, Clone)]
-pub(crate) struct LastHeard(Arc<Mutex<Instant>>);
+pub(crate) struct LastHeard(Arc<Mutex<(Instant, u64)>>);
 
 impl LastHeard {
     pub(crate) fn get(&self) -> Instant {
-        *self.0.lock()
+        self.0.lock().0
+    }
+
+    pub(crate) fn heartbeats(&self) -> u64 {
+        self.0.lock().1
     }
 
     fn update(&self) {
-        *self.0.lock() = Instant::now();
+        self.0.lock().0 = Instant::now();
     }
 }
 
@@ -59,7 +63,7 @@ impl<S: AsyncRead + Unpin> Receiver<S> {
             stream,
             received: BytesMut::new(),
             expected: Expected::Version,
-            last_heard: LastHeard(Arc::new(Mutex::new(Instant::now()))),
+            last_heard: LastHeard(Arc::new(Mutex::new((Instant::now(), 0)))),
             timer: Box::pin(sleep(SILENCE_TIMEOUT)),
             is_overdue: false,
         }
@@ -84,6 +88,10 @@ impl<S: AsyncRead + Unpin> Receiver<S> {
                     return true;
                 }
                 Expected::Length => match self.received.try_get_u32_le() {
+                    Ok(0) => {
+                        self.last_heard.0.lock().1 += 1;
+                        Expected::Length
+                    }
                     Ok(length) => Expected::Payload(length as usize),
                     Err(_) => return false,
                 },

@@ -69,6 +69,18 @@ impl<S: AsyncWrite + Unpin> Sender<S> {
         }
     }
 
+    /// Sends two heartbeats at once, which show the receiver that its request may be running.
+    pub(super) fn announce(&mut self, context: &mut Context<'_>) {
+        if self.timer.is_some() && !*self.is_ending.borrow() {
+            if self.unsent.len() < FRAME_BYTES {
+                self.unsent.put_bytes(0, 2 * size_of::<u32>());
+            }
+            // The task sees the stream's errors.
+            drop(Pin::new(&mut *self).poll_flush(context));
+            context.waker().wake_by_ref();
+        }
+    }
+
     /// Queues a heartbeat if one is due, and has the task woken for the next.
     fn beat(&mut self, context: &mut Context<'_>) {
         let Some(timer) = &mut self.timer else {

@@ -16,14 +16,24 @@ pub(crate) struct Connections(Arc<Mutex<Vec<Weak<dyn Beating>>>>);
 
 trait Beating: Send + Sync {
     fn send_overdue(&self);
+    fn announce(&self);
 }
 
 impl Connections {
     /// Sends the heartbeats that are overdue. Returns whether there is any connection.
     pub(crate) fn send_overdue(&self) -> bool {
-        let open: Vec<_> = self.0.lock().iter().filter_map(Weak::upgrade).collect();
+        let open = self.open();
         open.iter().for_each(|it| it.send_overdue());
         !open.is_empty()
+    }
+
+    /// Tells all forwarding nodes that their requests may be running.
+    pub(crate) fn announce(&self) {
+        self.open().iter().for_each(|it| it.announce());
+    }
+
+    fn open(&self) -> Vec<Arc<dyn Beating>> {
+        self.0.lock().iter().filter_map(Weak::upgrade).collect()
     }
 }
 
@@ -44,6 +54,11 @@ impl<S: AsyncWrite + Unpin + Send> Beating for Mutex<State<S>> {
     fn send_overdue(&self) {
         let State { sender, task } = &mut *self.lock();
         sender.send_overdue(&mut Context::from_waker(task));
+    }
+
+    fn announce(&self) {
+        let State { sender, task } = &mut *self.lock();
+        sender.announce(&mut Context::from_waker(task));
     }
 }
 

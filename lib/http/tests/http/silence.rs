@@ -122,6 +122,40 @@ async fn a_read_that_may_have_ended_the_leader_is_not_retried() {
     }
 }
 
+/// The leader vanishes long before a regular heartbeat could show that it has the read.
+#[tokio::test(start_paused = true)]
+async fn a_read_is_not_retried_after_a_large_allocation() {
+    for is_announced in [true, false] {
+        let (leader, follower) = (node(1, Leader::Here), node(2, Leader::At(1)));
+        let (next, first) = (node(3, Leader::Here), server(&leader));
+        let notice = first.large_allocation_notice();
+        follower
+            .peers
+            .lock()
+            .extend([(1, first), (3, server(&next))]);
+        let endless = Outcome {
+            endless: true,
+            ..Outcome::default()
+        };
+        leader.on("SELECT 1", endless);
+        let mut client = Client::of(&server(&follower)).await;
+        let (answer, ()) = tokio::join!(client.post("/db/query", r#"["SELECT 1"]"#), async {
+            while leader.ran().is_empty() {
+                sleep(SECOND / 100).await;
+            }
+            if is_announced {
+                notice();
+            }
+            sleep(SECOND / 100).await;
+            follower.silence_connections();
+            sleep(SECOND).await;
+            follower.set_leader(Leader::At(3));
+        });
+        assert_eq!(answer.contains("not retried"), is_announced, "{answer}");
+        assert_eq!(next.ran().is_empty(), is_announced);
+    }
+}
+
 /// Each leader vanishes as soon as it has the read.
 #[tokio::test(start_paused = true)]
 async fn a_read_ends_with_its_second_leader() {
