@@ -120,6 +120,8 @@ pub struct Options {
     /// Total page cache of all client sessions, in bytes, beyond a few pages for each. Default: 64 MiB, which
     /// is lowered to an eighth of the node's memory.
     pub cache_bytes: u64,
+    /// Never lower `cache_bytes`, even if it equals the default. Default: false.
+    pub is_cache_exact: bool,
     /// Maximum number of databases that stay open for SQL; beyond it the least recently used are closed. Never more
     /// than a fifth of the descriptor limit. Default: as many as fit into 128 MiB or a quarter of the node's memory.
     pub max_open_databases: Option<usize>,
@@ -188,6 +190,7 @@ impl Default for Options {
             reserve_bytes: 32 << 20,
             page_size: 4096,
             cache_bytes: CACHE_BYTES,
+            is_cache_exact: false,
             max_open_databases: None,
             #[cfg(feature = "backup")]
             backup: None,

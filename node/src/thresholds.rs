@@ -34,6 +34,8 @@ pub(crate) struct Thresholds {
     pub(crate) tick_instructions: Option<u64>,
     /// Overrides the size of each session's page cache and sort buffer.
     pub(crate) cache_pages: Option<u32>,
+    /// Overrides the size at which a hash table spills.
+    pub(crate) hash_bytes: Option<u64>,
 }
 
 /// The time that a statement may spend on a network thread.
@@ -53,6 +55,7 @@ impl Thresholds {
         part_bytes: PART_BYTES,
         tick_instructions: None,
         cache_pages: None,
+        hash_bytes: None,
     };
 
     const TINY: Self = Self {
@@ -69,6 +72,7 @@ impl Thresholds {
         part_bytes: 256,
         tick_instructions: Some(8),
         cache_pages: Some(200),
+        hash_bytes: Some(1),
     };
 
     pub(crate) const fn new(tiny: bool) -> Self {

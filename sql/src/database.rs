@@ -21,6 +21,7 @@ use crate::dialect::{self, Dialect, RewrittenSchemas, SessionContext};
 use crate::engine::environment::Environment;
 use crate::engine::first_page::ensure_first_page;
 use crate::engine::io::EngineIo;
+use crate::engine::page_caches::DEFAULT_CACHE_SIZE;
 use crate::engine::page_caches::{Caches, Share};
 use crate::engine::reader;
 use crate::engine::savepoints::{Savepoints, Writer};
@@ -36,10 +37,6 @@ use statistics::Statistics;
 pub(crate) use private::PrivateDatabase;
 pub(crate) use schema_copies::SchemaCopies;
 
-/// The default size of a connection's page cache in KiB, negated as `PRAGMA cache_size` expects it. Sessions get less
-/// when there are many; see [`Caches`].
-const CONNECTION_CACHE_KIB: i32 = -2000;
-
 /// A database that is open for SQL; see the [crate documentation](crate).
 pub struct Database {
     /// The engine, or the reason why it cannot read the database.
@@ -50,6 +47,7 @@ pub struct Database {
     limits: Mutex<Limits>,
     functions: Functions,
     pub(crate) counters: sqlite_sequence::Changes,
+    pub(crate) footprint: crate::session::Footprint,
 }
 
 struct Running {
@@ -130,6 +128,7 @@ impl Database {
             limits: Mutex::default(),
             functions: Functions::current(),
             counters: sqlite_sequence::Changes::default(),
+            footprint: crate::session::Footprint::default(),
         }))
     }
 
@@ -445,7 +444,7 @@ pub(crate) fn connect(engine: &Arc<Engine>) -> Result<Arc<Connection>, limbo_cor
     let _reader = reader::enter(&connection);
     connection.wal_auto_actions_disable();
     // Only the PRAGMA resizes the cache; changing the setting alone would have no effect.
-    connection.execute(format!("PRAGMA cache_size = {CONNECTION_CACHE_KIB}"))?;
+    connection.execute(format!("PRAGMA cache_size = {DEFAULT_CACHE_SIZE}"))?;
     Ok(connection)
 }
 

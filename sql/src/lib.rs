@@ -115,5 +115,6 @@ pub use page_snapshot::PageSnapshot;
 pub use pragma::{Pragma, Settings, pragma};
 pub use rewriter::Rewriter;
 pub use rule::{RuleInfo, RuleKind};
+pub use schema::footprint::schema_footprint;
 pub use session::{AttachedDatabase, Columns, Session, Slice, Statement, Step};
 pub use value::{OwnedValue, ValueRef};

@@ -213,19 +213,22 @@ impl Drop for Nested<'_> {
 /// The name of the functions that are added to a program and cannot fail.
 pub(crate) const INFALLIBLE_FUNCTION: &str = "ferrolite_infallible";
 
+/// Whether an instruction calls a function that can fail.
+pub(crate) fn is_fallible_call(insn: &Insn) -> bool {
+    matches!(insn, Insn::Function { func, .. }
+        if !matches!(&func.func, Func::External(it) if it.name == INFALLIBLE_FUNCTION))
+}
+
 /// Returns whether a write can fail for reasons other than its constraints, or the engine gives it a statement journal
 /// anyway.
 pub(crate) fn needs_journal(program: &PreparedProgram) -> bool {
     // With OR IGNORE and similar clauses no constraint undoes the statement, but a non-numeric rowid does.
     let conflict = program.resolve_type != ResolveType::Abort;
     let may_fail = |insn: &Insn| match insn {
-        Insn::Function { func, .. } => {
-            !matches!(&func.func, Func::External(it) if it.name == INFALLIBLE_FUNCTION)
-        }
         // Only the journal restores the count of deferred foreign key violations.
         Insn::AggStep { .. } | Insn::FkCounter { .. } => true,
         Insn::MustBeInt { .. } => conflict,
-        _ => false,
+        _ => is_fallible_call(insn),
     };
     program.needs_stmt_subtransactions.load(Ordering::Relaxed) || contains(program, may_fail)
 }

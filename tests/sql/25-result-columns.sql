@@ -159,3 +159,8 @@ CREATE TABLE t(id INTEGER PRIMARY KEY, a);
 INSERT INTO t VALUES (1, 5);
 INSERT INTO t VALUES (1, 0) ON CONFLICT DO UPDATE SET a = (SELECT "max(a)+1" + excluded.a FROM (SELECT max(a)+1 FROM t));
 SELECT * FROM t;
+
+-- @ CREATE TABLE AS does not convert the values of a recursive SELECT
+CREATE TABLE t(a INT); INSERT INTO t VALUES (1);
+CREATE TABLE c AS WITH RECURSIVE w(n, i) AS (SELECT 1, a FROM t UNION ALL SELECT n + 1, '5' FROM w WHERE n < 2) SELECT 1 AS x UNION ALL SELECT i FROM w;
+SELECT type FROM pragma_table_info('c'); SELECT quote(x) FROM c;

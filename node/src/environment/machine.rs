@@ -13,8 +13,10 @@ use crate::sys::memory::{Machine, mapping_limit};
 use crate::thresholds::{MAX_INLINE_TIME, Thresholds};
 
 const MIN_VALUE_BYTES: u64 = 16 << 20;
-/// Above the 64 MiB that the engine gives to the hash table of a join.
+/// Several copies of the largest value.
 const MIN_STATEMENT_BYTES: u64 = 96 << 20;
+/// The part of the memory at which a hash table spills.
+const HASH_FRACTION: u64 = 32;
 /// A sort of a whole table needs up to twice the size of the database.
 const TEMPORARY_PER_DATABASE_BYTE: u64 = 4;
 
@@ -68,7 +70,7 @@ impl MemoryPlan {
         let whole = (process.as_ref()).map_or_else(Account::default, |it| it.account().clone());
         let limit_bytes = chosen_bytes.min(whole.limit_bytes());
         let cache_bytes = match options.cache_bytes {
-            CACHE_BYTES => CACHE_BYTES.min(limit_bytes / 8),
+            CACHE_BYTES if !options.is_cache_exact => CACHE_BYTES.min(limit_bytes / 8),
             chosen => chosen,
         };
         // The cache has no charge, and a measurement of the process covers it only under the process's own limit.
@@ -115,6 +117,9 @@ fn limits_for(options: &Options, memory_bytes: u64) -> Limits {
         .tick_instructions
         .unwrap_or(limits.tick_instructions);
     limits.cache_pages = thresholds.cache_pages;
+    limits.hash_bytes = thresholds
+        .hash_bytes
+        .unwrap_or(memory_bytes / HASH_FRACTION);
     limits
 }
 
@@ -163,5 +168,11 @@ mod tests {
         let defaults = [128, 512, 4096].map(|it| cache_mib(it, CACHE_BYTES));
         assert_eq!(defaults, [16, 64, 64]);
         assert_eq!(cache_mib(128, 40 * MIB), 40);
+        let exact = Options {
+            memory_bytes: Some(128 * MIB),
+            is_cache_exact: true,
+            ..Options::default()
+        };
+        assert_eq!(MemoryPlan::new(&exact, false).cache_bytes, CACHE_BYTES);
     }
 }

@@ -142,6 +142,10 @@ impl RowFormat for Messages {
 
     fn hold(batch: Batch, charge: Charge) -> Batch {
         match batch {
+            // A small batch would keep the spare capacity of the encoder's buffer.
+            Batch::Whole(bytes) if bytes.len() <= LARGE_BYTES => {
+                with_charge(Bytes::copy_from_slice(&bytes), charge)
+            }
             Batch::Whole(bytes) => with_charge(bytes, charge),
             pieces @ Batch::Pieces(_) => pieces,
         }

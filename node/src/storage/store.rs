@@ -504,6 +504,7 @@ impl Store {
         }
         let unable = |error: Error| ferrolite_sql::Error::io(&error.to_string());
         let file = self.file(name).map_err(unable)?;
+        let _schema = self.admit_schema(&*file, 1)?;
         let source = LogPages {
             database: name.to_owned(),
             log: Arc::clone(&self.log),
@@ -530,6 +531,27 @@ impl Store {
                 )
             })
             .inspect(|database| database.set_limits(self.memory.statement_limits.clone()))
+    }
+
+    /// Reserves the memory for the engine to load the schema of `file` this often. Afterwards, measurements of the process cover it.
+    pub(crate) fn admit_schema(
+        &self,
+        file: &(impl ferrolite_pager::validate::Source + ?Sized),
+        copies: u64,
+    ) -> Result<Option<ferrolite_memory::Charge>, ferrolite_sql::Error> {
+        /// A schema of this size needs no charge, so that a busy node can still open its databases.
+        const SMALL_BYTES: u64 = 1 << 20;
+
+        if self.memory.statement_limits.resources.is_none() {
+            return Ok(None);
+        }
+        let bytes = Some(ferrolite_sql::schema_footprint(file)).filter(|it| *it > SMALL_BYTES);
+        let reserve = |bytes| {
+            let bytes = usize::try_from(bytes * copies).unwrap_or(usize::MAX);
+            (self.memory.account).reserve(ferrolite_memory::Purpose::Statements, bytes)
+        };
+        let charge = bytes.map(reserve).transpose();
+        charge.map_err(|refusal| ferrolite_sql::Exceeded::from(refusal).into())
     }
 
     /// The application's SQL functions.

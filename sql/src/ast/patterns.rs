@@ -1,8 +1,8 @@
 //! Patterns that several rules recognize.
 
-use turso_parser::ast::{Expr, Literal, ResolveType, Stmt};
+use turso_parser::ast::{Expr, ResolveType, Stmt};
 
-use crate::functions::{BESIDE, Extreme, dates};
+use crate::functions::{BESIDE, Extreme};
 
 /// Returns the bare column that a call of [`BESIDE`] stands in for, if the expression is such a call.
 pub(crate) fn beside(expr: &Expr) -> Option<&Expr> {
@@ -73,15 +73,6 @@ pub(crate) fn is_column(expr: &Expr) -> bool {
 
 pub(crate) fn is_literal_or_parameter(expr: &Expr) -> bool {
     matches!(expr, Expr::Literal(_) | Expr::Variable(_))
-}
-
-/// Whether the literals in a call make it depend on the current time or the time zone.
-pub(crate) fn reads_clock(function: &str, arguments: &[Box<Expr>]) -> bool {
-    let strings = arguments.iter().map(|argument| match &**argument {
-        Expr::Literal(Literal::String(text)) => text.trim_matches('\'').as_bytes(),
-        _ => &[],
-    });
-    dates::reads_clock(function, strings)
 }
 
 /// Whether a statement is a SELECT, INSERT, UPDATE or DELETE.

@@ -82,6 +82,8 @@ pub(crate) struct Scope<'a, C = Cte, A = &'a Expr> {
     prefers_right: bool,
     /// Unqualified table names resolve in the main schema only, as in a permanent view.
     main_only: bool,
+    /// The columns of a recursive table have the types of all its SELECTs, not only of the first.
+    merges_recursion: bool,
     /// The outermost scope, unless this is the outermost. It caches the columns of views.
     root: Option<&'a Scope<'a, C, A>>,
     views: RefCell<Vec<ViewColumns>>,
@@ -114,6 +116,7 @@ impl<'a, C, A> Scope<'a, C, A> {
             has_right_merge: false,
             prefers_right: false,
             main_only,
+            merges_recursion: false,
             root: None,
             views: RefCell::default(),
             view_depth: 0,
@@ -128,6 +131,7 @@ impl<'a, C, A> Scope<'a, C, A> {
             root: outer.root.or(Some(outer)),
             view_depth: outer.view_depth,
             query_depth: outer.query_depth,
+            merges_recursion: outer.merges_recursion,
             ..Self::outermost(outer.schema, outer.main_only)
         }
     }
@@ -227,6 +231,12 @@ impl<'a> Scope<'a> {
             let outputs = renamed(outputs, &table.columns);
             if let Some(cte) = self.ctes.at_mut(at) {
                 cte.columns = outputs;
+            }
+            if self.merges_recursion && initial_arms(table).is_some() {
+                let merged = renamed(self.outputs(&table.select), &table.columns);
+                if let Some(cte) = self.ctes.at_mut(at) {
+                    cte.columns = merged;
+                }
             }
         }
     }

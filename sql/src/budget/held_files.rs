@@ -1,6 +1,6 @@
 //! Temporary files that are held in memory, for a sort with LIMIT.
 //!
-//! The engine's sorter writes to a temporary file as soon as its rows exceed `PRAGMA cache_size`. A sort that keeps only
+//! The engine's sorter writes to a temporary file as soon as its rows exceed its [buffer](crate::engine::page_caches). A sort that keeps only
 //! its first rows calls [`hold`]. The files that the statement opens from then on stay in memory, up to a part of its
 //! memory limit. A file moves to disk when it no longer fits, or when a write does not append to it.
 

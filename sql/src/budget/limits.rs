@@ -20,6 +20,8 @@ pub struct Limits {
     pub value_bytes: u64,
     /// Memory of one statement, in bytes. Enforced only with [`resources`](Self::resources).
     pub memory_bytes: u64,
+    /// The size of a hash table before it spills, in bytes. The engine allows at most 64 MiB.
+    pub hash_bytes: u64,
     /// Temporary files of all statements that share the [`resources`](Self::resources), in bytes. Enforced only with those.
     pub temporary_bytes: u64,
     /// Raises [`temporary_bytes`](Self::temporary_bytes) to this multiple of the size of the statement's database.
@@ -46,6 +48,7 @@ impl Default for Limits {
         Self {
             value_bytes: MAX_VALUE_BYTES as u64,
             memory_bytes: u64::MAX,
+            hash_bytes: u64::MAX,
             temporary_bytes: u64::MAX,
             temporary_per_database_byte: 0,
             time: None,

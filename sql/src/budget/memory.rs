@@ -21,6 +21,8 @@ pub(super) struct Meter {
     charge: Option<Charge>,
     /// What the run may allocate at any time without being measured.
     expected_bytes: u64,
+    /// What a large page cache can add, which no instruction doubles.
+    cache_bytes: u64,
 }
 
 /// What a statement has allocated, as far as measurements show.
@@ -35,14 +37,22 @@ struct Estimate {
 }
 
 impl Meter {
+    pub(super) fn with_cache(cache_bytes: u64) -> Self {
+        Self {
+            cache_bytes,
+            ..Self::default()
+        }
+    }
+
     /// What the statement held at its last measurement.
     pub(super) fn held_bytes(&self) -> u64 {
         self.estimate.as_ref().map_or(0, |it| it.used_bytes)
     }
 
-    /// Ends the run, and returns the charge for what it holds.
+    /// Ends the run, and returns the charge for what it may hold. Its last instructions have not been measured.
     pub(super) fn finish(self) -> Option<Charge> {
-        let held_bytes = usize::try_from(self.held_bytes()).unwrap_or(usize::MAX);
+        let held_bytes = self.held_bytes().max(self.expected_bytes);
+        let held_bytes = usize::try_from(held_bytes).unwrap_or(usize::MAX);
         let mut charge = self.charge?;
         charge.settle(held_bytes);
         Some(charge)
@@ -71,7 +81,9 @@ impl Meter {
         }
         let open = || resources.account.charge(Purpose::Statements);
         // One instruction can double what a statement holds: it copies all values into a record, or grows a buffer.
-        let promised_bytes = bytes.max(used_bytes);
+        // What was expected includes its copies already.
+        let fixed_bytes = self.expected_bytes.saturating_add(self.cache_bytes);
+        let promised_bytes = bytes.max(used_bytes.saturating_sub(fixed_bytes));
         let charge = self.charge.get_or_insert_with(open);
         let revised = charge.revise(used_bytes, promised_bytes, now.map(Memory::headroom));
         revised.map_err(|refusal| {

@@ -37,6 +37,7 @@ pub(crate) mod temp_files;
 mod value_copies;
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -69,7 +70,7 @@ const UNSTOPPABLE_BYTES: usize = 8 << 20;
 const MEASURE_TRANSFER_BYTES: usize = 4 << 20;
 /// A statement gives notice before it allocates this much at once.
 const NOTICE_BYTES: u64 = 4 << 20;
-/// A statement that makes more copies of a stored value is stopped in the middle of reading it, even if it writes.
+/// A write that makes more copies of a stored value reserves them even if it builds no record.
 const MANY_COPIES: u64 = 8;
 
 thread_local! {
@@ -103,6 +104,9 @@ struct State {
     allowance: Option<u64>,
     /// The interval of the engine's progress handler.
     tick_instructions: u64,
+    /// The charges that end with the transaction, by database: for its own schema, or for the commit of a temporary or
+    /// private database.
+    of_transaction: BTreeMap<usize, ferrolite_memory::Charge>,
     run: Run,
 }
 
@@ -121,8 +125,9 @@ struct Run {
     /// The time of the first tick, and of the last memory measurement. Short statements never read the clock.
     clock: Option<(Instant, Instant)>,
     meter: Meter,
-    /// The result of [`value_copies::count`], once it is needed.
+    /// The results of [`value_copies::count`] and [`value_copies::concatenates`], once they are needed.
     copies: Option<u64>,
+    concatenates: Option<bool>,
     transferred_bytes: usize,
     has_given_notice: bool,
     /// It has asked for much memory at once, so each of its instructions may be slow.
@@ -209,6 +214,7 @@ impl Budget {
         program: &Arc<PreparedProgram>,
         kind: Stoppable,
         may_recurse: bool,
+        cache_bytes: u64,
     ) -> Option<u64> {
         let mut state = self.0.lock();
         let tick_instructions = match may_recurse {
@@ -225,14 +231,19 @@ impl Budget {
             stack_start: stack_position(),
             program: Some(Arc::clone(program)),
             allowance: state.allowance,
+            meter: Meter::with_cache(cache_bytes),
             ..Run::default()
         };
         (before != tick_instructions).then_some(tick_instructions)
     }
 
     /// Releases the memory that the run has reserved. Returns the charge for what it holds until its statement is reset.
-    pub(crate) fn end_run(&self) -> Option<ferrolite_memory::Charge> {
-        let run = &mut self.0.lock().run;
+    pub(crate) fn end_run(&self, in_transaction: bool) -> Option<ferrolite_memory::Charge> {
+        let state = &mut *self.0.lock();
+        if !in_transaction {
+            state.of_transaction.clear();
+        }
+        let run = &mut state.run;
         run.program = None;
         std::mem::take(&mut run.meter).finish()
     }
@@ -342,10 +353,15 @@ impl State {
             return Ok(());
         };
         let limit = self.limits.memory_bytes;
-        let Run { meter, program, .. } = &mut self.run;
+        let Run {
+            meter,
+            program,
+            concatenates,
+            ..
+        } = &mut self.run;
         let held_bytes = meter.held_bytes();
-        if held_bytes >= NOTICE_BYTES && program.as_deref().is_some_and(value_copies::concatenates)
-        {
+        let find = || program.as_deref().is_some_and(value_copies::concatenates);
+        if held_bytes >= LARGE_VALUE_BYTES as u64 && *concatenates.get_or_insert_with(find) {
             let result_bytes = held_bytes.min(self.limits.value_bytes);
             meter.expect(held_bytes + result_bytes * value_copies::OF_AGGREGATE);
         }
@@ -380,6 +396,30 @@ impl State {
         }
         let copies = self.copies();
         self.reserve((bytes as u64).saturating_mul(copies))
+    }
+
+    /// Checks that the statement may hold a stored record of which it has read `bytes`, and the copies of its values.
+    fn reserve_record(&mut self, bytes: usize) -> Result<(), Error> {
+        if self.run.kind == Stoppable::Anywhere {
+            self.check_allowance_time(Instant::now())?;
+        }
+        if self.limits.resources.is_none() {
+            return Ok(());
+        }
+        self.run.is_heavy = true;
+        // A write that builds no record may read such pages only to free or move them, which takes no memory.
+        let builds_records = self
+            .run
+            .program
+            .as_deref()
+            .is_some_and(value_copies::builds_records);
+        if self.run.kind == Stoppable::Anywhere || builds_records || self.copies() > MANY_COPIES {
+            let copies = value_copies::OF_RECORD.max(1 + self.copies());
+            let expected_bytes = (bytes as u64).saturating_mul(copies);
+            self.give_notice(expected_bytes);
+            self.run.meter.expect(expected_bytes);
+        }
+        self.reserve(0)
     }
 }
 
@@ -444,6 +484,30 @@ pub(crate) fn max_value_bytes() -> usize {
     MAX_VALUE_BYTES.get()
 }
 
+/// Charges the copy of the main schema that a transaction keeps until it ends. The current statement has reserved it.
+pub(crate) fn keep_schema(bytes: u64) {
+    with_current(|state| {
+        let account = state.limits.resources.as_ref()?.account();
+        let open = || account.charge(ferrolite_memory::Purpose::Statements);
+        let charge = state
+            .of_transaction
+            .entry(limbo_core::MAIN_DB_ID)
+            .or_insert_with(open);
+        charge.settle(usize::try_from(bytes).unwrap_or(usize::MAX));
+        Some(())
+    });
+}
+
+/// The size at which the hash tables of the current statement spill, in bytes.
+pub(crate) fn hash_bytes() -> u64 {
+    with_current(|state| state.limits.hash_bytes).unwrap_or(u64::MAX)
+}
+
+/// Whether the current statement may run for any number of instructions.
+pub(crate) fn may_be_long() -> bool {
+    with_current(|state| state.run.allowance.is_none()).unwrap_or(true)
+}
+
 /// Checks that the current statement may allocate a value of `bytes`. Call it before the allocation.
 pub(crate) fn admit_value(bytes: usize) -> Result<(), LimboError> {
     if bytes > max_value_bytes() {
@@ -462,7 +526,7 @@ pub(crate) fn admit_parameter(bytes: usize, is_write: bool) -> Result<(), LimboE
         return Ok(());
     }
     enforce(|state| {
-        let copies = state.copies() + 2;
+        let copies = state.copies();
         state
             .run
             .meter
@@ -586,14 +650,7 @@ pub(crate) fn note_page(page: &[u8]) -> Result<(), LimboError> {
     if bytes / LARGE_VALUE_BYTES <= before / LARGE_VALUE_BYTES {
         return Ok(());
     }
-    enforce(|state| {
-        // A failed read can cost a writer its transaction, so a writer is normally left to the next tick.
-        let may_fail = state.run.kind == Stoppable::Anywhere || state.copies() > MANY_COPIES;
-        if may_fail {
-            state.reserve_value(bytes.min(max_value_bytes()))?;
-        }
-        Ok(())
-    })
+    enforce(|state| state.reserve_record(bytes.min(max_value_bytes())))
 }
 
 /// Accounts for a transfer to or from a temporary file. The engine's sorter allocates buffers in proportion to these.

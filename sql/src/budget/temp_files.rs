@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ferrolite_memory::Purpose;
 use limbo_core::io::FileSyncType;
 use limbo_core::{Buffer, Completion, CompletionError, File, LimboError};
 
@@ -23,6 +24,8 @@ const EXCESS_FRACTION: u64 = 4;
 /// To commit temporary tables, the engine reads all their changed pages into memory and copies them. Its pager for them is
 /// private, so that cannot be avoided. The tables may therefore take only this fraction of the available memory.
 const TABLE_MEMORY_FRACTION: u64 = 3;
+/// A smaller commit of temporary tables needs no charge.
+const UNCHARGED_COMMIT_BYTES: u64 = 256 << 10;
 /// Temporary tables of this size fit in their page cache.
 const CACHED_TABLE_BYTES: u64 = 8 << 20;
 
@@ -55,6 +58,26 @@ pub(crate) fn table_bytes(limits: &Limits, database_bytes: u64) -> Option<u64> {
         .chain(in_memory)
         .chain([limit_bytes])
         .min()
+}
+
+/// Reserves the memory for the commit of a temporary or private database of `bytes`, until the transaction ends.
+/// Under a savepoint, the engine also keeps a journal of its pages in memory.
+pub(crate) fn admit_commit(database: usize, bytes: u64, has_savepoint: bool) -> Result<()> {
+    if bytes <= UNCHARGED_COMMIT_BYTES {
+        return Ok(());
+    }
+    enforce(|state| {
+        let Some(resources) = &state.limits.resources else {
+            return Ok(());
+        };
+        let open = || resources.account().charge(Purpose::Commits);
+        let charge = state.of_transaction.entry(database).or_insert_with(open);
+        // All pages are copied, and those beyond the cache are read first.
+        let needed = bytes.saturating_add(bytes.saturating_sub(CACHED_TABLE_BYTES));
+        let needed = needed.saturating_add(bytes * u64::from(has_savepoint));
+        let needed = usize::try_from(needed).unwrap_or(usize::MAX);
+        Ok(charge.grow_to(needed).map_err(Exceeded::from)?)
+    })
 }
 
 struct Counted {

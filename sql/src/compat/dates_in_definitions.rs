@@ -13,17 +13,16 @@
 //!
 //! Two kinds of call are not marked. One has a literal `'now'`: new definitions with it are rejected, and those that
 //! earlier releases accepted keep working. The other is in a part of an index that the engine matches with queries only
-//! if the names have the same case, such as the argument of another function.
+//! if the names have the same case, such as the argument of another function. The program checks those calls.
 
 use turso_parser::ast::{
     AlterTable, AlterTableBody, ColumnConstraint, ColumnDefinition, CreateTableBody, Expr, Literal,
     Name, Stmt, TableConstraint,
 };
 
-use crate::ast::patterns::reads_clock;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::functions::dates::{self, INDIRECT, Place};
+use crate::functions::dates::{self, INDIRECT, Place, hides_calls, is_date_call};
 
 /// Marks the calls in a table, an added column or an index.
 pub(crate) fn mark(stmt: &mut Stmt) -> Result {
@@ -100,11 +99,6 @@ fn walk(expr: &mut Expr, mut visitor: impl Visitor) -> Result {
     visit::expr(expr, &Scope::of(&EMPTY_SCHEMA), &mut visitor)
 }
 
-/// Whether a call is of a date and time function, and depends on the clock for some rows at most.
-fn is_date_call(name: &Name, arguments: &[Box<Expr>]) -> bool {
-    dates::is_date_function(name.as_str()) && !reads_clock(name.as_str(), arguments)
-}
-
 struct Mark(Place);
 
 impl Visitor for Mark {
@@ -116,11 +110,7 @@ impl Visitor for Mark {
         {
             *name = Name::exact(self.0.marked(name.as_str()));
         }
-        let is_case_sensitive = matches!(
-            expr,
-            Expr::FunctionCall { .. } | Expr::Case { .. } | Expr::Like { .. }
-        );
-        Ok(match self.0 == Place::Index && is_case_sensitive {
+        Ok(match self.0 == Place::Index && hides_calls(expr) {
             true => Descend::No,
             false => Descend::Yes,
         })

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::engine::page_caches::DEFAULT_CACHE_SIZE;
+
 /// The PRAGMA settings of a client that differ from those of a new session.
 ///
 /// They belong to the client, and are [applied](crate::Session::apply_settings) to its new session when the session is
@@ -74,6 +76,9 @@ impl Settings {
 
 pub(crate) const BUSY_TIMEOUT: &str = "busy_timeout";
 
+/// In pages, or in KiB if it is negative.
+pub(crate) const CACHE_SIZE: &str = "cache_size";
+
 pub(crate) const CASE_SENSITIVE_LIKE: &str = "case_sensitive_like";
 
 pub(crate) const DEFER_FOREIGN_KEYS: &str = "defer_foreign_keys";
@@ -105,6 +110,8 @@ pub(crate) enum Kind {
     Hint,
     /// A number with this minimum. Setting it returns the new value.
     Number(i64),
+    /// A hint that is a 32-bit number.
+    Size,
     /// A hint that is one of these names, or its position among them.
     Choice(&'static [&'static str]),
 }
@@ -114,6 +121,7 @@ pub(crate) const SETTINGS: &[(&str, i64, Kind)] = &[
     ("analysis_limit", 0, Kind::Number(0)),
     ("automatic_index", 1, Kind::Hint),
     (BUSY_TIMEOUT, 0, Kind::Number(0)),
+    (CACHE_SIZE, DEFAULT_CACHE_SIZE as i64, Kind::Size),
     ("cache_spill", 1, Kind::Hint),
     (CASE_SENSITIVE_LIKE, 0, Kind::Behavioral),
     ("cell_size_check", 0, Kind::Hint),

@@ -49,8 +49,17 @@ pub(crate) fn columns(
     };
     let (arms, outputs) = (scope.arms(query), scope.outputs(query));
     let is_known = outputs.len() == described.len() && !outputs.iter().any(|it| it.is_unknown);
+    let merged = scope.merging_recursion().outputs(query);
     let affinity = |at: usize| {
         let all = outputs.get(at).filter(|_| is_known)?.value?.affinity;
+        // The column must not convert what a recursive SELECT returns.
+        if merged
+            .get(at)?
+            .value
+            .is_some_and(|it| it.affinity == Affinity::Blob)
+        {
+            return Some(Affinity::Blob);
+        }
         // A CAST in the first arm determines the numeric type.
         let first = arms.first()?.get(at)?.value?.affinity;
         Some(if compares_like(first, all) {

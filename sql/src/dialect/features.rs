@@ -16,9 +16,9 @@ use crate::optimizer::access_paths::narrow_index;
 use crate::optimizer::subqueries::keep_correlated_subquery;
 use crate::optimizer::{compounds, index_order, join_order, prefer_filter_index, search_queries};
 use crate::workarounds::aggregates::aggregate_arguments;
+use crate::workarounds::expression_column_names;
 use crate::workarounds::queries::mirrored_comparisons;
 use crate::workarounds::queries::{compound_in, number_literals, subquery_affinity};
-use crate::workarounds::{blob_concat, expression_column_names};
 
 /// The constructs in a statement that may need a rewrite.
 #[derive(Debug, Default, Clone, Copy)]
@@ -51,8 +51,6 @@ pub(super) struct Features {
     pub(super) nested_join: bool,
     /// A `*` in a result.
     pub(super) star: bool,
-    /// A `||` whose operands may be blobs.
-    pub(super) blob_concat: bool,
     /// A table with an index on an expression.
     pub(super) expression_index: bool,
     /// A query that filters, and sorts or groups.
@@ -186,7 +184,6 @@ impl Features {
     fn add_operation(&mut self, expr: &Expr) {
         self.fallible_call |= short_circuit::can_fail(expr);
         self.search |= search_queries::may_apply(expr);
-        self.blob_concat |= blob_concat::may_apply(expr);
         self.min_max |= patterns::extreme(expr).is_some();
         self.case_affinity |= patterns::case_converts_base(expr);
         self.conditions.add(expr);

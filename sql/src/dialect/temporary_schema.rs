@@ -27,6 +27,7 @@ use crate::ddl::new_objects;
 use crate::foreign_keys::{defer_pragma, mismatch, parent_affinity};
 use crate::parser::unresolved_view;
 use crate::rule::Trace;
+use crate::schema::footprint;
 use crate::transaction::Nested;
 use crate::virtual_tables::{self, State, stand_in};
 use crate::workarounds::triggers::carriers;
@@ -458,6 +459,10 @@ impl Temporary {
         let rows = connection.prepare(query)?.run_collect_rows()?;
         let mut cache = self.cache();
         if cache.rows != rows {
+            // The copy is built now, and the engine's may have to be reloaded.
+            let definitions = rows.iter().filter_map(|row| row.last()?.to_text());
+            let bytes: u64 = definitions.map(footprint::of_definition).sum();
+            crate::budget::compilation::expect_memory(2 * bytes)?;
             let own = (!rows.is_empty())
                 .then(|| build_schema(&rows))
                 .transpose()?;

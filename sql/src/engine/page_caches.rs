@@ -18,14 +18,25 @@
 //! periodically.
 //!
 //! `PRAGMA cache_size` is an upper bound: a session gets no more than it, and no more than its share.
+//!
+//! The engine's own setting of that name only sizes the buffer of a sort. It counts the bytes of the records, and small ones
+//! take up to 16 times as much memory, so it is [limited](Share::request) further.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use limbo_core::Connection;
 
+/// The default of `PRAGMA cache_size`. Sessions get less when there are many.
+pub(crate) const DEFAULT_CACHE_SIZE: i32 = -2000;
 /// The number of pages that every session may cache.
 const MIN_PAGES: usize = 16;
+/// The engine's least cache size.
+const MIN_REQUESTED_PAGES: usize = 200;
+/// The buffer of a sort gets this fraction of the node's memory, within these bounds. A sort of the buffer cannot be interrupted.
+const SORT_FRACTION: u64 = 512;
+const SORT_BYTES: RangeInclusive<u64> = 512 << 10..=4 << 20;
 /// The guaranteed cache size of a session that writes, in KiB. It equals the default of a single session.
 const WRITER_KIB: usize = 2000;
 /// Every `EVICTION_INTERVAL` statements, one page in `EVICTED_FRACTION` is evicted.
@@ -71,6 +82,8 @@ impl Caches {
 pub(crate) struct Share {
     caches: Arc<Caches>,
     page_bytes: u64,
+    /// `PRAGMA cache_size`, in pages.
+    requested: AtomicUsize,
     pages: AtomicUsize,
     is_active: AtomicBool,
     statements: AtomicUsize,
@@ -78,18 +91,26 @@ pub(crate) struct Share {
 
 impl Share {
     pub(crate) fn new(caches: Arc<Caches>, page_size: u32) -> Self {
-        Self {
+        let mut share = Self {
             caches,
             page_bytes: u64::from(page_size.max(1)),
+            requested: AtomicUsize::new(0),
             pages: AtomicUsize::new(0),
             is_active: AtomicBool::new(false),
             statements: AtomicUsize::new(0),
-        }
+        };
+        *share.requested.get_mut() = share.pages_of_setting(DEFAULT_CACHE_SIZE.into());
+        share
     }
 
     /// The size of the cache, in pages.
     pub(crate) fn pages(&self) -> usize {
         self.pages.load(Ordering::Relaxed)
+    }
+
+    /// What the cache can add to the memory of a statement, beyond a cache of the default size.
+    pub(crate) fn extra_bytes(&self) -> u64 {
+        (self.bytes(self.pages())).saturating_sub(WRITER_KIB as u64 * 1024)
     }
 
     /// Marks the session as active. Must be called before it runs a statement.
@@ -111,7 +132,7 @@ impl Share {
         if !self.is_active.swap(true, Ordering::Relaxed) {
             self.caches.active.fetch_add(1, Ordering::Relaxed);
         }
-        let requested = self.requested(connection.get_cache_size());
+        let requested = self.requested();
         let minimum = if writes {
             self.pages_of(WRITER_KIB << 10)
         } else {
@@ -168,15 +189,36 @@ impl Share {
         }
     }
 
-    /// Converts `PRAGMA cache_size` to pages. A negative value is in KiB.
-    pub(crate) fn requested(&self, cache_size: i32) -> usize {
+    /// Requests a cache of this many pages, on a node with this much memory.
+    pub(crate) fn request(&self, connection: &Connection, pages: usize, memory_bytes: u64) {
+        self.requested
+            .store(pages.max(MIN_PAGES), Ordering::Relaxed);
+        let sort_bytes =
+            (memory_bytes / SORT_FRACTION).clamp(*SORT_BYTES.start(), *SORT_BYTES.end());
+        let sort_pages = self.requested().min(self.pages_in(sort_bytes));
+        // A change makes the engine compile its statements again.
+        if self.pages_for(connection.get_cache_size().into()) != sort_pages {
+            connection.set_cache_size(i32::try_from(sort_pages).unwrap_or(i32::MAX));
+        }
+    }
+
+    /// Returns `PRAGMA cache_size` in pages.
+    pub(crate) fn requested(&self) -> usize {
+        self.requested.load(Ordering::Relaxed)
+    }
+
+    /// Converts a value of `PRAGMA cache_size`.
+    pub(crate) fn pages_of_setting(&self, cache_size: i64) -> usize {
+        self.pages_for(cache_size).max(MIN_REQUESTED_PAGES)
+    }
+
+    /// A negative size is in KiB.
+    fn pages_for(&self, cache_size: i64) -> usize {
         let size = usize::try_from(cache_size.unsigned_abs()).unwrap_or(usize::MAX);
-        let pages = if cache_size < 0 {
-            self.pages_of(size.saturating_mul(1 << 10))
-        } else {
-            size
-        };
-        pages.max(MIN_PAGES)
+        match cache_size {
+            ..0 => self.pages_of(size.saturating_mul(1 << 10)),
+            _ => size,
+        }
     }
 
     fn pages_of(&self, bytes: usize) -> usize {

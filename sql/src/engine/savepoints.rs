@@ -121,6 +121,11 @@ impl Savepoints {
         self.is_used.load(Ordering::Relaxed)
     }
 
+    /// Whether a named savepoint is open.
+    pub(crate) fn has_named(&self) -> bool {
+        self.is_used() && !self.state.lock().levels.is_empty()
+    }
+
     /// Fails if the open transaction must be rolled back.
     pub(crate) fn check(&self) -> Result<()> {
         match self.is_broken.load(Ordering::Relaxed) {

@@ -2,6 +2,7 @@
 
 use limbo_core::{LimboError, Register, Value};
 
+use super::last_edits::lossy_text;
 use crate::budget::{admit_memory, check_interrupt, max_value_bytes};
 pub(super) use crate::value::bytes;
 
@@ -52,8 +53,10 @@ impl<'a> Arguments<'a> {
     }
 }
 
-/// The length in bytes of a value that is converted to a string. Invalid UTF-8 in a blob becomes U+FFFD.
+/// The length in bytes of a value that is converted to a string. Invalid UTF-8 in a blob becomes U+FFFD, which is
+/// [noted](lossy_text).
 pub(super) fn text_size(value: &Value) -> usize {
+    lossy_text::note(value);
     match value {
         Value::Null => 0,
         Value::Numeric(_) => value.to_string().len(),

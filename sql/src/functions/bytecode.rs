@@ -29,9 +29,11 @@ use limbo_core::{
 
 use super::arguments::{Arguments, Result, bytes, check_size, checked, sum, text_size};
 use super::extensions::vectors;
+use super::last_edits::lossy_text;
 use super::table::{self, Admit, Guard, Run};
 use super::{declared_text, json, strings};
 use crate::budget::admit_value;
+use crate::engine::instructions::is_called;
 use crate::engine::programs::{self, Handle, goto};
 
 /// Returns a statement that has just been prepared, with checks around its functions and operators.
@@ -164,7 +166,10 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
             }
         }
         Insn::AggStep { ref data } if accumulates(data.func.as_str()) => {
-            surround(None, Some((check_accumulator, (data.acc_reg, 1))))
+            let is_text = matches!(data.func.as_str(), "group_concat" | "string_agg");
+            let may_store = !program.readonly || is_called(program);
+            let before = (is_text && may_store).then_some((note_text as Admit, (data.col, 1)));
+            surround(before, Some((check_accumulator, (data.acc_reg, 1))))
         }
         Insn::AggFinal {
             register: state @ dest,
@@ -232,6 +237,11 @@ fn admit_cast(arguments: Arguments<'_>) -> Result {
         blob @ Value::Blob(_) => admit_value(text_size(blob)),
         _ => Ok(()),
     }
+}
+
+fn note_text(arguments: Arguments<'_>) -> Result {
+    lossy_text::note(arguments.get(0));
+    Ok(())
 }
 
 fn check_result(arguments: Arguments<'_>) -> Result {

@@ -7,6 +7,7 @@
 
 use limbo_core::functions::datetime;
 use limbo_core::{Connection, Func, LimboError, Value};
+use turso_parser::ast::{Expr, Literal, Name};
 
 use super::arguments::{Result, bytes};
 
@@ -84,6 +85,28 @@ pub(crate) fn reads_clock<'a>(name: &str, arguments: impl Iterator<Item = &'a [u
             is_any(time, &["now", "subsec", "subsecond"])
                 || values.any(|other| is_any(other, &["now", "localtime", "utc"]))
         })
+}
+
+/// Whether the literals in a call make it depend on the current time or the time zone.
+pub(crate) fn literals_read_clock(function: &str, arguments: &[Box<Expr>]) -> bool {
+    let strings = arguments.iter().map(|argument| match &**argument {
+        Expr::Literal(Literal::String(text)) => text.trim_matches('\'').as_bytes(),
+        _ => &[],
+    });
+    reads_clock(function, strings)
+}
+
+/// Whether a call is of a date and time function, and depends on the clock for some rows at most.
+pub(crate) fn is_date_call(name: &Name, arguments: &[Box<Expr>]) -> bool {
+    is_date_function(name.as_str()) && !literals_read_clock(name.as_str(), arguments)
+}
+
+/// Whether the calls inside this part of an index cannot be marked.
+pub(crate) fn hides_calls(expr: &Expr) -> bool {
+    matches!(
+        expr,
+        Expr::FunctionCall { .. } | Expr::Case { .. } | Expr::Like { .. }
+    )
 }
 
 /// Resolves a marked name.

@@ -14,13 +14,12 @@ pub(crate) mod application;
 mod arguments;
 mod bytecode;
 mod compile_options;
-mod concat;
 pub(crate) mod dates;
 pub(crate) mod declared_text;
-pub(crate) mod exact_reals;
 mod extensions;
 pub(crate) mod foreign_keys;
 mod json;
+pub(crate) mod last_edits;
 pub(crate) mod last_insert_rowid;
 pub(crate) mod like;
 mod min_max_row;
@@ -47,15 +46,14 @@ use table::Guard;
 
 pub(crate) use arguments::checked;
 pub(crate) use bytecode::{call_template, guard as add_checks};
-pub(crate) use concat::JOINED;
 pub(crate) use json::subtype;
 pub(crate) use min_max_row::{BESIDE, Collation, Extreme};
 pub(crate) use pattern::{Case, MAX_PATTERN_BYTES, Pattern};
 pub(crate) use table::exists as function_exists;
 
-/// Returns a statement that has just been prepared, with the [checks](add_checks) and [exact conversions](exact_reals).
+/// Returns a statement that has just been prepared, with the [checks](add_checks) and [last edits](last_edits).
 pub(crate) fn guard_functions<S: Handle>(statement: S) -> Result<S, LimboError> {
-    exact_reals::apply(add_checks(statement)?)
+    last_edits::apply(add_checks(statement)?)
 }
 
 /// Always true. Resolving its name checks whether the statement that is being compiled has to stop.
@@ -78,7 +76,7 @@ const OWN_FUNCTIONS: [&str; 6] = [
 ];
 
 /// Added functions with their numbers of arguments.
-const FUNCTIONS: [(&str, RangeInclusive<usize>); 16] = [
+const FUNCTIONS: [(&str, RangeInclusive<usize>); 15] = [
     (affinity::NUMBER, 1..=1),
     (affinity::REAL, 1..=1),
     (affinity::TEXT, 1..=1),
@@ -88,7 +86,6 @@ const FUNCTIONS: [(&str, RangeInclusive<usize>); 16] = [
     (min_max_row::MAX, 2..=3),
     (min_max_row::MIN, 2..=3),
     (min_max_row::BESIDE, 1..=1),
-    (concat::JOINED, 1..=1),
     (compile_options::USED, 1..=1),
     (pattern_bound::START, 2..=3),
     (pattern_bound::END, 2..=3),
@@ -249,7 +246,6 @@ fn call(name: &str, arguments: &[Value]) -> Option<Result<Value, LimboError>> {
         min_max_row::MAX => Some(Ok(min_max_row::pack(Extreme::Max, arguments))),
         min_max_row::MIN => Some(Ok(min_max_row::pack(Extreme::Min, arguments))),
         min_max_row::BESIDE => Some(Ok(min_max_row::unpack(first))),
-        concat::JOINED => Some(Ok(concat::as_text(first))),
         pattern_bound::START | pattern_bound::END => Some(Ok(pattern_bound::run(name, arguments))),
         search::MATCH => Some(Err(search::match_error())),
         compile_options::USED => Some(Ok(compile_options::is_used(first))),

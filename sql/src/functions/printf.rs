@@ -10,6 +10,8 @@
 
 use limbo_core::{LimboError, Value, exec_printf_values};
 
+use super::last_edits::exact_reals::{Extent, extreme};
+use super::last_edits::lossy_text;
 use crate::budget::{admit_value, check_interrupt};
 
 /// The largest width and precision that the engine supports.
@@ -23,6 +25,7 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
     let Some(whole) = format.cast_text_ref() else {
         return Ok(Value::Null);
     };
+    arguments.iter().for_each(lossy_text::note);
     let text = whole.split_once('\0').map_or(&*whole, |(start, _)| start);
     let (mut greatest, mut is_plain) = (0, text.len() == whole.len());
     for conversion in conversions(text, values) {
@@ -139,7 +142,19 @@ fn conversions<'a>(
 impl<'a> Conversion<'a> {
     /// Whether the engine formats it wrongly.
     fn is_own(&self) -> bool {
-        self.text.ends_with('c') || self.text.len() > 2 && self.text.ends_with('%')
+        self.text.ends_with('c')
+            || self.text.len() > 2 && self.text.ends_with('%')
+            || self.exact_values().is_some()
+    }
+
+    /// Returns the values with a number in place of a string that the engine would misread.
+    fn exact_values(&self) -> Option<Vec<Value>> {
+        let (last, others) = self.values.split_last()?;
+        if !self.text.ends_with(['e', 'E', 'f', 'g', 'G']) {
+            return None;
+        }
+        let real = Value::from_f64(extreme(crate::value::bytes(last), Extent::Prefix)?);
+        Some(others.iter().cloned().chain([real]).collect())
     }
 
     fn layout(&self) -> Result<Layout<'a>, LimboError> {
@@ -189,7 +204,11 @@ impl<'a> Conversion<'a> {
                 };
                 (piece, length)
             }
-            _ => return by_engine(self.text, self.values, layout.width.max(layout.precision)),
+            _ => {
+                let exact = self.exact_values();
+                let values = exact.as_deref().unwrap_or(self.values);
+                return by_engine(self.text, values, layout.width.max(layout.precision));
+            }
         };
         let missing = size(layout.width).saturating_sub(length);
         admit_value(missing.saturating_add(piece.len()))?;

@@ -10,6 +10,7 @@ use std::collections::HashSet;
 use limbo_core::{Connection, LimboError, Value};
 
 use super::arguments::{Arguments, Result, account, bytes};
+use super::last_edits::lossy_text;
 use super::pattern::{Case, MAX_PATTERN_BYTES, Pattern};
 
 /// The most comparisons that are made without a check for an interrupt.
@@ -119,6 +120,7 @@ fn trimmed(
     by_engine: fn(&Value, Option<&Value>) -> Value,
     by_set: for<'a> fn(&'a str, &HashSet<char>) -> &'a str,
 ) -> Value {
+    lossy_text::note(arguments.get(0));
     if !is_long(arguments) {
         return by_engine(arguments.get(0), arguments.optional(1));
     }

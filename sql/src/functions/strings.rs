@@ -175,14 +175,20 @@ pub(super) fn concat_ws(_: &Connection, arguments: Arguments<'_>) -> Result<Valu
     Ok(Value::build_text(parts.join(&*separator)))
 }
 
-/// The `||` operator.
+/// The `||` operator. Two blobs give a string, unless their bytes are not valid UTF-8.
 pub(super) fn join(left: &Value, right: &Value) -> Result<Value> {
     admit_value(match (left, right) {
         (Value::Null, _) | (_, Value::Null) => 0,
         (Value::Blob(left), Value::Blob(right)) => sum([left.len(), right.len()]),
         _ => sum([left, right].map(size_unless_number)),
     })?;
-    left.exec_concat(right)
+    Ok(match left.exec_concat(right)? {
+        Value::Blob(joined) => match str::from_utf8(&joined) {
+            Ok(text) => Value::build_text(text.to_owned()),
+            Err(_) => Value::Blob(joined),
+        },
+        joined => joined,
+    })
 }
 
 /// Numbers are not formatted twice. The check of the result covers their few bytes.

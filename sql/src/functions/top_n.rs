@@ -42,7 +42,7 @@ pub(crate) fn execute(connection: &Connection, name: &str, arguments: &[Value]) 
     }
 }
 
-/// Returns the size of the records at which a sorter spills to disk: that of `PRAGMA cache_size`.
+/// Returns the size of the records at which a sorter spills to disk.
 fn sorter_bytes(connection: &Connection) -> u64 {
     let size = connection.get_cache_size();
     let unit = match size {

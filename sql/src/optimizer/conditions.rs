@@ -37,7 +37,7 @@ use crate::ast::row_values::unwrapped;
 use crate::ast::scope::{Origin, ResolvedColumn, Scope};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::ast::{chains, work_limit};
-use crate::functions::{self, Case};
+use crate::functions::Case;
 use crate::workarounds::expression_indexes::is_same;
 
 /// A larger operand is not copied.
@@ -277,12 +277,7 @@ pub(super) fn may_have_prefix(pattern: &Expr) -> bool {
     {
         first = unwrapped(left);
     }
-    match first {
-        Expr::FunctionCall { name, args, .. } if name.as_str() == functions::JOINED => {
-            args.iter().all(|joined| may_have_prefix(joined))
-        }
-        _ => is_given(first) && !string(first).is_some_and(|it| it.starts_with(WILDCARDS)),
-    }
+    is_given(first) && !string(first).is_some_and(|it| it.starts_with(WILDCARDS))
 }
 
 /// Returns the value of a string literal.

@@ -136,7 +136,6 @@ const FIXED: &[Fixed] = &[
 /// The PRAGMAs that are passed to the engine.
 const ENGINE_PRAGMAS: &[&str] = &[
     "application_id",
-    "cache_size",
     "count_changes",
     "database_list",
     "freelist_count",
@@ -223,6 +222,7 @@ impl<'a> Plan<'a> {
             };
             let value = match kind {
                 Kind::Number(least) => number(value).max(*least),
+                Kind::Size => number_i32(value).into(),
                 Kind::Hint | Kind::Behavioral => is_on(value).into(),
                 Kind::Choice(names) => (0..)
                     .zip(*names)
@@ -233,7 +233,7 @@ impl<'a> Plan<'a> {
             };
             let answer = match kind {
                 Kind::Number(_) => report(format!("SELECT {value} AS {shown}")),
-                Kind::Hint | Kind::Behavioral | Kind::Choice(_) => nothing(),
+                Kind::Hint | Kind::Behavioral | Kind::Size | Kind::Choice(_) => nothing(),
             };
             let change = Change { name: known, value };
             return Ok(Self {

@@ -19,7 +19,7 @@ use turso_parser::ast::{
 
 use super::exact_numbers;
 use crate::ast::row_values::unwrapped;
-use crate::functions::exact_reals::{Extent, extreme};
+use crate::functions::last_edits::exact_reals::{Extent, extreme};
 
 /// Returns the value of a default, or `None` if SQLite does not consider it constant.
 pub(crate) fn value(default: &Expr) -> Option<Value> {

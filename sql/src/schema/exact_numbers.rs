@@ -6,7 +6,7 @@
 
 use limbo_core::numeric::str_to_f64;
 
-use crate::functions::exact_reals::MODERATE;
+use crate::functions::last_edits::exact_reals::MODERATE;
 
 const MARK: &str = "000";
 

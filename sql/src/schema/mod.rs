@@ -6,6 +6,7 @@ pub(crate) mod constant_defaults;
 pub(crate) mod create_table_text;
 pub(crate) mod duplicate_keys;
 pub(crate) mod exact_numbers;
+pub(crate) mod footprint;
 pub(crate) mod null_rowid_alias;
 pub(crate) mod schema_rows;
 pub(crate) mod sqlite_sequence;

@@ -7,8 +7,11 @@ use ferrolite_sql_text::lexer::Scanner;
 use super::{Session, Statement};
 use crate::budget::{self, Limits, Stoppable};
 use crate::context::functions;
+use crate::context::settings::CACHE_SIZE;
+use crate::engine::page_caches::DEFAULT_CACHE_SIZE;
 use crate::engine::reader;
 use crate::error::Error;
+use crate::functions::last_edits::lossy_text;
 
 /// The tokens of a statement of at least this size are counted before it is compiled.
 const LARGE_TEXT_BYTES: usize = 64 << 10;
@@ -30,13 +33,25 @@ impl Session {
     pub fn set_limits(&self, limits: Limits) {
         self.max_value_bytes
             .store(limits.max_value_bytes(), Ordering::Relaxed);
-        if let Some(pages) = limits.cache_pages {
-            // The PRAGMA would not go below 200 pages.
-            self.connection
-                .set_cache_size(i32::try_from(pages).unwrap_or(i32::MAX));
+        self.budget.set_limits(limits);
+        self.size_cache();
+    }
+
+    /// Applies `PRAGMA cache_size` within the limits.
+    pub(super) fn size_cache(&self) {
+        let limits = self.budget.limits();
+        let chosen = self.client.settings().get(CACHE_SIZE);
+        let is_default = chosen == i64::from(DEFAULT_CACHE_SIZE);
+        let pages = match limits.cache_pages {
+            Some(pages) if is_default => usize::try_from(pages).unwrap_or(usize::MAX),
+            _ => self.cache.pages_of_setting(chosen),
+        };
+        let memory_bytes = (limits.resources).map_or(u64::MAX, |it| it.account().limit_bytes());
+        let before = self.cache.requested();
+        self.cache.request(&self.connection, pages, memory_bytes);
+        if self.cache.requested() != before && !self.has_write_lock() {
             self.cache.refit(&self.connection);
         }
-        self.budget.set_limits(limits);
     }
 
     /// Polls `interrupted` at least every few thousand instructions while a statement is compiled or run. Once it returns true, the
@@ -127,13 +142,21 @@ impl Session {
         } else {
             (Stoppable::Anywhere, false)
         };
+        lossy_text::begin_run();
         let program = statement.inner.get_program().prepared();
-        if let Some(instructions) = self.budget.begin_run(program, kind, may_recurse) {
+        if let Some(instructions) =
+            self.budget
+                .begin_run(program, kind, may_recurse, self.cache.extra_bytes())
+        {
             self.connection
                 .set_progress_handler(instructions, Some(Box::new(budget::tick)));
         }
         if statement.is_transaction_control() {
             self.budget.seal();
+        }
+        if statement.may_change_schema() {
+            let admitted = self.admit_schema_change(statement);
+            admitted.map_err(|error| self.explain_write(error))?;
         }
         budget::admit_parameter(statement.largest_parameter_bytes, statement.writes())
             .map_err(|error| self.explain_write(error))

@@ -16,6 +16,7 @@ mod registration;
 mod rule_trace;
 mod savepoints;
 mod schema_change;
+mod schema_memory;
 mod self_referencing;
 mod settings;
 mod snapshot_schema;
@@ -52,6 +53,7 @@ use settings::Versions;
 
 pub use crate::step::Step;
 pub use attach::AttachedDatabase;
+pub(crate) use schema_memory::Footprint;
 pub use statement::{Columns, Statement};
 pub use virtual_tables::Slice;
 
@@ -145,7 +147,7 @@ impl Session {
         let prepared = self.prepare_first(sql, allowance.is_some());
         // A rewrite may have recovered from the stop.
         let stop = self.stop();
-        self.budget.end_run();
+        self.budget.end_run(!self.connection.get_auto_commit());
         stop.map_or(prepared, Err)
     }
 
@@ -332,7 +334,7 @@ impl Session {
             stepped => stepped,
         };
         if !matches!(stepped, Ok(Step::Row)) {
-            statement.retained = self.budget.end_run();
+            statement.retained = self.budget.end_run(!self.connection.get_auto_commit());
         }
         stepped
     }

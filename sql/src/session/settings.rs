@@ -71,7 +71,7 @@ impl Session {
     /// Returns `PRAGMA cache_size` in pages.
     #[must_use]
     pub fn max_cached_pages(&self) -> usize {
-        self.cache.requested(self.connection.get_cache_size())
+        self.cache.requested()
     }
 
     /// Returns the client's `PRAGMA busy_timeout`, if it has set one.
@@ -226,5 +226,8 @@ impl Session {
             _ => {}
         }
         self.client.set(change);
+        if name == settings::CACHE_SIZE {
+            self.size_cache();
+        }
     }
 }

@@ -45,6 +45,7 @@ impl Session {
         if is_urgent() {
             return Err(Error::AllowanceExceeded);
         }
+        let _memory = self.admit_schema_copy()?;
         let loaded = budget::unstoppable(|| self.load_schema_of_snapshot());
         self.client.recompile_statements();
         if let Err(error) = loaded {

@@ -116,7 +116,7 @@ impl Session {
     /// Panics, and submits nothing, if the engine has committed without the buffered changes of a virtual table. That
     /// is a bug, which would otherwise corrupt the index on all nodes.
     pub fn settle(&mut self, submit: impl FnOnce(TakenTransaction)) {
-        self.budget.end_run();
+        self.budget.end_run(!self.connection.get_auto_commit());
         self.release_attached();
         if self.transaction.is_lost() {
             // The transaction has no state left that another writer could disturb.

@@ -48,7 +48,11 @@ impl Session {
             })
         };
         match self.database.view().rewrite_database(rewrite) {
-            Ok(()) => Ok(Step::Done),
+            Ok(()) => {
+                // This frees the old schema.
+                self.connection.maybe_update_schema();
+                Ok(Step::Done)
+            }
             Err(_) if self.database.is_closed() => Err(Error::Closed),
             Err(error) => Err(error),
         }

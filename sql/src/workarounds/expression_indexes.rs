@@ -32,14 +32,6 @@ pub(crate) fn is_target_indexed(stmt: &mut Stmt, schema: &Schema) -> bool {
     !keys.0.is_empty()
 }
 
-/// Whether an expression is a key of one of a table's indexes, or part of one.
-pub(super) fn is_in_key(expr: &Expr, table: &str, schema: &Schema) -> bool {
-    fn contains(key: &Expr, expr: &Expr) -> bool {
-        is_same(key, expr) || operands(key).into_iter().any(|part| contains(part, expr))
-    }
-    keys_of(table, schema).any(|key| contains(key, expr))
-}
-
 pub(crate) fn keys_of<'s>(table: &str, schema: &'s Schema) -> impl Iterator<Item = &'s Expr> {
     let indexes = schema.get_indices(MAIN, table);
     let columns = indexes.flat_map(|index| &index.columns);

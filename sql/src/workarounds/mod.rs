@@ -1,7 +1,6 @@
 //! Workarounds for features that the engine implements incorrectly.
 
 pub(crate) mod aggregates;
-pub(crate) mod blob_concat;
 pub(crate) mod case_affinity;
 pub(crate) mod changed_table;
 pub(crate) mod conflicts;

@@ -37,7 +37,7 @@ use crate::context::temporary::{ROOT, Schemas};
 use crate::engine::programs::Handle;
 use crate::engine::verifier::Baseline;
 use crate::engine::verifier::stages::Stage;
-use crate::functions::exact_reals::{self, Columns};
+use crate::functions::last_edits::{self, Columns};
 use carriers::Carriers;
 use editor::{Editor, calls};
 use recursion::Recursion;
@@ -96,7 +96,7 @@ impl Edits {
 /// compiled for it.
 ///
 /// Afterwards a subprogram may have several callers, most of which refer to it weakly, so it must not be replaced. The
-/// [exact conversions](exact_reals), which must follow these edits, are therefore added here too.
+/// [last edits](last_edits), which must follow these edits, are therefore added here too.
 pub(crate) fn apply<S: Handle>(
     client: &SessionContext,
     statement: S,
@@ -105,7 +105,7 @@ pub(crate) fn apply<S: Handle>(
 ) -> Result<S> {
     let root = statement.get().get_program().prepared();
     if statement.get().get_query_mode() != QueryMode::Normal || !edits.concern(root) {
-        return exact_reals::apply(statement);
+        return last_edits::apply(statement);
     }
     let mut linker = Linker {
         connection: &client.connection,
@@ -216,8 +216,8 @@ impl Linker<'_> {
     fn finish(&self, editor: Editor<'_>) -> Result<PreparedProgram> {
         let mut program = editor.finish();
         let baseline = Baseline::of(&program);
-        exact_reals::edit(&mut program, self.connection, Columns::Converted)?;
-        baseline.verify(&program, &"the exact conversions")?;
+        last_edits::edit(&mut program, self.connection, Columns::Converted)?;
+        baseline.verify(&program, &"the last edits")?;
         Ok(program)
     }
 

@@ -340,12 +340,12 @@ fn a_rewriter_reports_rules_in_order_and_switches_them_off() {
     assert!(rewriter.trace_rules(&["no_such_rule"]).is_err());
 }
 
-/// Each trigger logs the concatenation of two blobs, which is a string only with the rule `blob_concat`.
+/// Each trigger logs a number that is exact only with the rule `number_literals`.
 #[test]
 fn switches_reach_the_bodies_of_triggers() {
     const SCHEMA: &str = "CREATE TABLE t(a); CREATE TABLE log(x); \
         CREATE VIEW v AS SELECT a FROM t; CREATE TEMP VIEW w AS SELECT a FROM t";
-    const BODY: &str = "BEGIN INSERT INTO log VALUES (x'61' || x'62'); END";
+    const BODY: &str = "BEGIN INSERT INTO log VALUES (1e-300); END";
     for (trigger, target) in [
         ("TRIGGER g AFTER INSERT ON t", "t"),
         ("TRIGGER g INSTEAD OF INSERT ON v", "v"),
@@ -361,16 +361,20 @@ fn switches_reach_the_bodies_of_triggers() {
             session.trace_rules(disabled).unwrap();
             let (results, _) = run_all(&mut session, sql, false);
             let is_on = disabled.is_empty();
-            let logged = if is_on { "('ab')" } else { "([97, 98])" };
+            let logged = if is_on {
+                "(1e-300)"
+            } else {
+                "(9.999999999999999e-301)"
+            };
             assert!(
                 results.ends_with(logged),
                 "{trigger}, {disabled:?}: {results}"
             );
-            let has_fired = session.take_fired_rules().contains(&"blob_concat");
+            let has_fired = session.take_fired_rules().contains(&"number_literals");
             assert_eq!(has_fired, is_on, "{trigger}");
         };
         for sql in [&fire, &format!("DROP TRIGGER g; {create}; {fire}")] {
-            check(&["blob_concat"], sql);
+            check(&["number_literals"], sql);
             check(&[], sql);
         }
     }
@@ -379,15 +383,18 @@ fn switches_reach_the_bodies_of_triggers() {
 #[test]
 fn switches_do_not_reach_the_triggers_of_other_sessions() {
     let (_directory, database, mut traced) = support::open();
-    traced.trace_rules(&["blob_concat"]).unwrap();
+    traced.trace_rules(&["number_literals"]).unwrap();
     let schema = "CREATE TABLE t(a); CREATE TABLE log(x); \
-        CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log VALUES (x'61' || x'62'); END";
+        CREATE TRIGGER g AFTER INSERT ON t BEGIN INSERT INTO log VALUES (1e-300); END";
     assert!(run_all(&mut traced, schema, false).1);
     let fire = "DELETE FROM log; INSERT INTO t VALUES (1); SELECT x FROM log";
     let mut other = database.connect().unwrap();
     for _ in 0..2 {
-        assert_eq!(run_all(&mut traced, fire, false).0, "ok; ok; ([97, 98])");
-        assert_eq!(run_all(&mut other, fire, false).0, "ok; ok; ('ab')");
+        assert_eq!(
+            run_all(&mut traced, fire, false).0,
+            "ok; ok; (9.999999999999999e-301)"
+        );
+        assert_eq!(run_all(&mut other, fire, false).0, "ok; ok; (1e-300)");
     }
 }
 

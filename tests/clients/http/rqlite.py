@@ -55,6 +55,8 @@ def declared_types():
         cursor.execute("SELECT * FROM types")
         row = tuple(cursor.fetchone())
         assert (row[0].microsecond, row[1].day, row[2], row[3]) == (500000, 14, True, 0.5), row
+        cursor.execute("SELECT at, s, rank() OVER () FROM types, (SELECT upper('Kiel') AS s FROM types GROUP BY r)")
+        assert tuple(cursor.fetchone()) == (row[0], "KIEL", 1)
 
 
 def errors():

@@ -108,7 +108,10 @@ impl RawConnection {
     pub async fn rows(&mut self) -> Result<Vec<Vec<Value>>, ErrorCode> {
         match self.next().await.unwrap() {
             Response::Rows(batch) => Ok(batch.rows),
-            Response::Failure { code, .. } => Err(code),
+            Response::Failure { code, message } => {
+                println!("{code}: {message}");
+                Err(code)
+            }
             other => panic!("rows were asked for, and came {other:?}"),
         }
     }

@@ -5,16 +5,22 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ferrolite_memory::Charge;
 use ferrolite_pager::validate::{self, InvalidText, InvalidTexts};
 use ferrolite_sql::convert::{self, ConversionOptions};
 use ferrolite_sql::{Functions, import_check};
+use parking_lot::Mutex;
 
 use super::refused;
 use crate::error::Error;
 use crate::replica::handle::Handle;
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
+use crate::storage::store::Store;
 use crate::sys::fs::{FileExt, private_file};
+
+/// The parsed copies of its schema that an import holds at once.
+const SCHEMA_COPIES: u64 = 2;
 
 /// A temporary file that is deleted on drop.
 pub(super) struct StagingFile {
@@ -22,6 +28,9 @@ pub(super) struct StagingFile {
     path: PathBuf,
     /// The file's triggers and default values may call them.
     pub(super) functions: Functions,
+    store: Arc<Store>,
+    /// Covers the engines that check and convert the file.
+    schema_charge: Arc<Mutex<Option<Charge>>>,
 }
 
 /// The result of validating a file.
@@ -59,6 +68,8 @@ impl StagingFile {
             file: Arc::new(file),
             path,
             functions: handle.store.functions(),
+            store: Arc::clone(&handle.store),
+            schema_charge: Arc::default(),
         })
     }
 
@@ -101,8 +112,15 @@ impl StagingFile {
         kind: FileTraits,
         conversion: ConversionOptions,
     ) -> Result<Verdict, Failure> {
-        let (path, functions) = (self.path.clone(), self.functions.clone());
-        run_blocking(move || functions.provide(|| examine(&path, kind, &conversion))).await?
+        let (path, store) = (self.path.clone(), Arc::clone(&self.store));
+        let charge = Arc::clone(&self.schema_charge);
+        run_blocking(move || {
+            *charge.lock() = store.admit_schema(&path, SCHEMA_COPIES)?;
+            store
+                .functions()
+                .provide(|| examine(&path, kind, &conversion))
+        })
+        .await?
     }
 }
 

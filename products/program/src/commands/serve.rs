@@ -140,10 +140,10 @@ pub(crate) struct ServeArgs {
     /// memory, the cgroup's limit, and ulimit -d and -v]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(64..=1 << 30))]
     memory_mib: Option<u64>,
-    /// Page cache size shared by all sessions, in MiB; each session also keeps a few pages of its own. The default is
-    /// lowered to 1/8 of the node's memory
-    #[arg(long, value_name = "N", default_value_t = 64, value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
-    cache_mib: u64,
+    /// Page cache size shared by all sessions, in MiB; each session also keeps a few pages of its own [default: 64, at
+    /// most 1/8 of the node's memory]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=1_048_576))]
+    cache_mib: Option<u64>,
     /// Maximum number of open databases; the least recently used are closed first [default: 409, fewer with little
     /// memory or few file descriptors]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
@@ -274,7 +274,9 @@ impl ServeArgs {
         options.stale_idle = Duration::from_millis(self.stale_idle_ms);
         options.memory_bytes = self.memory_mib.map(|mib| mib << 20);
         options.is_whole_process = true;
-        options.cache_bytes = self.cache_mib << 20;
+        if let Some(mib) = self.cache_mib {
+            (options.cache_bytes, options.is_cache_exact) = (mib << 20, true);
+        }
         options.max_open_databases = self.max_open_databases.map(usize::from);
         options.max_transaction_bytes = self.max_transaction_mib << 20;
         options.max_value_bytes = self.max_value_mib.map(|mib| mib << 20);

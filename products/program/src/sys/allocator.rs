@@ -1,8 +1,9 @@
 //! Tuning of glibc's allocator, so that it returns freed memory on a small node.
 //!
 //! By default glibc keeps up to 64 MiB of freed memory in each of up to eight arenas per processor. After a burst of
-//! large statements that can be most of a small node's memory, and the node then rejects statements that would fit. The
-//! settings are read at process start, so `serve` re-executes itself once with them.
+//! large statements that can be most of a small node's memory, and the node then rejects statements that would fit. It also
+//! keeps 40 MiB of the stacks of finished threads, which count against `ulimit -d`. The settings are read at process
+//! start, so `serve` re-executes itself once with them.
 
 use std::env;
 use std::ffi::{CString, OsString};
@@ -46,7 +47,8 @@ fn chosen_limit() -> Option<u64> {
 fn tunables(memory_bytes: u64) -> String {
     let arenas = (memory_bytes >> 29).max(2);
     format!(
-        "{VARIABLE}=glibc.malloc.arena_max={arenas}:glibc.malloc.mmap_threshold={THRESHOLD_BYTES}:glibc.malloc.trim_threshold={THRESHOLD_BYTES}"
+        "{VARIABLE}=glibc.malloc.arena_max={arenas}:glibc.malloc.mmap_threshold={THRESHOLD_BYTES}:glibc.malloc.trim_threshold={THRESHOLD_BYTES}\
+         :glibc.pthread.stack_cache_size=0"
     )
 }
 

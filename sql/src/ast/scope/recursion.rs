@@ -32,6 +32,14 @@ fn reads(from: &FromClause, table: &Name) -> bool {
 }
 
 impl<'a> Scope<'a> {
+    /// Creates a scope that contains only the schema, and types a recursive table as a compound query, as SQLite 3.55 does.
+    pub(crate) fn merging_recursion(&self) -> Self {
+        Self {
+            merges_recursion: true,
+            ..Self::outermost(self.schema, self.main_only)
+        }
+    }
+
     /// Creates a scope in which the columns of a common table expression have no affinity and no collation.
     pub(crate) fn without_types(name: &Name, outer: &'a Self) -> Self {
         let mut scope = Self::within(outer);

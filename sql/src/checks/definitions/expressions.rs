@@ -8,10 +8,10 @@ use turso_parser::ast::{
 use super::functions::{self, Call};
 use super::refuse;
 use super::syntax::width;
-use crate::ast::patterns::reads_clock;
 use crate::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use crate::ast::visit::{self, Descend, Result, Visitor};
 use crate::checks::boolean_columns;
+use crate::functions::dates::literals_read_clock;
 
 /// Where such an expression is used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,7 +138,7 @@ impl Row<'_> {
             );
         }
         // SQLite accepts this constraint, and then fails on every row that it checks.
-        if self.place == Usage::Check && reads_clock(name, arguments) {
+        if self.place == Usage::Check && literals_read_clock(name, arguments) {
             return refuse(format!(
                 "non-deterministic use of {}() in a CHECK constraint",
                 name.to_ascii_lowercase()

@@ -11,7 +11,7 @@ use super::Result;
 use super::editor::{Editor, quoted};
 use crate::dialect;
 use crate::engine::recognition::Recognition;
-use crate::functions::exact_reals;
+use crate::functions::last_edits;
 use crate::parser::definition;
 use crate::parser::schema_text::Columns;
 
@@ -190,7 +190,7 @@ pub(super) fn remove_column(editor: &Editor<'_>, column: &str) -> Result {
             }
         }
         Recognition::complete_if(is_recognized).require(&"ALTER TABLE")?;
-        exact_reals::edit(program, connection, exact_reals::Columns::Retyped)
+        last_edits::edit(program, connection, last_edits::Columns::Retyped)
     })?;
     editor.run(statement).map(drop)
 }

@@ -66,9 +66,8 @@ use crate::workarounds::queries::{
 };
 use crate::workarounds::queries::{number_literals, recursive_cte_types, reused_cte};
 use crate::workarounds::{
-    blob_concat, case_affinity, cte_scope, expression_column_names, nested_outer_rowid,
-    partial_index_rowid, replace_index_entry, rowid_auto_index, triggers,
-    upsert_replace_constraint,
+    case_affinity, cte_scope, expression_column_names, nested_outer_rowid, partial_index_rowid,
+    replace_index_entry, rowid_auto_index, triggers, upsert_replace_constraint,
 };
 
 /// Stage 6: size checks. They precede every rule that copies a part of the statement, and their result determines the
@@ -470,16 +469,7 @@ pub(in crate::dialect) const REWRITE: &[Rule<Rewrite<'static>>] = &[
             false => it.visit(rowid_auto_index::RowidAlias),
         },
     },
-    Rule {
-        name: "blob_concat",
-        kind: Workaround,
-        applies: |it| it.features.blob_concat,
-        apply: |it| match it.is_definition() {
-            true => Ok(()),
-            false => it.visit(blob_concat::BlobConcat),
-        },
-    },
-    // After `rowid_auto_index` and `blob_concat`, which change the conflict target too.
+    // After `rowid_auto_index`, which changes the conflict target too.
     Rule {
         name: "upsert_target",
         kind: Workaround,

@@ -1,12 +1,16 @@
-//! Migration of index entries that hold a misread default.
+//! Migration of index entries that an earlier release has computed differently.
 //!
-//! A record that predates ADD COLUMN takes its value from the column's default. Earlier releases
-//! [misread](exact_numbers) some defaults with an extreme exponent, and built index entries from that value. Such a row
-//! could be neither found by the index nor deleted.
+//! Such an entry hides its row from searches. There are three causes:
+//!
+//! | Cause | Tables that are checked |
+//! |---|---|
+//! | A record that predates ADD COLUMN took a [misread](exact_numbers) default | All that have such a default |
+//! | `\|\|` of two blobs was a blob | Those with a blob in an operand |
+//! | A string with an [extreme exponent](crate::functions::last_edits::exact_reals) was misread | Those of a small database. Such keys are common, and a scan would delay each failover |
 
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, Column, Index};
-use turso_parser::ast::{Expr, Literal};
+use limbo_core::{NamespaceId, WalkControl, walk_expr_mut};
+use turso_parser::ast::{Expr, Literal, Operator, UnaryOperator};
 
 use ferrolite_sql_text::literal;
 
@@ -15,12 +19,26 @@ use super::run;
 use crate::error::Error;
 use crate::schema::exact_numbers;
 
+/// A database of at most this many pages is checked in a few hundredths of a second.
+const SMALL_PAGES: u32 = 1_024;
+
 /// Returns the names of the tables that have such entries. It reads only those whose definitions make that possible.
 pub(super) fn tables(session: &Session) -> Vec<String> {
+    let has_rows = |sql: &str| run(session, sql).is_ok_and(|rows| !rows.is_empty());
+    let is_small = std::cell::LazyCell::new(|| {
+        has_rows(&format!(
+            "SELECT 1 FROM pragma_page_count WHERE page_count <= {SMALL_PAGES}"
+        ))
+    });
     let schema = session.connection().current_schema();
     let indexes = schema.indexes(NamespaceId::ROOT).filter(|index| {
         let table = schema.get_btree_table(NamespaceId::ROOT, &index.table_name);
-        table.is_some_and(|table| may_be_stale(index, &table))
+        table.is_some_and(|table| {
+            let keys = Computation::of(index, &table);
+            has_misread_default(index, &table)
+                || keys.converts && *is_small
+                || keys.joins && has_rows(&keys.query_for_blobs(&table))
+        })
     });
     let mut names: Vec<String> = indexes.map(|it| it.table_name.clone()).collect();
     names.sort_unstable();
@@ -33,6 +51,92 @@ pub(super) fn tables(session: &Session) -> Vec<String> {
     names
 }
 
+/// What the keys and the condition of an index do, including the generated columns that they read.
+#[derive(Default)]
+struct Computation {
+    /// It may convert a string to a number.
+    converts: bool,
+    /// It has a `||` whose operands may both be blobs.
+    joins: bool,
+    /// The positions of the columns that it reads.
+    columns: Vec<usize>,
+}
+
+impl Computation {
+    fn of(index: &Index, table: &BTreeTable) -> Self {
+        let mut all = Self::default();
+        let expressions = index.columns.iter().filter_map(|it| it.expr.as_deref());
+        for expr in expressions.chain(index.where_clause.as_deref()) {
+            all.add_tree(expr, table);
+        }
+        (index.columns.iter()).for_each(|key| all.add_column(key.pos_in_table, table));
+        all
+    }
+
+    fn add_column(&mut self, position: usize, table: &BTreeTable) {
+        let Some(column) = table.columns().get(position) else {
+            return;
+        };
+        if self.columns.contains(&position) {
+            return;
+        }
+        self.columns.push(position);
+        if let Some(expr) = column.generated_expr() {
+            self.converts |= column.affinity().is_numeric();
+            self.add_tree(expr, table);
+        }
+    }
+
+    fn add_tree(&mut self, tree: &Expr, table: &BTreeTable) {
+        use Operator::{Add, Concat, Divide, Multiply, Subtract};
+        // Only the visitor could fail.
+        let _ = walk_expr_mut(&mut tree.clone(), &mut |expr: &mut Expr| {
+            match &*expr {
+                Expr::Binary(left, Concat, right) => {
+                    self.joins |= may_be_blob(left) && may_be_blob(right);
+                }
+                Expr::Cast { .. }
+                | Expr::FunctionCall { .. }
+                | Expr::Binary(_, Add | Subtract | Multiply | Divide, _)
+                | Expr::Unary(UnaryOperator::Negative, _) => self.converts = true,
+                Expr::Column { column, .. } => self.add_column(*column, table),
+                Expr::Id(name)
+                | Expr::Name(name)
+                | Expr::Qualified(_, name)
+                | Expr::DoublyQualified(_, _, name) => {
+                    if let Some((position, _)) = table.get_column(name.as_str()) {
+                        self.add_column(position, table);
+                    }
+                }
+                _ => {}
+            }
+            Ok(WalkControl::Continue)
+        });
+    }
+
+    /// Returns a query that has a row if one of the columns holds a blob.
+    fn query_for_blobs(&self, table: &BTreeTable) -> String {
+        let columns = self
+            .columns
+            .iter()
+            .filter_map(|it| table.columns().get(*it));
+        let names = columns.filter_map(|column| column.name.as_deref());
+        let types: Vec<_> = names
+            .map(|name| format!("typeof({})", literal::identifier(name)))
+            .collect();
+        let (table, types) = (literal::identifier(&table.name), types.join(", "));
+        format!("SELECT 1 FROM main.{table} WHERE 'blob' IN ({types}) LIMIT 1")
+    }
+}
+
+fn may_be_blob(operand: &Expr) -> bool {
+    match operand {
+        Expr::Literal(literal) => matches!(literal, Literal::Blob(_)),
+        Expr::Binary(left, Operator::Concat, right) => may_be_blob(left) && may_be_blob(right),
+        _ => true,
+    }
+}
+
 /// Rebuilds the indexes of a table, in a transaction of its own.
 pub(super) fn rebuild(session: &Session, table: &str) -> Result<(), Error> {
     run(
@@ -42,7 +146,7 @@ pub(super) fn rebuild(session: &Session, table: &str) -> Result<(), Error> {
     .map(drop)
 }
 
-fn may_be_stale(index: &Index, table: &BTreeTable) -> bool {
+fn has_misread_default(index: &Index, table: &BTreeTable) -> bool {
     let is_misread = |column: &Column| column.default.as_deref().is_some_and(is_respelled);
     let mut keys = index.columns.iter();
     let columns = table.columns();

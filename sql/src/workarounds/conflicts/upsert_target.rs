@@ -20,7 +20,6 @@ use crate::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use crate::ast::tables::has_rowid;
 use crate::ast::upserts;
 use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::functions;
 
 /// A uniqueness constraint.
 #[derive(Clone, Copy)]
@@ -167,14 +166,9 @@ impl Visitor for Canonical {
     const NEEDS_NAMES: bool = false;
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
-        // Only the statement's `||` has been wrapped in a call, not that of the index.
-        while let Some([inner]) = match expr {
-            Expr::Parenthesized(inner) => Some(inner.as_mut_slice()),
-            Expr::FunctionCall { name, args, .. } if name.as_str() == functions::JOINED => {
-                Some(args.as_mut_slice())
-            }
-            _ => None,
-        } {
+        while let Expr::Parenthesized(list) = expr
+            && let [inner] = list.as_mut_slice()
+        {
             *expr = std::mem::take(&mut **inner);
         }
         let lowercase = |name: &Name| Name::exact(name.as_str().to_ascii_lowercase());

@@ -170,6 +170,7 @@ fn only_the_journals_of_open_savepoints_use_the_memory_account() {
     let mut database = filled();
     let account = Account::new(8 << 20);
     let mut limits = Limits::default();
+    limits.cache_pages = Some(CACHE_PAGES);
     limits.resources = Some(Resources::new(Unmeasured).with_account(account.clone()));
     database.session.set_limits(limits);
     let update = "UPDATE t SET n = abs(1 - n) WHERE id <= 4";

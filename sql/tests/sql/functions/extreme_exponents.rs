@@ -2,7 +2,8 @@
 
 use ferrolite_sql::{Session, Step, ValueRef};
 
-use crate::support::{open, opened, play, reopened, run};
+use super::replace_text;
+use crate::support::{open, opened, play, run};
 
 /// The engine's own conversions miss the last bit of each.
 const STRINGS: [&str; 4] = [
@@ -99,29 +100,41 @@ fn a_parameter_is_not_tested_for_each_row() {
     }
 }
 
-/// Existing entries have the engine's values, so all statements must compute those.
 #[test]
-fn computed_keys_are_the_same_in_each_statement() {
-    for key in [
-        "s + 0",
-        "abs(s)",
-        "CAST(s AS REAL)",
-        "g",
-        "r = s",
-        "r = '1e-300'",
+fn computed_keys_are_exact() {
+    for (key, value) in [
+        ("s + 0", "1e-300"),
+        ("abs(s)", "1e-300"),
+        ("CAST(s AS REAL)", "1e-300"),
+        ("g", "1e-300"),
+        ("m * 1", "1e-300"),
+        ("r = s", "1"),
+        ("r = '1e-300'", "1"),
     ] {
         play(&format!(
-            "CREATE TABLE t(id INTEGER PRIMARY KEY, s TEXT, r REAL, g REAL AS (s))
-            INSERT INTO t VALUES (1, '1e-300', '1e-300')
+            "CREATE TABLE t(id INTEGER PRIMARY KEY, s TEXT, r REAL, m REAL DEFAULT '1e-300 m', g REAL AS (s))
+            INSERT INTO t(id, s, r) VALUES (1, '1e-300', '1e-300')
             CREATE INDEX i ON t({key})
-            INSERT INTO t VALUES (2, '1e-300', '1e-300'), (3, '', 0)
+            INSERT INTO t(id, s, r) VALUES (2, '1e-300', '1e-300'), (3, '', 0)
             UPDATE t SET s = '1e-300', r = '1e-300' WHERE id = 3
-            INSERT INTO t VALUES (1, '1e-300', '1e-300') ON CONFLICT DO UPDATE SET s = excluded.s, r = excluded.r
+            INSERT INTO t(id, s, r) VALUES (1, '1e-300', '1e-300') ON CONFLICT DO UPDATE SET s = excluded.s, r = excluded.r
             PRAGMA integrity_check => ok
-            DELETE FROM t WHERE r = 1e-300 RETURNING 1 => 1 1 1
+            SELECT count(*) FROM t INDEXED BY i WHERE ({key}) = {value} => 3
+            DELETE FROM t WHERE ({key}) = {value} RETURNING 1 => 1 1 1
             PRAGMA integrity_check => ok"
         ));
     }
+}
+
+#[test]
+fn writes_convert_strings_with_a_suffix_exactly() {
+    play(
+        "CREATE TABLE t(r REAL, p)
+        INSERT INTO t VALUES ('1e-300 m', 0), ('1e-300 m', 1)
+        UPDATE t SET p = printf('%!.20e', r) = printf('%!.20e', 1e-300), r = r * 1 WHERE p = 0
+        SELECT r = 1e-300, p FROM t WHERE rowid = 1 => 1|1
+        DELETE FROM t WHERE abs(r) = 1e-300 RETURNING 1 => 1 1",
+    );
 }
 
 #[test]
@@ -166,16 +179,7 @@ fn an_index_on_a_default_that_a_release_misread_is_rebuilt() {
             run(&mut session, sql).unwrap();
         }
         drop(session);
-        reopened(&directory, &database).close();
-        let path = directory.path().join("a");
-        let mut file = std::fs::read(&path).unwrap();
-        while let Some(at) = file
-            .windows(MISREAD.len())
-            .position(|it| it == MISREAD.as_bytes())
-        {
-            file[at..at + MISREAD.len()].copy_from_slice(format!("{default:22}").as_bytes());
-        }
-        std::fs::write(&path, file).unwrap();
+        replace_text(&directory, &database, MISREAD, default);
 
         let database = opened(&directory);
         let (lock, transactions) = database.migrate().unwrap().unwrap();

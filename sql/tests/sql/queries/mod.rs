@@ -15,6 +15,7 @@ mod min_max;
 mod row_values;
 mod rowids;
 mod search;
+mod small_hash_tables;
 mod subquery_plans;
 mod top_n;
 mod views;

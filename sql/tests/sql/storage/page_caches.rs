@@ -203,3 +203,15 @@ fn a_full_cache_admits_hot_pages() {
     }
     assert_eq!(node.run(&mut session, often), 0);
 }
+
+#[test]
+fn the_requested_size_is_reported_although_a_sort_gets_less() {
+    crate::support::play(
+        "PRAGMA cache_size => -2000
+        PRAGMA cache_size = -1000000
+        PRAGMA cache_size => -1000000
+        SELECT cache_size FROM pragma_cache_size ORDER BY 1 => -1000000
+        PRAGMA cache_size = 1
+        PRAGMA cache_size => 1",
+    );
+}

@@ -1,6 +1,6 @@
 -- A case begins with its name and its size. Each line is one request: `>` marks the setup, which is not measured, and `?` a
 -- request that may fail. In braces, `n` is the size, and `text|separator` repeats the text that often, with `#` as a counter.
--- `(escapes)` marks a known fault: such a case must exceed the allowance at its full size, or the mark has to go.
+-- `LIST` stands for 3,000 expressions.
 
 -- @ long list, 50_000
 > CREATE TABLE t(a, b);
@@ -89,7 +89,7 @@ UPDATE t SET a = s.a FROM t AS s WHERE s.id = t.id + 1
 > CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, value * 7919 % {n}, value FROM generate_series(1, {n});
 UPDATE t SET id = -id
 
--- @ delete with many returned rows (escapes), 10_000
+-- @ delete with many returned rows, 10_000
 > CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, hex(value) || hex(zeroblob(1950)), value FROM generate_series(1, {n});
 DELETE FROM t WHERE b > 0 RETURNING iif(id <= 10000, a, 0)
 
@@ -148,13 +148,38 @@ VACUUM
 PRAGMA integrity_check
 PRAGMA foreign_key_check
 
--- @ temporary table (escapes), 10_000
+-- @ temporary table, 10_000
 > CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, hex(value) || hex(zeroblob(1950)), value FROM generate_series(1, {n});
 CREATE TEMP TABLE u AS SELECT * FROM t
 UPDATE u SET b = 0
 DROP TABLE u
 
--- @ private database (escapes), 10_000
+-- @ temporary table in a transaction, 10_000
+> CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, hex(value) || hex(zeroblob(1950)), value FROM generate_series(1, {n});
+BEGIN; CREATE TEMP TABLE u AS SELECT * FROM t; SAVEPOINT s;
+UPDATE u SET b = 0
+COMMIT
+
+-- @ large schema, 60
+> CREATE TABLE t(a); {CREATE VIEW v# AS SELECT a IN (LIST) FROM t|; };
+ALTER TABLE t RENAME TO u
+VACUUM
+BEGIN; CREATE TABLE w(a); ROLLBACK;
+DROP VIEW v1
+
+-- @ large temporary schema altered, 20
+> CREATE TABLE t(a); {CREATE TEMP VIEW v# AS SELECT a IN (LIST) FROM t|; };
+ALTER TABLE t RENAME TO u
+
+-- @ large temporary schema extended, 20
+> CREATE TABLE t(a); {CREATE TEMP VIEW v# AS SELECT a IN (LIST) FROM t|; };
+CREATE TEMP TABLE w(a)
+
+-- @ large temporary schema reduced, 20
+> CREATE TABLE t(a); {CREATE TEMP VIEW v# AS SELECT a IN (LIST) FROM t|; };
+DROP VIEW v1
+
+-- @ private database, 10_000
 > CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, hex(value) || hex(zeroblob(1950)), value FROM generate_series(1, {n});
 ATTACH ':memory:' AS m
 CREATE TABLE m.u(a)
@@ -172,10 +197,16 @@ SELECT count(*) FROM t GROUP BY a
 SELECT DISTINCT a FROM t
 SELECT count(DISTINCT a) FROM t
 
--- @ aggregates (escapes), 10_000
+-- @ aggregates, 10_000
 > CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, hex(value) || hex(zeroblob(1950)), value FROM generate_series(1, {n});
 SELECT length(group_concat(a)) FROM t
+
+-- @ aggregates to an array, 10_000
+> CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, hex(value) || hex(zeroblob(1950)), value FROM generate_series(1, {n});
 SELECT length(json_group_array(a)) FROM t
+
+-- @ aggregates to an object, 10_000
+> CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, hex(value) || hex(zeroblob(1950)), value FROM generate_series(1, {n});
 SELECT length(json_group_object(id, a)) FROM t
 
 -- @ join, 10_000
@@ -196,11 +227,42 @@ SELECT length(first_value(a) OVER (ORDER BY b ROWS BETWEEN UNBOUNDED PRECEDING A
 > CREATE TABLE t(id INTEGER PRIMARY KEY, a, b); INSERT INTO t SELECT value, hex(value) || hex(zeroblob(1950)), value FROM generate_series(1, {n});
 WITH RECURSIVE r(a, n) AS (SELECT a, 0 FROM t UNION SELECT a, n + 1 FROM r WHERE n < 1) SELECT count(*) FROM r
 
--- @ large value (escapes), 20_000_000
+-- @ large value, 20_000_000
 > CREATE TABLE t(a, b);
 INSERT INTO t VALUES (randomblob({n}), 1)
+
+-- @ large value read, 20_000_000
+> CREATE TABLE t(a, b); INSERT INTO t VALUES (randomblob({n}), 1), (1, 2);
+SELECT * FROM t
+
+-- @ large value copied, 20_000_000
+> CREATE TABLE t(a, b); INSERT INTO t VALUES (randomblob({n}), 1), (1, 2);
 UPDATE t SET b = a
+
+-- @ large value kept, 20_000_000
+> CREATE TABLE t(a, b); INSERT INTO t VALUES (randomblob({n}), 1), (1, 2);
+UPDATE t SET b = 0 WHERE rowid = 1
+
+-- @ large value sorted, 20_000_000
+> CREATE TABLE t(a, b); INSERT INTO t VALUES (randomblob({n}), 1), (1, 2);
+SELECT a, a FROM t ORDER BY b
+
+-- @ large value as a sort key, 20_000_000
+> CREATE TABLE t(a, b); INSERT INTO t VALUES (randomblob({n}), 1), (1, 2);
 SELECT a, b FROM t ORDER BY 1
+
+-- @ large value grouped, 20_000_000
+> CREATE TABLE t(a, b); INSERT INTO t VALUES (randomblob({n}), 1), (1, 2);
+SELECT DISTINCT a FROM t UNION SELECT max(a) FROM t GROUP BY b
+
+-- @ large value indexed, 20_000_000
+> CREATE TABLE t(a, b); INSERT INTO t VALUES (randomblob({n}), 1), (1, 2);
+CREATE INDEX i ON t(a)
+DELETE FROM t WHERE b = 1
+
+-- @ large value inserted, 20_000_000
+> CREATE TABLE t(a, b); INSERT INTO t VALUES (randomblob({n}), 1), (1, 2);
+INSERT INTO t SELECT * FROM t RETURNING a
 
 -- @ series, 200_000
 SELECT median(value), count(DISTINCT value) FROM generate_series(1, {n})

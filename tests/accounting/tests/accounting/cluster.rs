@@ -104,13 +104,14 @@ impl Cluster {
     ) {
         static DATABASES: AtomicU32 = AtomicU32::new(0);
         self.cases += 1;
-        if std::env::var("FERROLITE_ACCOUNTING_CASE").is_ok_and(|it| !name.contains(&it)) {
+        if std::env::var("FERROLITE_ACCOUNTING_CASE")
+            .is_ok_and(|it| !it.split(',').any(|part| name.contains(part)))
+        {
             return;
         }
         let scale = std::env::var("FERROLITE_ACCOUNTING_SCALE").map_or(1, |it| it.parse().unwrap());
-        let (full_size, must_escape) = (size * scale, name.ends_with("(escapes)"));
+        let full_size = size * scale;
         for size in [full_size / 10, full_size] {
-            let is_checked = !must_escape || size == full_size;
             let database = format!("d{}", DATABASES.fetch_add(1, Ordering::Relaxed));
             let work = prepare(&Run {
                 size,
@@ -134,7 +135,7 @@ impl Cluster {
             if let Err(error) = outcome {
                 self.failures
                     .push(format!("{name} at {size}: {error:.300}"));
-            } else if (peaks.uncharged > ALLOWANCE_BYTES) != must_escape && is_checked {
+            } else if peaks.uncharged > ALLOWANCE_BYTES {
                 self.failures.push(figures);
             }
             // This fails if the case has created no database.

@@ -8,7 +8,7 @@
 //! documented route, and every statement keyword, function and module that the node reports or documents.
 //!
 //! `FERROLITE_ACCOUNTING_SCALE` multiplies all sizes. `FERROLITE_ACCOUNTING_CASE` selects the cases whose names contain
-//! it. `--nocapture` shows the figures.
+//! one of its comma-separated parts. `--nocapture` shows the figures.
 
 mod allocator;
 mod cluster;

@@ -30,7 +30,7 @@ fn expand(line: &str, size: usize) -> String {
         }
         text += rest;
     }
-    text
+    text.replace("(LIST)", &format!("({}0)", "a + 1, ".repeat(2_999)))
 }
 
 /// Runs a line of a case. A line that begins with `?` may fail.

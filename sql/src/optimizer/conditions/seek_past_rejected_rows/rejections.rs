@@ -534,5 +534,5 @@ impl<'p> Analysis<'p> {
 /// Whether a function may have to be called for each row: it is one that a rule has added for its effect.
 fn has_effect(function: &Func) -> bool {
     matches!(function, Func::Dialect(name)
-        if name.starts_with("ferrolite_") && ![functions::like::FUNCTION, functions::JOINED].contains(&name.as_str()))
+        if name.starts_with("ferrolite_") && name != functions::like::FUNCTION)
 }

@@ -3,13 +3,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use limbo_core::native_ext::{FunctionArity, ScalarCall, ScalarFunction};
+use limbo_core::native_ext::{ScalarCall, ScalarFunction};
 use limbo_core::types::IOResultOr;
 use limbo_core::vdbe::affinity::is_space;
-use limbo_core::{Connection, ExternalFunc, Func, IOResult, Register, Value};
+use limbo_core::{Connection, IOResult, Register, Value};
 
 use crate::functions::arguments::{Arguments, Result};
-use crate::transaction::INFALLIBLE_FUNCTION;
 
 /// Between these magnitudes the engine parses a decimal as exactly as SQLite does.
 pub(crate) const MODERATE: Range<f64> = 1e-80..1e110;
@@ -32,13 +31,6 @@ impl Extent {
             _ => None,
         };
         real.map_or_else(|| value.clone(), Value::from_f64)
-    }
-
-    /// Returns [`convert`](Self::convert) as a function for a program.
-    pub(super) fn function(self) -> Result<Func> {
-        let (name, arity) = (INFALLIBLE_FUNCTION.to_owned(), FunctionArity::Variadic);
-        let function = ExternalFunc::new_native_scalar(name, arity, false, self)?;
-        Ok(Func::External(Arc::new(function)))
     }
 }
 

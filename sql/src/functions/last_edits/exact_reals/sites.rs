@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use limbo_core::vdbe::affinity::Affinity;
-use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Func, PreparedProgram};
 
@@ -14,22 +13,11 @@ use crate::engine::programs;
 /// Why an instruction converts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// The affinities of values that are no new index key: a row, a record of a temporary index, or a search key.
-    Row,
-    /// Any other affinity, such as that of a generated column.
+    /// It converts values in place, for later instructions to store or to search for.
     Affinity,
     Comparison,
-    Arithmetic,
-    Cast,
-    Function,
-    Aggregate,
-}
-
-impl Kind {
-    /// Whether the instruction converts values for later instructions to store or to search for.
-    pub(super) fn is_stored(self) -> bool {
-        matches!(self, Self::Row | Self::Affinity)
-    }
+    /// Arithmetic, CAST, a function or an aggregate.
+    Computation,
 }
 
 /// An instruction, and the registers that it converts.
@@ -64,18 +52,18 @@ fn computation(instruction: &Insn) -> Option<(Kind, Extent, Vec<usize>)> {
         | Le { lhs, rhs, ref flags, .. } | Gt { lhs, rhs, ref flags, .. } | Ge { lhs, rhs, ref flags, .. }
             if flags.get_affinity().is_numeric() => (Kind::Comparison, Extent::Whole, vec![lhs, rhs]),
         Add { lhs, rhs, .. } | Subtract { lhs, rhs, .. } | Multiply { lhs, rhs, .. } | Divide { lhs, rhs, .. } => {
-            (Kind::Arithmetic, Extent::Prefix, vec![lhs, rhs])
+            (Kind::Computation, Extent::Prefix, vec![lhs, rhs])
         }
-        Cast { reg, affinity: Affinity::Real | Affinity::Numeric } => (Kind::Cast, Extent::Prefix, vec![reg]),
-        AggStep { ref data } if adds(data.func.as_str()) => (Kind::Aggregate, Extent::Prefix, vec![data.col]),
-        AggInverse { col, ref func, .. } if adds(func.as_str()) => (Kind::Aggregate, Extent::Prefix, vec![col]),
+        Cast { reg, affinity: Affinity::Real | Affinity::Numeric } => (Kind::Computation, Extent::Prefix, vec![reg]),
+        AggStep { ref data } if adds(data.func.as_str()) => (Kind::Computation, Extent::Prefix, vec![data.col]),
+        AggInverse { col, ref func, .. } if adds(func.as_str()) => (Kind::Computation, Extent::Prefix, vec![col]),
         Function { start_reg, ref func, .. } => {
             let (extent, count) = match &func.func {
                 Func::Math(_) => (Extent::Whole, func.arg_count),
                 Func::Scalar(it) if matches!(it.to_string().as_str(), "abs" | "round") => (Extent::Prefix, 1),
                 _ => return None,
             };
-            (Kind::Function, extent, (start_reg..start_reg + count).collect())
+            (Kind::Computation, extent, (start_reg..start_reg + count).collect())
         }
         _ => return None,
     })
@@ -90,28 +78,20 @@ fn affinities<'a>(
         let registers = registers.filter(|(_, affinity)| affinity.is_numeric());
         registers.map(|(register, _)| register).collect()
     };
-    let (is_row, registers) = match *instruction {
+    let registers = match *instruction {
         Insn::Affinity {
             start_reg,
             count,
             ref affinities,
-        } => (
-            records.rows.contains(&(start_reg, count.get()))
-                || records.searched.contains(&start_reg),
-            listed(start_reg, count.get(), affinities),
-        ),
+        } => listed(start_reg, count.get(), affinities),
         Insn::MakeRecord {
             start_reg,
             count,
-            ref index_name,
             affinity_str: Some(ref affinities),
             ..
-        } if !records.is_converted(start_reg as usize, affinities) => (
-            index_name
-                .as_deref()
-                .is_none_or(|it| !records.indexes.contains(it)),
-            listed(start_reg as usize, count as usize, affinities),
-        ),
+        } if !records.is_converted(start_reg as usize, affinities) => {
+            listed(start_reg as usize, count as usize, affinities)
+        }
         Insn::TypeCheck {
             start_reg,
             count,
@@ -123,23 +103,16 @@ fn affinities<'a>(
                 (start_reg..start_reg + count).zip(columns.filter(|it| !it.is_generated()));
             // Any other column of a STRICT table rejects a real number, or does not convert.
             let reals = columns.filter(|(_, column)| column.affinity() == Affinity::Real);
-            (true, reals.map(|(register, _)| register).collect())
+            reals.map(|(register, _)| register).collect()
         }
         _ => return None,
     };
-    let kind = if is_row { Kind::Row } else { Kind::Affinity };
-    Some((kind, Extent::Whole, registers))
+    Some((Kind::Affinity, Extent::Whole, registers))
 }
 
 /// The registers of the records that a program builds.
 #[derive(Default)]
 struct Records<'a> {
-    /// The first register and the length of each record of a table.
-    rows: BTreeSet<(usize, usize)>,
-    /// The first register of each key with which a loop begins.
-    searched: BTreeSet<usize>,
-    /// The names of the indexes that are not temporary.
-    indexes: BTreeSet<&'a str>,
     /// The affinities that a separate instruction applies, by their first register. `None` is a type check.
     applied: BTreeSet<(usize, Option<&'a str>)>,
 }
@@ -150,27 +123,8 @@ impl<'a> Records<'a> {
         if program.readonly {
             return records;
         }
-        records.indexes.extend(
-            program
-                .cursor_ref
-                .iter()
-                .filter_map(|(_, cursor)| match cursor {
-                    CursorType::BTreeIndex(index) if !index.ephemeral => Some(index.name.as_str()),
-                    _ => None,
-                }),
-        );
         for instruction in programs::instructions(program) {
             match instruction {
-                Insn::SeekGE { start_reg, .. }
-                | Insn::SeekGT { start_reg, .. }
-                | Insn::SeekLE { start_reg, .. }
-                | Insn::SeekLT { start_reg, .. } => records.searched.insert(*start_reg),
-                Insn::MakeRecord {
-                    start_reg,
-                    count,
-                    index_name: None,
-                    ..
-                } => records.rows.insert((*start_reg as usize, *count as usize)),
                 Insn::Affinity {
                     start_reg,
                     affinities,

@@ -10,7 +10,6 @@ use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Connection, Func, NamespaceId, PreparedProgram};
 
-use super::keys::Keys;
 use super::{Columns, Extent, MODERATE, extreme};
 use crate::engine::operands::expression_output;
 use crate::engine::programs::instructions;
@@ -29,17 +28,16 @@ pub(super) enum Origin {
     Moderate,
     /// An extreme number, but no such string.
     Number,
-    /// A parameter, or an extreme string in the text of the statement.
-    Given,
+    /// A value of a numeric column. It may be a string that only begins with a number, such as `'1e-300 m'`.
+    Suffixed,
     /// Any value.
-    Computed,
+    Any,
 }
 
 pub(super) struct Origins<'a> {
     program: &'a PreparedProgram,
     connection: &'a Connection,
     columns: Columns,
-    keys: &'a Keys,
     registers: Vec<Origin>,
     /// For each position, the fields of all the records that the program builds.
     fields: Vec<Origin>,
@@ -52,13 +50,11 @@ impl<'a> Origins<'a> {
         program: &'a PreparedProgram,
         connection: &'a Connection,
         columns: Columns,
-        keys: &'a Keys,
     ) -> Self {
         let mut origins = Self {
             program,
             connection,
             columns,
-            keys,
             registers: vec![Origin::Moderate; program.max_registers],
             fields: Vec::new(),
             is_stored: vec![false; program.cursor_ref.len()],
@@ -85,33 +81,32 @@ impl<'a> Origins<'a> {
 
     pub(super) fn get(&self, register: usize) -> Origin {
         let origin = self.registers.get(register);
-        origin.copied().unwrap_or(Origin::Computed)
+        origin.copied().unwrap_or(Origin::Any)
     }
 
     /// Returns what an instruction writes to the `nth` of its [outputs].
     #[rustfmt::skip]
     pub(super) fn written(&self, instruction: &Insn, nth: usize) -> Origin {
-        let result = |name: &str| if NUMERIC.contains(&name) { Origin::Number } else { Origin::Computed };
+        let result = |name: &str| if NUMERIC.contains(&name) { Origin::Number } else { Origin::Any };
         match *instruction {
             Insn::Integer { .. } | Insn::RowId { .. } | Insn::IdxRowId { .. } | Insn::Null { .. } => Origin::Moderate,
             Insn::Real { value, .. } if MODERATE.contains(&value.abs()) => Origin::Moderate,
-            Insn::Variable { .. } => Origin::Given,
+            Insn::Variable { .. } => Origin::Any,
             Insn::String8 { ref value, .. } => match extreme(value.as_bytes(), Extent::Prefix) {
                 None => Origin::Moderate,
-                Some(real) if self.keys.has_string(real) => Origin::Computed,
-                Some(_) => Origin::Given,
+                Some(_) => Origin::Any,
             },
-            Insn::Blob { ref value, .. } if extreme(value, Extent::Prefix).is_some() => Origin::Computed,
+            Insn::Blob { ref value, .. } if extreme(value, Extent::Prefix).is_some() => Origin::Any,
             Insn::Concat { .. } | Insn::VColumn { .. } | Insn::Cast { affinity: Affinity::Text | Affinity::Blob, .. } => {
-                Origin::Computed
+                Origin::Any
             }
             Insn::Function { ref func, .. } => match &func.func {
                 Func::Math(_) => Origin::Number,
                 Func::Scalar(it) => result(&it.to_string()),
-                _ => Origin::Computed,
+                _ => Origin::Any,
             },
             Insn::AggFinal { ref func, .. } | Insn::AggValue { ref func, .. } => result(func.as_str()),
-            Insn::Copy { src_reg: first, .. } | Insn::Move { source_reg: first, .. } => self.copied(first + nth),
+            Insn::Copy { src_reg: first, .. } | Insn::Move { source_reg: first, .. } => self.get(first + nth),
             Insn::Column { cursor_id, column, .. } | Insn::ColumnRange { cursor_id, start_column: column, .. } => {
                 self.column(cursor_id, column + nth)
             }
@@ -156,18 +151,10 @@ impl<'a> Origins<'a> {
         self.fields
             .resize(self.fields.len().max(count), Origin::Number);
         for nth in 0..count {
-            let origin = self.copied(first + nth);
+            let origin = self.get(first + nth);
             raise(self.fields.get_mut(nth), origin);
         }
         is_new
-    }
-
-    /// A copy of a parameter may be the column from which a key is computed.
-    fn copied(&self, register: usize) -> Origin {
-        match self.get(register) {
-            Origin::Given => Origin::Computed,
-            other => other,
-        }
     }
 
     fn field(&self, position: usize) -> Origin {
@@ -189,9 +176,9 @@ impl<'a> Origins<'a> {
             _ => false,
         };
         if is_numeric {
-            Origin::Number
+            Origin::Suffixed
         } else {
-            Origin::Computed
+            Origin::Any
         }
     }
 

@@ -12,9 +12,8 @@
 //!                                              23 Goto 10
 //! ```
 //!
-//! Any other register is tested before the instruction that converts it. [Index keys](keys) keep the engine's values.
+//! Any other register is tested before the instruction that converts it.
 
-mod keys;
 mod origins;
 mod sites;
 mod strings;
@@ -24,35 +23,17 @@ use std::sync::Arc;
 
 use limbo_core::types::ValueType;
 use limbo_core::vdbe::insn::Insn;
-use limbo_core::{Connection, PreparedProgram, QueryMode};
+use limbo_core::{Connection, PreparedProgram};
 
-use super::arguments::Result;
-use super::call_template;
-use crate::engine::instructions::{copy, numbered};
-use crate::engine::programs::{self, Handle, goto};
+use super::computed_keys;
+use crate::engine::instructions::{copy, is_called, numbered};
+use crate::engine::programs::{self, goto};
 use crate::engine::verifier::count_readers;
-use keys::Keys;
+use crate::functions::arguments::Result;
+use crate::transaction::INFALLIBLE_FUNCTION;
 use origins::{Origin, Origins};
 use sites::{Kind, Site};
 pub(crate) use strings::{Extent, MODERATE, extreme};
-
-/// Returns a statement that has just been prepared, with exact conversions in all its programs.
-pub(crate) fn apply<S: Handle>(statement: S) -> Result<S> {
-    let program = statement.get().get_program();
-    let connection = Arc::clone(&program.connection);
-    let is_needed = |it: &PreparedProgram| !plan(it, &connection, Columns::Converted).is_empty();
-    if statement.get().get_query_mode() != QueryMode::Normal
-        || !programs::any(program.prepared(), &is_needed)
-    {
-        return Ok(statement);
-    }
-    programs::with_program(statement, |mut program| {
-        programs::edit_all(&mut program, &mut |it| {
-            edit(it, &connection, Columns::Converted)
-        })?;
-        Ok(program)
-    })
-}
 
 /// What is known about the values in the records that a program reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -63,24 +44,26 @@ pub(crate) enum Columns {
     Retyped,
 }
 
-/// Edits one program, without those that it calls. It moves instructions that other edits recognize, so it comes last.
-pub(crate) fn edit(
+pub(super) fn is_needed(program: &PreparedProgram, connection: &Connection) -> bool {
+    !plan(program, connection, Columns::Converted).is_empty()
+}
+
+pub(super) fn edit(
     program: &mut PreparedProgram,
     connection: &Arc<Connection>,
     columns: Columns,
 ) -> Result {
     for (address, detour) in plan(program, connection, columns) {
-        let call = call_template(connection)?;
         let mut moved = programs::replace(program, address, goto(program.insns.len()))?;
         if let Some((mut registers, extent)) = detour.operands {
             copy_operands(program, &mut moved, &mut registers);
             for register in registers {
-                append_test(program, call, register, extent)?;
+                append_test(program, connection, register, extent)?;
             }
         }
         programs::append(program, [moved]);
         for (register, extent) in detour.results {
-            append_test(program, call, register, extent)?;
+            append_test(program, connection, register, extent)?;
         }
         programs::append(program, [goto(address + 1)]);
     }
@@ -105,37 +88,34 @@ fn plan(
     if sites.is_empty() {
         return detours;
     }
-    let keys = Keys::of(program);
-    let origins = Origins::of(program, connection, columns, &keys);
+    let origins = Origins::of(program, connection, columns);
+    // A test of each value of a numeric column would slow every sum, so it is left to programs that can change data.
+    let is_strict = !program.readonly || is_called(program) || computed_keys::are_used(program);
+    let least_tested = |extent: Extent| match extent {
+        Extent::Prefix if is_strict => Origin::Suffixed,
+        _ => Origin::Any,
+    };
     for site in &mut sites {
         // Against a moderate number, the last bit of an extreme one decides nothing.
         let mut operands = site.registers.iter().map(|it| origins.get(*it));
         if site.kind == Kind::Comparison && operands.any(|it| it == Origin::Moderate) {
             site.registers.clear();
         }
-        let tested = match keys.may_use(site.kind) {
-            true => Origin::Given..=Origin::Given,
-            false => Origin::Given..=Origin::Computed,
-        };
-        site.registers
-            .retain(|it| tested.contains(&origins.get(*it)));
+        let least = least_tested(site.extent);
+        site.registers.retain(|it| origins.get(*it) >= least);
     }
     sites.retain(|site| !site.registers.is_empty());
     let private = private_registers(program, &sites);
     for mut site in sites {
         site.registers.retain(|it| !private.contains_key(it));
-        // A key may be computed from a parameter in the register of its column. An instruction that converts in place
-        // gets a copy of that register.
-        let may_be_key =
-            keys.may_use(site.kind) && matches!(site.kind, Kind::Arithmetic | Kind::Function);
-        if !site.registers.is_empty() && !may_be_key {
+        if !site.registers.is_empty() {
             detours.entry(site.address).or_default().operands = Some((site.registers, site.extent));
         }
     }
     for (address, instruction) in numbered(program).filter(|_| !private.is_empty()) {
         for (nth, register) in origins::outputs(instruction).enumerate() {
             if let Some(extent) = private.get(&register)
-                && origins.written(instruction, nth) >= Origin::Given
+                && origins.written(instruction, nth) >= least_tested(*extent)
             {
                 let results = &mut detours.entry(address).or_default().results;
                 results.push((register, *extent));
@@ -148,7 +128,7 @@ fn plan(
 /// Returns the registers that only these sites read, all in the same way.
 fn private_registers(program: &PreparedProgram, sites: &[Site]) -> BTreeMap<usize, Extent> {
     let mut uses = BTreeMap::<usize, (usize, Extent)>::new();
-    for site in sites.iter().filter(|site| !site.kind.is_stored()) {
+    for site in sites.iter().filter(|site| site.kind != Kind::Affinity) {
         for register in &site.registers {
             let (count, extent) = uses.entry(*register).or_insert((0, site.extent));
             *count += usize::from(*extent == site.extent);
@@ -203,24 +183,19 @@ fn copy_operands(program: &mut PreparedProgram, instruction: &mut Insn, register
     }
 }
 
-fn append_test(program: &mut PreparedProgram, call: &Insn, reg: usize, extent: Extent) -> Result {
+fn append_test(
+    program: &mut PreparedProgram,
+    connection: &Arc<Connection>,
+    reg: usize,
+    extent: Extent,
+) -> Result {
     // It also jumps for an integer and for NULL.
     let skip = Insn::IsType {
         reg,
         target_pc: programs::target(program.insns.len() + 2),
         value_type: ValueType::Float,
     };
-    let mut call = call.clone();
-    if let Insn::Function {
-        start_reg,
-        dest,
-        func,
-        ..
-    } = &mut call
-    {
-        (*start_reg, *dest, func.arg_count) = (reg, reg, 1);
-        func.func = extent.function()?;
-    }
+    let call = super::call(connection, INFALLIBLE_FUNCTION, extent, (reg, 1), reg)?;
     programs::append(program, [skip, call]);
     Ok(())
 }

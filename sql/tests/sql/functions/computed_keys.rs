@@ -1,0 +1,72 @@
+//! Index keys that are computed have SQLite's values, whatever an earlier release has stored.
+
+use super::replace_text;
+use crate::support::{open, opened, play, run};
+
+#[test]
+fn two_blobs_concatenate_to_a_string_in_definitions_too() {
+    for kind in ["TEXT", "BLOB", ""] {
+        play(&format!(
+            "CREATE TABLE t(a {kind}, b {kind}, c, g AS (a || b), CHECK (typeof(a || b) = 'text'))
+            CREATE UNIQUE INDEX i ON t(a || b)
+            INSERT INTO t(a, b) VALUES (x'61', x'62')
+            INSERT INTO t(a, b) VALUES ('a', 'b') => !UNIQUE
+            UPDATE t SET c = a || b WHERE a || b = 'ab' RETURNING typeof(c), typeof(g) => text|text
+            PRAGMA integrity_check => ok"
+        ));
+    }
+}
+
+/// The entries of a release are imitated by an expression that has their values, whose text is then replaced.
+#[test]
+fn entries_of_an_earlier_release_are_deleted_or_rebuilt() {
+    for (old, new, value, row) in [
+        ("CAST(a || b AS BLOB)", "a || b", "'ab'", "x'61', x'62'"),
+        ("a * 0.999999999999999", "a * 1", "1e-300", "'1e-300', 0"),
+    ] {
+        for is_migrated in [false, true] {
+            let (directory, database, mut session) = open();
+            for sql in [
+                "CREATE TABLE t(k, a, b)",
+                &format!("CREATE INDEX i ON t(k, {old})"),
+                &format!("INSERT INTO t VALUES (1, {row}), (1, {row}), (1, {row}), (1, {row})"),
+            ] {
+                run(&mut session, sql).unwrap();
+            }
+            drop(session);
+            replace_text(&directory, &database, old, new);
+            let database = opened(&directory);
+            if is_migrated {
+                assert_eq!(database.migrate().unwrap().unwrap().1.len(), 1);
+                assert!(database.migrate().unwrap().is_none());
+            }
+            let mut session = database.connect().unwrap();
+            let mut ask = |sql: &str| run(&mut session, sql).unwrap();
+            let count = format!("SELECT count(*) FROM t WHERE k = 1 AND {new} = {value}");
+            assert_eq!(ask(&count), if is_migrated { "4" } else { "0" });
+            ask("DELETE FROM t WHERE rowid = 3");
+            assert_eq!(ask("SELECT changes()"), "1");
+            ask(&format!(
+                "REPLACE INTO t(rowid, k, a, b) VALUES (4, 1, {row})"
+            ));
+            ask("UPDATE t SET a = a WHERE k = 1");
+            assert_eq!(ask(&count), "3");
+            assert_eq!(ask("PRAGMA integrity_check"), "ok");
+        }
+    }
+}
+
+#[test]
+fn a_nested_date_function_of_a_key_may_not_read_the_clock() {
+    play(
+        "CREATE TABLE t(a, b)
+        CREATE INDEX i ON t(substr(date(a), 1, 4))
+        INSERT INTO t VALUES ('now', 1) => !non-deterministic use of date() in an index
+        INSERT INTO t VALUES (date('now'), 1), ('2020-01-01', date())
+        UPDATE t SET a = date(a, 'localtime'), b = date('now')
+        UPDATE t SET a = 'NOW' => !non-deterministic use of date() in an index
+        UPDATE t SET b = 'now'
+        CREATE INDEX j ON t(length(julianday(b))) => !non-deterministic use of julianday() in an index
+        PRAGMA integrity_check => ok",
+    );
+}
