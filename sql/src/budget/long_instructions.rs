@@ -86,6 +86,18 @@ fn admit_if(bytes: usize, may_fail: impl FnOnce(&State) -> bool) -> Result<(), L
     Ok(())
 }
 
+/// Fails the read of a large record of which `bytes` have been read, if there is no memory for it.
+pub(super) fn admit_record(bytes: usize) -> Result<(), LimboError> {
+    stop_if(|state| {
+        let is_stopped = state.run.transfers != Transfers::Sealed
+            && state.enforce(|state| state.reserve_record(bytes));
+        if is_stopped && state.run.kind != Stoppable::Anywhere {
+            state.run.transfers = Transfers::Torn;
+        }
+        is_stopped
+    })
+}
+
 /// Runs before a commit frame is written. A statement that has committed must not fail.
 pub(crate) fn admit_commit() -> Result<(), LimboError> {
     stop_if(|state| {

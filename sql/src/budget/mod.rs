@@ -650,7 +650,7 @@ pub(crate) fn note_page(page: &[u8]) -> Result<(), LimboError> {
     if bytes / LARGE_VALUE_BYTES <= before / LARGE_VALUE_BYTES {
         return Ok(());
     }
-    enforce(|state| state.reserve_record(bytes.min(max_value_bytes())))
+    long_instructions::admit_record(bytes.min(max_value_bytes()))
 }
 
 /// Accounts for a transfer to or from a temporary file. The engine's sorter allocates buffers in proportion to these.

@@ -188,6 +188,25 @@ fn only_the_journals_of_open_savepoints_use_the_memory_account() {
     database.assert_committed("SELECT count(*), sum(n) FROM t", "500|0");
 }
 
+/// The statement is stopped in the middle of an instruction, so its transaction cannot continue.
+#[test]
+fn a_write_without_memory_for_a_large_record_changes_nothing() {
+    let mut database = filled();
+    database.play("UPDATE t SET pad = zeroblob(3000000) WHERE id = 300");
+    let mut limits = Limits::default();
+    limits.cache_pages = Some(CACHE_PAGES);
+    limits.resources = Some(Resources::new(Unmeasured).with_account(Account::new(8 << 20)));
+    database.session.set_limits(limits);
+    for update in ["UPDATE t SET n = 1", "UPDATE t SET n = 1 WHERE id = 300"] {
+        assert!(matches!(database.write(update), Err(Error::Limit(_))));
+        database.play("BEGIN\nDELETE FROM t WHERE id = 1");
+        assert!(matches!(database.write(update), Err(Error::Limit(_))));
+        assert!(database.write("COMMIT").is_err());
+    }
+    database.session.set_limits(Limits::default());
+    database.assert_committed("SELECT count(*), sum(n) FROM t", "500|0");
+}
+
 /// The version and the length of each row.
 type Rows = BTreeMap<u64, (u64, u64)>;
 
