@@ -11,16 +11,14 @@ LISTED = [
     r"""PRAGMA integrity_check\nother rows: 1 in place of \d+; missing \[\("'NULL value in .*, extra \[\("'ok'",\)\]""",
     # It checks a temporary view or trigger after it has renamed the column there, but not yet in the table.
     r"ALTER TABLE \S+ RENAME COLUMN \w+ TO (\w+)\naccepted, where SQLite says: error in \w+ \w+: no such column: (\w+\.)?\1",
-    # docs/sql.md lists a rename or DROP COLUMN while SQLite finds a view or trigger invalid.
-    r"ALTER TABLE \S+ (RENAME|DROP COLUMN) .*\naccepted, where SQLite says: error in (view|trigger) \w+: no such column: .*",
-    # It also lists this refusal.
-    r".*\nrefused: a subquery in the LIMIT of a compound query after IN is not supported if its last part determines the collation.*",
+    # docs/sql.md lists this acceptance. A view is invalid if it reads the rowid of a table that has none.
+    r"(?i)ALTER TABLE .*\naccepted, where SQLite says: error in view \w+: no such column: (\w+\.)?(oid|_?rowid_?)",
     # docs/sql.md lists these three refusals of the rowid in a partial index.
     r"(?i)CREATE .*INDEX .* WHERE .*\nrefused: expression not supported in partial index WHERE clauses: .*\.\W?(oid|_?rowid).*",
     r"(?i)CREATE .*INDEX .* WHERE .*\b(oid|rowid|_rowid_)\b.*\nrefused: a partial index on \w+ cannot use the rowid in its WHERE clause: .*",
     r"(?i)ALTER TABLE \S+ DROP COLUMN \w+\nrefused: no such column: (oid|_?rowid_?)",
     # docs/sql.md lists the comparison of a row with `*` in a write.
-    r"(UPDATE|DELETE|.* DO UPDATE) .*,.*\) ?(=|<>|<=?|>=?|IS|IS NOT) ?\(+SELECT \* FROM .*\naccepted, where SQLite says: row value misused",
+    r"(UPDATE|DELETE) .*,.*\) ?(=|<>|<=?|>=?|IS|IS NOT) ?\(+SELECT \* FROM .*\naccepted, where SQLite says: row value misused",
     # docs/sql.md lists USING in a permanent view, on a column of a view, subquery or CTE.
     (
         r"CREATE VIEW .*? AS .*?SELECT .*(SELECT |\b[vVwW]\d+\b).* USING ?\(.*\n"
@@ -39,6 +37,7 @@ LISTED_SEEDS = {
     ("typed", 166): "accepted, where SQLite says: error in trigger _ after rename: no such column: _",
     # docs/sql.md lists a rename while SQLite finds a view or trigger invalid.
     ("respelled", 10052): "accepted, where SQLite says: error in view _ after rename: no such column: _",
+    ("respelled", 10300): "accepted, where SQLite says: error in trigger _: no such column: _",
 }
 
 
