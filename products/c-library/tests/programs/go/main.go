@@ -21,6 +21,8 @@ import (
 	"path/filepath"
 	"reflect"
 	"sort"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/canonical/go-dqlite/app"
@@ -65,6 +67,25 @@ func certificate() (tls.Certificate, *x509.CertPool) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pool
 }
 
+// hasClosed is set before the first node is closed.
+var hasClosed int32
+
+func closeNode(node *app.App) error {
+	atomic.StoreInt32(&hasClosed, 1)
+	return node.Close()
+}
+
+// report prints go-dqlite's errors, which fails the test. Its proxy owns both ends of each TCP connection, and closes one with data
+// unread when a node is closed. The reset that the other end then reports is expected.
+func report(level client.LogLevel, format string, arguments ...interface{}) {
+	message := fmt.Sprintf(format, arguments...)
+	isReset := strings.Contains(message, "connection reset by peer") || strings.Contains(message, "broken pipe")
+	isExpected := atomic.LoadInt32(&hasClosed) == 1 && strings.HasPrefix(message, "proxy: ") && strings.Contains(message, " tcp ") && isReset
+	if level == client.LogError && !isExpected {
+		fmt.Printf("not ok - go-dqlite reports an error: %s\n", message)
+	}
+}
+
 func start(ctx context.Context, directory, address string, cluster []string, cert tls.Certificate, pool *x509.CertPool) *app.App {
 	own := filepath.Join(directory, address)
 	must(os.MkdirAll(own, 0700), "making a directory")
@@ -72,7 +93,7 @@ func start(ctx context.Context, directory, address string, cluster []string, cer
 	// All have the same name, so one would be shown what another has given.
 	listen.SessionTicketsDisabled = true
 	node, err := app.New(own, app.WithAddress(address), app.WithCluster(cluster), app.WithTLS(listen, dial),
-		app.WithRolesAdjustmentFrequency(time.Second))
+		app.WithRolesAdjustmentFrequency(time.Second), app.WithLogFunc(report))
 	must(err, "starting "+address)
 	must(node.Ready(ctx), "waiting for "+address)
 	return node
@@ -136,7 +157,7 @@ func main() {
 
 	// A node that leaves hands over what it was.
 	must(nodes[0].Handover(ctx), "handing over")
-	must(nodes[0].Close(), "closing the first node")
+	must(closeNode(nodes[0]), "closing the first node")
 	db, err = nodes[1].Open(ctx, "app")
 	must(err, "opening the database on another node")
 	check(count(ctx, db) == 100, "another node leads, and has all of it")
@@ -147,12 +168,12 @@ func main() {
 	check(count(ctx, db) == 101, "the first node has come back")
 
 	// One that vanishes loses its vote to the one that has none.
-	must(nodes[2].Close(), "closing the third node")
+	must(closeNode(nodes[2]), "closing the third node")
 	check(vote(ctx, nodes[1], []string{addresses[0], addresses[1], addresses[3]}), "another votes in the place of one that is gone")
 	check(count(ctx, db) == 101, "with what there was")
 	db.Close()
 	for _, number := range []int{0, 1, 3} {
-		must(nodes[number].Close(), "closing")
+		must(closeNode(nodes[number]), "closing")
 	}
 	fmt.Println("end")
 }
