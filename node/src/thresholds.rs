@@ -30,6 +30,8 @@ pub(crate) struct Thresholds {
     pub(crate) small_transaction_pages: u64,
     /// Larger transactions are cut into log entries of this size.
     pub(crate) part_bytes: usize,
+    /// A leader whose own disk lags by more than this answers no proposal before it has stored it.
+    pub(crate) unsynced_bytes: usize,
     /// Overrides the instructions between two checks of a statement's budget.
     pub(crate) tick_instructions: Option<u64>,
     /// Overrides the size of each session's page cache and sort buffer.
@@ -53,6 +55,7 @@ impl Thresholds {
         spill_bytes: 4 << 20,
         small_transaction_pages: 32,
         part_bytes: PART_BYTES,
+        unsynced_bytes: 8 << 20,
         tick_instructions: None,
         cache_pages: None,
         hash_bytes: None,
@@ -70,6 +73,7 @@ impl Thresholds {
         spill_bytes: 8 << 10,
         small_transaction_pages: 1,
         part_bytes: 256,
+        unsynced_bytes: 4 << 10,
         tick_instructions: Some(8),
         cache_pages: Some(200),
         hash_bytes: Some(1),

@@ -36,6 +36,7 @@ impl Replica {
             return;
         }
         self.applied = self.applied.max(last);
+        self.answer_committed();
         self.node.following.applied(self.applied);
         self.node.journal.applied(self.applied);
         self.step(now, Input::Applied { index: last });

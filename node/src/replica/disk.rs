@@ -10,6 +10,7 @@
 //! election weight of [`UNHEALTHY_WEIGHT`] or more, which is part of every heartbeat response. Older versions do not send such a
 //! weight, but they understand it and transfer leadership to another node if there is one.
 
+use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 
 use ferrolite_consensus::NodeId;
@@ -33,6 +34,9 @@ pub(super) struct Health {
     weight: u32,
     /// The number of pending appends and hard state writes.
     waiting: u64,
+    /// The size of each pending append, and their sum.
+    appends: VecDeque<usize>,
+    unsynced_bytes: usize,
     /// Since when pending writes have made no progress.
     since: Option<u64>,
     hangs: bool,
@@ -49,6 +53,8 @@ impl Health {
         Self {
             weight,
             waiting: 0,
+            appends: VecDeque::new(),
+            unsynced_bytes: 0,
             since: None,
             hangs: false,
             short: 0,
@@ -73,6 +79,11 @@ impl Replica {
         if matches!(work, Work::Append { .. } | Work::HardState { .. }) {
             self.health.waiting += 1;
         }
+        if let Work::Append { entries, .. } = work {
+            let bytes = entries.iter().map(|entry| entry.payload.len()).sum();
+            self.health.appends.push_back(bytes);
+            self.health.unsynced_bytes += bytes;
+        }
     }
 
     /// Records a completed write.
@@ -81,6 +92,14 @@ impl Replica {
             self.health.waiting = self.health.waiting.saturating_sub(1);
             self.health.since = None;
         }
+        if matches!(stored, Stored::Appended { .. }) {
+            self.health.unsynced_bytes -= self.health.appends.pop_front().unwrap_or(0);
+        }
+    }
+
+    /// Whether many entries are in memory because this node has not stored them yet.
+    pub(super) fn is_disk_behind(&self) -> bool {
+        self.health.unsynced_bytes > self.node.store.thresholds.unsynced_bytes
     }
 
     /// Sets the configured election weight.

@@ -114,6 +114,16 @@ impl Replica {
         let store = &self.node.store;
         store.committed.fetch_max(index, Ordering::Relaxed);
         store.note_commit(index);
+        self.answer_committed();
+    }
+
+    /// Answers the proposals that are committed. Followers can form a quorum without the leader, which holds each entry in
+    /// memory until it has stored it too. If its disk is behind, it therefore slows the writers down to the speed of that disk.
+    pub(super) fn answer_committed(&mut self) {
+        let index = match self.is_disk_behind() {
+            true => self.applied,
+            false => self.committed,
+        };
         let Some(leadership) = &mut self.leadership else {
             return;
         };

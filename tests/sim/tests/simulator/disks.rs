@@ -1,7 +1,9 @@
 //! A leader that cannot write transfers leadership to a node that can, if there is one. These tests run in virtual
 //! time.
 
-use tokio::time::sleep;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
 
 use crate::cluster::{Cluster, TIMEOUT, simulate};
 
@@ -17,6 +19,26 @@ fn a_leader_whose_disk_hangs_hands_over() {
         cluster.write("INSERT INTO t VALUES (1)").await;
         cluster.leader_other_than(first).await;
         cluster.write("INSERT INTO t VALUES (2)").await;
+    });
+}
+
+/// The leader holds in memory what it has not stored, although the followers are a quorum without it.
+#[test]
+fn writers_wait_for_a_leader_whose_disk_is_far_behind() {
+    const MEGABYTE: &str = "INSERT INTO t VALUES (randomblob(1000000))";
+    simulate(async {
+        let cluster = Cluster::start().await;
+        let leader = cluster.leader().unwrap();
+        cluster.machine(leader).hangs.set(true);
+        let mut written = 0;
+        while written < 12
+            && timeout(Duration::from_millis(200), cluster.write(MEGABYTE))
+                .await
+                .is_ok()
+        {
+            written += 1;
+        }
+        assert_eq!(written, 8);
     });
 }
 
