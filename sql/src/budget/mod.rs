@@ -348,7 +348,7 @@ impl State {
     /// Checks that the statement may allocate `bytes` more.
     fn reserve(&mut self, bytes: u64) -> Result<(), Error> {
         self.run.is_heavy |= bytes >= LARGE_VALUE_BYTES as u64;
-        self.give_notice(bytes);
+        self.give_notice(bytes.saturating_add(self.run.meter.held_bytes()));
         let Some(resources) = &self.limits.resources else {
             return Ok(());
         };

@@ -19,6 +19,7 @@
 //! savepoint ends. They are [reclaimed](Savepoints::reclaim) from time to time.
 
 mod pages;
+mod private;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
@@ -30,6 +31,7 @@ use parking_lot::Mutex;
 
 use super::io::failure;
 pub(super) use pages::is_replaying;
+use private::PrivatePagers;
 
 /// The engine converts the names in SQL to lower case, so no statement can refer to this one.
 const COVER: &str = "COVER";
@@ -46,7 +48,7 @@ const MAX_INDEXED_FRAMES: u64 = 16_384;
 /// A cache size at which the engine never looks for a page to evict.
 const UNLIMITED_PAGES: usize = 1 << 24;
 
-/// The savepoints of one connection's main database.
+/// The savepoints of one connection.
 pub(crate) struct Savepoints {
     view: Arc<WalView>,
     cache_pages: AtomicUsize,
@@ -55,6 +57,7 @@ pub(crate) struct Savepoints {
     /// A rollback has failed midway, so the transaction must not continue.
     is_broken: AtomicBool,
     state: Mutex<State>,
+    pub(crate) private: PrivatePagers,
 }
 
 #[derive(Default)]
@@ -105,6 +108,7 @@ impl Savepoints {
             is_used: AtomicBool::new(false),
             is_broken: AtomicBool::new(false),
             state: Mutex::default(),
+            private: PrivatePagers::default(),
         }
     }
 
@@ -241,6 +245,9 @@ impl Savepoints {
 
     /// Runs after each statement of the connection that is not part of another.
     pub(crate) fn statement_ended(&self, connection: &Connection, has_failed: bool) {
+        if self.private.is_used() && connection.get_auto_commit() {
+            self.private.transaction_ended();
+        }
         if !self.is_used() {
             return;
         }
@@ -312,6 +319,7 @@ impl Savepoints {
         connection: &Connection,
         roll_back: impl FnOnce() -> T,
     ) -> T {
+        self.record(self.private.rolling_back());
         if self.state.lock().newest_freeze().is_none() {
             return roll_back();
         }

@@ -74,17 +74,47 @@ impl Baseline {
     }
 }
 
+/// The registers that the instructions of a program use.
+pub(crate) struct Operands(Summary);
+
+impl Operands {
+    pub(crate) fn of(program: &PreparedProgram) -> Self {
+        Self(Summary::of(program))
+    }
+
+    /// Returns the registers that an instruction may read, once for each operand.
+    pub(crate) fn read_at(&self, address: usize) -> impl Iterator<Item = usize> {
+        self.at(address, false)
+    }
+
+    pub(crate) fn written_at(&self, address: usize) -> impl Iterator<Item = usize> {
+        self.at(address, true)
+    }
+
+    fn at(&self, address: usize, is_written: bool) -> impl Iterator<Item = usize> {
+        self.0
+            .at(address)
+            .iter()
+            .flat_map(move |effect| match *effect {
+                Effect::Registers(access, first, count)
+                    if (access == Access::Provide) == is_written =>
+                {
+                    first..first + count
+                }
+                _ => 0..0,
+            })
+    }
+}
+
 /// Returns, for each register, how many operands of a program's instructions may read it.
 pub(crate) fn count_readers(program: &PreparedProgram) -> Vec<usize> {
-    let summary = Summary::of(program);
-    let mut readers = vec![0; summary.registers];
-    for effect in (0..summary.len()).flat_map(|address| summary.at(address)) {
-        if let Effect::Registers(access, first, count) = *effect
-            && access != Access::Provide
-        {
-            let read = readers.iter_mut().skip(first).take(count);
-            read.for_each(|it| *it += 1);
-        }
+    let operands = Operands::of(program);
+    let mut readers = vec![0; program.max_registers];
+    for register in (0..program.insns.len()).flat_map(|address| operands.read_at(address)) {
+        readers
+            .get_mut(register)
+            .into_iter()
+            .for_each(|it| *it += 1);
     }
     readers
 }

@@ -2,7 +2,6 @@
 
 use limbo_core::{LimboError, Register, Value};
 
-use super::last_edits::lossy_text;
 use crate::budget::{admit_memory, check_interrupt, max_value_bytes};
 pub(super) use crate::value::bytes;
 
@@ -53,10 +52,8 @@ impl<'a> Arguments<'a> {
     }
 }
 
-/// The length in bytes of a value that is converted to a string. Invalid UTF-8 in a blob becomes U+FFFD, which is
-/// [noted](lossy_text).
+/// The length in bytes of a value that is converted to a string. Invalid UTF-8 in a blob becomes U+FFFD.
 pub(super) fn text_size(value: &Value) -> usize {
-    lossy_text::note(value);
     match value {
         Value::Null => 0,
         Value::Numeric(_) => value.to_string().len(),

@@ -16,24 +16,19 @@
 
 use std::sync::{Arc, OnceLock};
 
-use limbo_core::native_ext::{FunctionArity, ScalarCall, ScalarFunction};
 use limbo_core::schema::Table;
-use limbo_core::types::IOResultOr;
 use limbo_core::vdbe::affinity::Affinity;
 use limbo_core::vdbe::builder::CursorType;
 use limbo_core::vdbe::insn::Insn;
-use limbo_core::{
-    Connection, ExternalFunc, Func, IOResult, LimboError, PreparedProgram, QueryMode, Register,
-    Value,
-};
+use limbo_core::{Connection, Func, LimboError, PreparedProgram, QueryMode, Value};
 
 use super::arguments::{Arguments, Result, bytes, check_size, checked, sum, text_size};
 use super::extensions::vectors;
-use super::last_edits::lossy_text;
+use super::invalid_text::{self, Check, Treatment};
 use super::table::{self, Admit, Guard, Run};
 use super::{declared_text, json, strings};
 use crate::budget::admit_value;
-use crate::engine::instructions::is_called;
+use crate::engine::native;
 use crate::engine::programs::{self, Handle, goto};
 
 /// Returns a statement that has just been prepared, with checks around its functions and operators.
@@ -55,7 +50,7 @@ pub(crate) fn guard<S: Handle>(statement: S) -> Result<S> {
 
 /// Wraps a function of this crate in the form in which the engine calls extensions. It reads its arguments in place.
 pub(super) fn native(name: &str, run: Run) -> Result<Func> {
-    Native::Run(run).into_function(name)
+    Native::Run(run).into_function(name, None)
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -65,33 +60,20 @@ enum Native {
 }
 
 impl Native {
-    fn into_function(self, name: &str) -> Result<Func> {
-        let arity = FunctionArity::Variadic;
-        let function = ExternalFunc::new_native_scalar(name.to_owned(), arity, false, self)?;
-        Ok(Func::External(Arc::new(function)))
-    }
-}
-
-impl ScalarFunction for Native {
-    type Call = Self;
-
-    fn create_call(&self) -> Result<Self> {
-        Ok(*self)
-    }
-}
-
-impl ScalarCall for Native {
-    fn step(&mut self, connection: &Arc<Connection>, registers: &[Register]) -> IOResultOr<Value> {
-        let arguments = Arguments::Registers(registers);
-        Ok(IOResult::Done(match self {
-            Self::Run(run) => checked(run(connection, arguments)?)?,
-            Self::Admit(admit) => admit(arguments).map(|()| Value::Null)?,
-        }))
+    fn into_function(self, name: &str, check: Option<Check>) -> Result<Func> {
+        native::function(name, move |connection, registers| {
+            let arguments = Arguments::Registers(registers);
+            check.map_or(Ok(()), |check| check.run(arguments))?;
+            match self {
+                Self::Run(run) => checked(run(connection, arguments)?),
+                Self::Admit(admit) => admit(arguments).map(|()| Value::Null),
+            }
+        })
     }
 }
 
 /// Consecutive registers: the first, and how many.
-type Span = (usize, usize);
+pub(super) type Span = (usize, usize);
 
 /// What replaces an instruction.
 enum Change {
@@ -110,7 +92,32 @@ enum Change {
     Convert { run: Run, register: usize },
 }
 
-fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
+/// Returns the change of an instruction. Its first call also makes the check of `treatment`.
+fn treated(
+    instruction: &Insn,
+    program: &PreparedProgram,
+    treatment: Option<Treatment>,
+) -> Option<Change> {
+    let is_binary = matches!(treatment, Some(Treatment::Binary));
+    let change = change(instruction, program, is_binary);
+    let Some(Treatment::Checked(_, operands)) = treatment else {
+        return change;
+    };
+    let before = Some(((|_| Ok(())) as Admit, operands));
+    match change {
+        None => Some(Change::Surround {
+            before,
+            after: None,
+        }),
+        Some(Change::Surround {
+            before: None,
+            after,
+        }) => Some(Change::Surround { before, after }),
+        change => change,
+    }
+}
+
+fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Option<Change> {
     let surround = |before, after| Some(Change::Surround { before, after });
     let result = |register: usize| Some((check_result as Admit, (register, 1)));
     match *instruction {
@@ -120,10 +127,11 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
         }),
         Insn::Concat { lhs, rhs, dest } => Some(Change::Swap {
             // The operands are the two ends of the span.
-            run: if lhs <= rhs {
-                join_ends::<false>
-            } else {
-                join_ends::<true>
+            run: match (lhs <= rhs, is_binary) {
+                (true, false) => join_ends::<false, false>,
+                (false, false) => join_ends::<true, false>,
+                (true, true) => join_ends::<false, true>,
+                (false, true) => join_ends::<true, true>,
             },
             arguments: (lhs.min(rhs), lhs.abs_diff(rhs) + 1),
             result: dest,
@@ -166,10 +174,7 @@ fn change(instruction: &Insn, program: &PreparedProgram) -> Option<Change> {
             }
         }
         Insn::AggStep { ref data } if accumulates(data.func.as_str()) => {
-            let is_text = matches!(data.func.as_str(), "group_concat" | "string_agg");
-            let may_store = !program.readonly || is_called(program);
-            let before = (is_text && may_store).then_some((note_text as Admit, (data.col, 1)));
-            surround(before, Some((check_accumulator, (data.acc_reg, 1))))
+            surround(None, Some((check_accumulator, (data.acc_reg, 1))))
         }
         Insn::AggFinal {
             register: state @ dest,
@@ -215,19 +220,31 @@ fn accumulates(aggregate: &str) -> bool {
 
 /// Whether a cursor belongs to `json_each()` or `json_tree()`. The other table-valued functions return numbers or parts of the schema.
 pub(super) fn reads_json(program: &PreparedProgram, cursor: usize) -> bool {
-    let Some((_, CursorType::VirtualTable(table))) = program.cursor_ref.get(cursor) else {
-        return false;
-    };
-    let table = Table::Virtual(Arc::clone(table));
-    table.get_name().starts_with("json") && crate::virtual_tables::of(&table).is_none()
+    json_table(program, cursor).is_some()
 }
 
-fn join_ends<const REVERSED: bool>(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+pub(super) fn json_table(program: &PreparedProgram, cursor: usize) -> Option<Table> {
+    let (_, CursorType::VirtualTable(table)) = program.cursor_ref.get(cursor)? else {
+        return None;
+    };
+    let table = Table::Virtual(Arc::clone(table));
+    (table.get_name().starts_with("json") && crate::virtual_tables::of(&table).is_none())
+        .then_some(table)
+}
+
+fn join_ends<const REVERSED: bool, const BINARY: bool>(
+    _: &Connection,
+    arguments: Arguments<'_>,
+) -> Result<Value> {
     let (first, last) = (arguments.get(0), arguments.get(arguments.len() - 1));
-    if REVERSED {
-        strings::join(last, first)
+    let (left, right) = if REVERSED {
+        (last, first)
     } else {
-        strings::join(first, last)
+        (first, last)
+    };
+    match BINARY {
+        true => strings::join_bytes(left, right),
+        false => strings::join(left, right),
     }
 }
 
@@ -237,11 +254,6 @@ fn admit_cast(arguments: Arguments<'_>) -> Result {
         blob @ Value::Blob(_) => admit_value(text_size(blob)),
         _ => Ok(()),
     }
-}
-
-fn note_text(arguments: Arguments<'_>) -> Result {
-    lossy_text::note(arguments.get(0));
-    Ok(())
 }
 
 fn check_result(arguments: Arguments<'_>) -> Result {
@@ -270,7 +282,10 @@ fn admit_accumulated(arguments: Arguments<'_>) -> Result {
 }
 
 fn needs_changes(program: &PreparedProgram) -> bool {
-    programs::instructions(program).any(|instruction| change(instruction, program).is_some())
+    programs::instructions(program).any(|instruction| change(instruction, program, false).is_some())
+        || invalid_text::treatments(program)
+            .iter()
+            .any(Option::is_some)
 }
 
 /// A function call to copy. One of its fields has a type that cannot be named outside the engine.
@@ -297,12 +312,23 @@ impl Patcher {
         json::hidden_columns::edit(program)?;
         let scratch = programs::allocate(program, 1);
         let writes_schema = declared_text::writes_schema(program);
-        let changes = programs::instructions(program).map(|it| change(it, program));
+        let treatments = invalid_text::treatments(program)
+            .into_iter()
+            .chain(std::iter::repeat(None));
+        let changes = programs::instructions(program)
+            .zip(treatments)
+            .map(|(it, treatment)| {
+                let check = match treatment {
+                    Some(Treatment::Checked(check, _)) => Some(check),
+                    _ => None,
+                };
+                (treated(it, program, treatment), check)
+            });
         let changes: Vec<_> = changes.collect();
         let mut instructions = std::mem::take(&mut program.insns);
         let (length, mut appended) = (instructions.len(), Vec::new());
         let changed = instructions.iter_mut().zip(changes).enumerate();
-        for (address, ((instruction, origin), change)) in changed {
+        for (address, ((instruction, origin), (change, text_check))) in changed {
             match change {
                 None => {}
                 Some(Change::Convert { .. })
@@ -312,23 +338,25 @@ impl Patcher {
                     arguments,
                     result,
                 }) => {
-                    *instruction = self.call(Native::Run(run), arguments, result)?;
+                    *instruction = self.call(Native::Run(run), text_check, arguments, result)?;
                 }
                 Some(Change::Convert { run, register }) => {
                     let moved = std::mem::replace(instruction, goto(length + appended.len()));
-                    let call = self.call(Native::Run(run), (register, 1), register)?;
+                    let call = self.call(Native::Run(run), None, (register, 1), register)?;
                     appended.extend([moved, call, goto(address + 1)].map(|new| (new, *origin)));
                 }
                 Some(Change::Surround { before, after }) => {
-                    let check = |check: Option<(Admit, Span)>| {
-                        let call = |(admit, span)| self.call(Native::Admit(admit), span, scratch);
+                    let check = |check: Option<(Admit, Span)>, text_check| {
+                        let call = |(admit, span)| {
+                            self.call(Native::Admit(admit), text_check, span, scratch)
+                        };
                         check.map(call).transpose()
                     };
                     let moved = std::mem::replace(instruction, goto(length + appended.len()));
                     let block = [
-                        check(before)?,
+                        check(before, text_check)?,
                         Some(moved),
-                        check(after)?,
+                        check(after, None)?,
                         Some(goto(address + 1)),
                     ];
                     appended.extend(block.into_iter().flatten().map(|new| (new, *origin)));
@@ -340,7 +368,13 @@ impl Patcher {
         Ok(())
     }
 
-    fn call(&self, native: Native, (first, count): Span, result: usize) -> Result<Insn> {
+    fn call(
+        &self,
+        native: Native,
+        check: Option<Check>,
+        (first, count): Span,
+        result: usize,
+    ) -> Result<Insn> {
         let mut call = self.call.clone();
         if let Insn::Function {
             start_reg,
@@ -351,7 +385,7 @@ impl Patcher {
         {
             (*start_reg, *dest) = (first, result);
             func.arg_count = count;
-            func.func = native.into_function("ferrolite_guard")?;
+            func.func = native.into_function("ferrolite_guard", check)?;
         }
         Ok(call)
     }

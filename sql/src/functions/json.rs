@@ -8,6 +8,7 @@ mod edit;
 pub(super) mod hidden_columns;
 mod path;
 pub(crate) mod subtype;
+pub(super) mod surrogates;
 mod valid;
 
 use limbo_core::json::{self, Conv, JsonCacheCell};
@@ -18,6 +19,7 @@ use super::arguments::{Arguments, Result, account, admit_scratch, bytes, sum};
 use crate::budget::{admit_value, max_value_bytes};
 use binary::Node;
 
+pub(super) use binary::is_valid_document;
 pub(super) use edit::{BINARY, TEXT, insert, patch, remove, replace, set};
 pub(super) use valid::valid;
 

@@ -5,7 +5,6 @@
 mod computed_keys;
 pub(crate) mod exact_reals;
 mod hash_tables;
-pub(crate) mod lossy_text;
 mod temporary_commit;
 
 use std::sync::Arc;
@@ -24,8 +23,7 @@ pub(crate) fn apply<S: Handle>(statement: S) -> Result<S> {
     let program = statement.get().get_program();
     let connection = Arc::clone(&program.connection);
     let is_needed = |it: &PreparedProgram| {
-        lossy_text::is_needed(it)
-            || computed_keys::is_needed(it)
+        computed_keys::is_needed(it)
             || hash_tables::is_needed(it)
             || temporary_commit::is_needed(it)
             || exact_reals::is_needed(it, &connection)
@@ -49,7 +47,6 @@ pub(crate) fn edit(
     connection: &Arc<Connection>,
     columns: Columns,
 ) -> Result {
-    lossy_text::edit(program, connection)?;
     exact_reals::edit(program, connection, columns)?;
     computed_keys::edit(program, connection)?;
     hash_tables::edit(program, connection)?;

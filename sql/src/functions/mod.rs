@@ -18,6 +18,7 @@ pub(crate) mod dates;
 pub(crate) mod declared_text;
 mod extensions;
 pub(crate) mod foreign_keys;
+pub(crate) mod invalid_text;
 mod json;
 pub(crate) mod last_edits;
 pub(crate) mod last_insert_rowid;

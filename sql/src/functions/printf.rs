@@ -11,7 +11,6 @@
 use limbo_core::{LimboError, Value, exec_printf_values};
 
 use super::last_edits::exact_reals::{Extent, extreme};
-use super::last_edits::lossy_text;
 use crate::budget::{admit_value, check_interrupt};
 
 /// The largest width and precision that the engine supports.
@@ -25,7 +24,6 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
     let Some(whole) = format.cast_text_ref() else {
         return Ok(Value::Null);
     };
-    arguments.iter().for_each(lossy_text::note);
     let text = whole.split_once('\0').map_or(&*whole, |(start, _)| start);
     let (mut greatest, mut is_plain) = (0, text.len() == whole.len());
     for conversion in conversions(text, values) {
@@ -37,6 +35,23 @@ pub(crate) fn run(arguments: &[Value]) -> Result<Value, LimboError> {
         return exec_printf_values(format, &values.iter().collect::<Vec<_>>());
     }
     in_pieces(text, values)
+}
+
+/// Whether the precision of a conversion ends within a character. SQLite then keeps the first bytes of that character.
+pub(super) fn cuts_character(format: &str, values: &[Value]) -> Result<bool, LimboError> {
+    for conversion in conversions(format, values) {
+        let layout = conversion.layout()?;
+        let precision = size(layout.precision);
+        if let Some(text) = layout.value.and_then(Value::cast_text_ref)
+            && layout.kind.ends_with(['s', 'z', 'q', 'Q', 'w'])
+            && !layout.flags.contains('!')
+            && precision < text.len()
+            && !text.is_char_boundary(precision)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Whether the result is worth measuring first. If not, it has less than a megabyte.

@@ -10,7 +10,7 @@ use std::collections::HashSet;
 use limbo_core::{Connection, LimboError, Value};
 
 use super::arguments::{Arguments, Result, account, bytes};
-use super::last_edits::lossy_text;
+use super::invalid_text::is_binary;
 use super::pattern::{Case, MAX_PATTERN_BYTES, Pattern};
 
 /// The most comparisons that are made without a check for an interrupt.
@@ -75,26 +75,40 @@ pub(super) fn match_error() -> LimboError {
 }
 
 pub(super) fn instr(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
-    /// Bytes that a comparison of slices handles in one step.
-    const COMPARED_AT_ONCE: usize = 32;
-
     match (arguments.get(0), arguments.get(1)) {
         (Value::Blob(haystack), Value::Blob(needle)) if is_long(arguments) => {
-            let mut unchecked = 0;
-            for (window, position) in haystack.windows(needle.len()).zip(1..) {
-                if window == needle.as_slice() {
-                    return Ok(Value::from_i64(position));
-                }
-                unchecked += needle.len();
-                if unchecked > UNINTERRUPTED_STEPS {
-                    account(std::mem::take(&mut unchecked) / COMPARED_AT_ONCE)?;
-                }
-            }
-            Ok(Value::from_i64(0))
+            position(haystack, needle, |_| true)
+        }
+        // SQLite counts characters as if both were valid text.
+        (haystack @ Value::Blob(_), needle @ Value::Text(_))
+        | (haystack @ Value::Text(_), needle @ Value::Blob(_))
+            if arguments.iter().any(is_binary) && !bytes(needle).is_empty() =>
+        {
+            position(bytes(haystack), bytes(needle), |byte| byte & 0xc0 != 0x80)
         }
         // The search in strings is linear.
         (haystack, needle) => Ok(haystack.exec_instr(needle)),
     }
+}
+
+/// Returns the position of a needle that is not empty, or 0. Only the first byte and those for which `is_start` holds are positions.
+fn position(haystack: &[u8], needle: &[u8], is_start: fn(u8) -> bool) -> Result<Value> {
+    /// Bytes that a comparison of slices handles in one step.
+    const COMPARED_AT_ONCE: usize = 32;
+
+    let windows = haystack.windows(needle.len()).enumerate();
+    let windows = windows.filter(|(at, it)| *at == 0 || it.first().is_some_and(|it| is_start(*it)));
+    let mut unchecked = 0;
+    for ((_, window), position) in windows.zip(1..) {
+        if window == needle {
+            return Ok(Value::from_i64(position));
+        }
+        unchecked += needle.len();
+        if unchecked > UNINTERRUPTED_STEPS {
+            account(std::mem::take(&mut unchecked) / COMPARED_AT_ONCE)?;
+        }
+    }
+    Ok(Value::from_i64(0))
 }
 
 pub(super) fn trim(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
@@ -120,7 +134,6 @@ fn trimmed(
     by_engine: fn(&Value, Option<&Value>) -> Value,
     by_set: for<'a> fn(&'a str, &HashSet<char>) -> &'a str,
 ) -> Value {
-    lossy_text::note(arguments.get(0));
     if !is_long(arguments) {
         return by_engine(arguments.get(0), arguments.optional(1));
     }

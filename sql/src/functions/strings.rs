@@ -4,6 +4,7 @@ use limbo_core::functions::string::{exec_lpad, exec_repeat, exec_rpad};
 use limbo_core::{Connection, Numeric, Value};
 
 use super::arguments::{Arguments, Result, bytes, sum, text_size};
+use super::invalid_text::is_binary;
 use super::printf;
 use crate::budget::admit_value;
 
@@ -189,6 +190,15 @@ pub(super) fn join(left: &Value, right: &Value) -> Result<Value> {
         },
         joined => joined,
     })
+}
+
+/// The `||` operator where only the bytes of its result are used. They are SQLite's even if they are not valid UTF-8.
+pub(super) fn join_bytes(left: &Value, right: &Value) -> Result<Value> {
+    if !is_binary(left) && !is_binary(right) {
+        return join(left, right);
+    }
+    admit_value(sum([left, right].map(|it| bytes(it).len())))?;
+    join(&left.exec_cast("BLOB")?, &right.exec_cast("BLOB")?)
 }
 
 /// Numbers are not formatted twice. The check of the result covers their few bytes.

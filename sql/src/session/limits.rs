@@ -11,7 +11,6 @@ use crate::context::settings::CACHE_SIZE;
 use crate::engine::page_caches::DEFAULT_CACHE_SIZE;
 use crate::engine::reader;
 use crate::error::Error;
-use crate::functions::last_edits::lossy_text;
 
 /// The tokens of a statement of at least this size are counted before it is compiled.
 const LARGE_TEXT_BYTES: usize = 64 << 10;
@@ -142,7 +141,6 @@ impl Session {
         } else {
             (Stoppable::Anywhere, false)
         };
-        lossy_text::begin_run();
         let program = statement.inner.get_program().prepared();
         if let Some(instructions) =
             self.budget
@@ -191,6 +189,13 @@ impl Session {
                 statement.drop_journal();
             }
             self.bound_temporary_tables()?;
+            let may_be_undone =
+                in_transaction && statement.is_ordinary() && statement.has_journal();
+            (self
+                .savepoints
+                .private
+                .writing(statement.inner.get_program(), may_be_undone))
+            .map_err(|error| self.database.explain(error))?;
         }
         statement.counters = Counters {
             changes: self.changes(),

@@ -45,6 +45,7 @@ impl Database {
             return Ok(None);
         }
         let mut session = self.connect()?;
+        session.is_migrating = true;
         let tables = native_without_rowid(session.connection());
         let has_counters = sqlite_sequence::has_counters(session.connection());
         let has_names = !self.has_small_names() && name_case::are_lowercase(session.connection())?;

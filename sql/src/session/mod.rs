@@ -46,6 +46,7 @@ use crate::engine::savepoints::Savepoints;
 use crate::engine::write_lock::WriteLock;
 use crate::error::{Error, code};
 use crate::error_messages::{self, unique};
+use crate::functions::invalid_text;
 use crate::guard::{self, Inspected, Kind, Marks};
 use crate::parameters;
 use crate::transaction::{self, Admitted, Nested, Transaction};
@@ -75,6 +76,8 @@ pub struct Session {
     versions: Versions,
     readers: Mutex<Option<reader::Readers>>,
     sources: Box<Mutex<attach::Sources>>,
+    /// The session rewrites what an earlier release has stored.
+    is_migrating: bool,
     /// The engine must not be called again.
     abandoned: bool,
 }
@@ -108,6 +111,7 @@ impl Session {
             transaction: Box::default(),
             readers: Mutex::default(),
             sources: Box::default(),
+            is_migrating: false,
             abandoned: false,
         };
         session.set_limits(session.database.limits());
@@ -313,6 +317,8 @@ impl Session {
         self.cache.wake(&self.connection);
         self.savepoints.set_cache_pages(self.cache.pages());
         let _current = self.enter();
+        let _text =
+            invalid_text::Scope::enter(statement.computes_stored_values() && !self.is_migrating);
         let is_first = statement.inner.row().is_none();
         if !self.connection.get_auto_commit() {
             // Only the write lock preserves the snapshot from which the earlier rows were read.

@@ -5,6 +5,7 @@ use std::num::NonZero;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::{MAIN_DB_ID, PreparedProgram, QueryMode, StatementStatusCounter, TEMP_DB_ID};
 
 use super::cascades;
@@ -169,6 +170,17 @@ impl Statement {
             // The engine does not consider a query read-only if it fills an ephemeral table.
             Kind::Query => program.prepared().write_databases.get(MAIN_DB_ID),
             _ => !program.is_readonly(),
+        }
+    }
+
+    /// Whether the statement writes values or index keys that it computes, instead of rebuilding those that exist.
+    pub(super) fn computes_stored_values(&self) -> bool {
+        match self.kind {
+            Kind::Insert | Kind::Change | Kind::Query => self.writes(),
+            Kind::Other => Scanner::new(self.inner.get_sql())
+                .next()
+                .is_some_and(|it| it.text.eq_ignore_ascii_case("CREATE")),
+            _ => false,
         }
     }
 

@@ -197,7 +197,13 @@ impl Summary {
             | ArraySlice { array_reg, start_reg: first, end_reg: second, dest } => {
                 self.read(array_reg).read(first).read(second).write(dest)
             }
-            AggStep { ref data } => self.read(data.col).write(data.acc_reg),
+            AggStep { ref data } => {
+                // An added aggregate has its arguments in consecutive registers.
+                let is_added = data.func.as_str() == "extension function";
+                let more = if is_added { data.func.expect_agg().num_args().saturating_sub(1) } else { 0 };
+                let has_delimiter = usize::from(data.delimiter != 0);
+                self.read(data.col).mentions(data.col + 1, more).mentions(data.delimiter, has_delimiter).write(data.acc_reg)
+            }
             // An accumulator or a set is empty at the start.
             AggValue { acc_reg: state, dest_reg, .. } | RowSetRead { rowset_reg: state, dest_reg, .. } => {
                 self.mentions(state, 1).write(dest_reg)

@@ -138,6 +138,17 @@ pub(super) fn is_document(blob: &[u8]) -> bool {
     Node::read(blob, 0).is_some_and(|root| root.end == blob.len())
 }
 
+/// Whether a blob is JSONB throughout, and all its strings are valid UTF-8.
+pub(in crate::functions) fn is_valid_document(blob: &[u8]) -> bool {
+    let mut end = 0;
+    let is_valid = |node: Node| {
+        end = node.end;
+        let payload = blob.get(node.payload..node.end).unwrap_or_default();
+        node.is_container() || node.kind <= TEXT_RAW && str::from_utf8(payload).is_ok()
+    };
+    is_document(blob) && nodes(blob).all(is_valid) && end == blob.len()
+}
+
 /// All nodes of a document, each container before its children.
 fn nodes(document: &[u8]) -> impl Iterator<Item = Node> {
     std::iter::successors(Node::read(document, 0), |node| {

@@ -10,7 +10,6 @@ use turso_parser::ast::ResolveType;
 use crate::context::{self, Result};
 use crate::engine::native;
 use crate::functions::call_template;
-use crate::functions::last_edits::lossy_text;
 use crate::virtual_tables::store::{SessionStore, borrowed, engine_error};
 use crate::virtual_tables::{Hosted, State};
 
@@ -43,7 +42,6 @@ pub(super) fn write(
     resolution: ResolveType,
     row: &[Register],
 ) -> Result<Value> {
-    lossy_text::check(row)?;
     let (state, store) = (State::of(connection)?, SessionStore::new(connection)?);
     let row: Vec<_> = row.iter().map(|it| borrowed(it.get_value())).collect();
     let on_conflict = match resolution {

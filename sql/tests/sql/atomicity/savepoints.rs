@@ -357,3 +357,28 @@ fn random_scripts_in_a_large_database() {
         play_random(database, seed);
     }
 }
+
+/// The tables are larger than the engine's cache for them, which a rollback enlarges. `tests/limits/run` measures the time.
+#[test]
+fn temporary_and_private_tables_are_rolled_back() {
+    for schema in ["temp", "private"] {
+        crate::support::play(&format!(
+            "ATTACH ':memory:' AS private
+            CREATE TABLE {schema}.t(id INTEGER PRIMARY KEY, pad, n CHECK (n < 9 OR id < 2500))
+            INSERT INTO t SELECT value, zeroblob(3900), 0 FROM generate_series(1, 2500)
+            BEGIN
+            UPDATE t SET n = 1
+            SAVEPOINT s
+            DELETE FROM t
+            ROLLBACK TO s
+            UPDATE t SET n = 9 => !CHECK constraint failed
+            SELECT sum(n) FROM t => 2500
+            COMMIT
+            BEGIN
+            UPDATE t SET n = 2
+            ROLLBACK
+            SELECT sum(n) FROM t => 2500
+            PRAGMA {schema}.integrity_check => ok"
+        ));
+    }
+}

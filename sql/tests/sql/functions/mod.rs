@@ -5,9 +5,9 @@ mod computed_keys;
 mod extreme_arguments;
 mod extreme_exponents;
 mod extreme_table_arguments;
+mod invalid_text;
 mod json;
 mod limits;
-mod lossy_text;
 #[path = "../../../../fuzz/src/functions.rs"]
 mod target;
 

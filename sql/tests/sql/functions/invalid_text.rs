@@ -1,0 +1,154 @@
+//! A write fails where SQLite would compute text that is not valid UTF-8, unless the difference cannot show.
+
+use super::replace_text;
+use crate::support::{open, opened, play, run};
+
+/// Expressions that are valid for the first row of `s`, and not for the second.
+const CONVERSIONS: &[&str] = &[
+    "CAST(b AS TEXT)",
+    "hex(CAST(b AS TEXT))",
+    "CAST(CAST(b AS TEXT) AS BLOB)",
+    "length(CAST(b AS TEXT))",
+    "b || ''",
+    "b || b",
+    "length(b || b)",
+    "hex(CAST(b || b AS TEXT))",
+    "lower(b)",
+    "CAST(upper(b) AS BLOB)",
+    "trim(b)",
+    "trim('aé', b)",
+    "replace(b, 'x', 'y')",
+    "replace('aé', b, '')",
+    "concat(b, 1)",
+    "concat_ws(',', b, 1)",
+    "printf('%s', b)",
+    "printf('%.2s', e)",
+    "format('%-5.*q', 2, e)",
+    "strftime(b, 0)",
+    "unicode(b)",
+    "char(97, n)",
+    "b LIKE 'a_'",
+    "CAST(b AS TEXT) GLOB 'a?'",
+    "CAST(b AS TEXT) = e",
+    "lower(b) < 'é'",
+    "j ->> 0",
+    "json_extract(j, '$[0]')",
+    "jsonb(j) ->> '$[0]'",
+    "jsonb(CAST('\"' || b || '\"' AS BLOB))",
+    "json(CAST('[\"' || b || '\"]' AS BLOB))",
+    "(SELECT value FROM json_each(j))",
+    "(SELECT max(atom) FROM json_tree(json_array(json(j))))",
+    "(SELECT json_group_object(i.b, 1) FROM s AS i WHERE i.rowid = s.rowid)",
+    "(SELECT group_concat(i.b) FROM s AS i WHERE i.rowid = s.rowid)",
+    "(SELECT hex(group_concat(i.c, s.b)) FROM s AS i)",
+];
+
+#[test]
+fn a_write_that_computes_invalid_text_is_undone() {
+    for text in CONVERSIONS {
+        play(&format!(
+            r#"CREATE TABLE s(b, e, n, j, c)
+            INSERT INTO s VALUES (x'61', 'éa', 233, '["\ud83d\ude00\\ud800"]', 0), (x'61ff', 'aé', 55296, '["a\uD83Db"]', 0)
+            CREATE TABLE t(a UNIQUE)
+            CREATE VIEW v AS SELECT a FROM t
+            CREATE TRIGGER g INSTEAD OF INSERT ON v BEGIN INSERT INTO t VALUES (NEW.a); END
+            CREATE TRIGGER h INSTEAD OF DELETE ON v BEGIN INSERT OR IGNORE INTO t SELECT {text} FROM s; END
+            CREATE VIEW w AS SELECT {text} AS a FROM s
+            CREATE VIRTUAL TABLE f USING fts5(a)
+            BEGIN
+            INSERT INTO t SELECT {text} FROM s => !not valid UTF-8
+            INSERT INTO v SELECT {text} FROM s => !not valid UTF-8
+            INSERT INTO f SELECT a FROM w => !not valid UTF-8
+            UPDATE s SET c = {text} => !not valid UTF-8
+            DELETE FROM s WHERE ({text}) IS NOT c + 7 => !not valid UTF-8
+            INSERT INTO t SELECT {text} FROM s WHERE rowid = 1
+            DELETE FROM v => !not valid UTF-8
+            INSERT INTO t SELECT a FROM t WHERE true ON CONFLICT DO UPDATE SET a = (SELECT {text} FROM s WHERE rowid = 2) => !not valid UTF-8
+            COMMIT
+            CREATE TABLE u AS SELECT {text} FROM s => !not valid UTF-8
+            CREATE TEMP TABLE u AS SELECT {text} FROM s => !not valid UTF-8
+            SELECT (SELECT count(*) FROM t), (SELECT count(*) FROM f), group_concat(c) FROM s => 1|0|0,0
+            SELECT count(DISTINCT a) > 0 FROM w => 1
+            PRAGMA integrity_check => ok"#
+        ));
+    }
+}
+
+/// The results are SQLite's.
+#[test]
+fn binary_data_can_be_searched_and_appended_to() {
+    play(
+        r#"CREATE TABLE t(b CHECK (trim(b) <> ''), c, g AS (lower(b)))
+        INSERT INTO t VALUES (x'61ff', 0)
+        UPDATE t SET c = hex(b), b = CAST(b || x'fe' AS BLOB) WHERE CAST(b AS TEXT) LIKE 'a%' RETURNING c, hex(b) => 61FF|61FFFE
+        UPDATE t SET b = CAST(x'ff' || x'80' || b || 'é' || 1 AS BLOB) WHERE b GLOB 'a*' RETURNING hex(b) => FF8061FFFEC3A931
+        UPDATE t SET c = hex('a' || x'c3' || b) || ' ' || instr(b, 'a') || instr(b, 'é') || instr('aé', x'a9') RETURNING c => 61C3FF8061FFFEC3A931 250
+        UPDATE t SET c = x'c3' || x'a9' WHERE b || NULL IS NULL RETURNING c => é
+        SELECT hex('a' || x'ff'), hex(CAST(x'ff' || 2 AS BLOB)) => 61FF|FF32
+        INSERT INTO t VALUES (1, char(65533) || CAST(x'efbfbd' AS TEXT) || printf('%!.1s', 'éé'))
+        INSERT INTO t SELECT value ->> 'a', value -> 'b' FROM json_each('[{"a":2,"b":"\ud800"}]') RETURNING b, c => 2|"\ud800"
+        DELETE FROM t WHERE b || '' LIKE '%a%' RETURNING c => é
+        PRAGMA integrity_check => ok"#,
+    );
+}
+
+#[test]
+fn no_index_gets_a_key_that_differs_from_sqlites() {
+    play(
+        "CREATE TABLE t(b)
+        INSERT INTO t VALUES (x'61ff')
+        CREATE INDEX i ON t(lower(b)) => !not valid UTF-8
+        CREATE INDEX i ON t(b) WHERE length(trim(b)) > 1 => !not valid UTF-8
+        DELETE FROM t
+        CREATE INDEX i ON t(lower(b))
+        INSERT INTO t VALUES (x'61ff') => !not valid UTF-8
+        SELECT count(*) FROM t => 0",
+    );
+}
+
+/// Such an index is imitated by replacing the text of another one, and rebuilding it.
+#[test]
+fn rows_in_an_index_of_an_earlier_release_can_be_changed_and_deleted() {
+    for key in [
+        "(lower(b))",
+        "(hex(trim(b)))",
+        "(b || c)",
+        "(g)",
+        "(c) WHERE trim(b) <> ''",
+    ] {
+        const OLD: &str = "(c) WHERE c = c OR c IS NULL";
+        let (directory, database, mut session) = open();
+        for sql in [
+            "CREATE TABLE t(b, c, d, g AS (upper(b)))",
+            &format!("CREATE INDEX i ON t{OLD}"),
+            "INSERT INTO t VALUES (x'61ff', 0, 0), (x'62ff', 0, 0), (x'63ff', 0, 0)",
+        ] {
+            run(&mut session, sql).unwrap();
+        }
+        drop(session);
+        replace_text(&directory, &database, OLD, key);
+        let mut session = opened(&directory).connect().unwrap();
+        let mut ask = |sql: &str| {
+            run(&mut session, sql).unwrap_or_else(|error| panic!("{key}, {sql}: {error}"))
+        };
+        ask("REINDEX i");
+        ask("UPDATE t SET d = 1");
+        ask("UPDATE t SET b = hex(b) WHERE rowid = 1");
+        ask("DELETE FROM t WHERE rowid = 2");
+        assert_eq!(ask("SELECT hex(b) FROM t"), "36314646 63FF");
+        assert_eq!(ask("PRAGMA integrity_check"), "ok");
+    }
+}
+
+#[test]
+fn a_key_of_joined_bytes_is_the_same_in_every_statement() {
+    play(
+        "CREATE TABLE t(a, b)
+        CREATE INDEX i ON t(CAST(a || b AS BLOB), hex(a || b || a)) WHERE a <> ''
+        INSERT INTO t VALUES ('a', x'ff'), ('b', x'ff'), ('c', x'fe')
+        UPDATE t SET b = x'80' WHERE a = 'a'
+        DELETE FROM t WHERE a = 'b'
+        SELECT a FROM t WHERE a <> '' AND CAST(a || b AS BLOB) IN (x'6180', x'62ff') => a
+        PRAGMA integrity_check => ok",
+    );
+}
