@@ -10,14 +10,15 @@ use std::fmt;
 use std::sync::Arc;
 
 use ferrolite_pager::format::RawHeader;
+use ferrolite_sql_dialect::connections::connect;
+use ferrolite_sql_runtime::engine::io::from_view;
+use ferrolite_sql_runtime::engine::reader;
+use ferrolite_sql_runtime::engine::write_lock::WriteLock;
+use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_wal::view::{FRAME_HEADER_BYTES, TakenTransaction};
 use limbo_core::{Connection, LimboError};
 
-use crate::database::{Database, connect};
-use crate::engine::io::from_view;
-use crate::engine::reader;
-use crate::engine::write_lock::WriteLock;
-use crate::error::{Error, code};
+use crate::database::Database;
 
 /// The maximum number of attempts to begin when checkpoints interfere.
 const ATTEMPTS: u32 = 100;

@@ -8,30 +8,28 @@ use std::fmt;
 use std::sync::Arc;
 
 use ferrolite_pager::PageFile;
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::connections::{connect_with_statistics, options};
+use ferrolite_sql_dialect::{RewrittenSchemas, SessionContext};
+use ferrolite_sql_runtime::budget::Limits;
+use ferrolite_sql_runtime::context::functions::FunctionSet;
+use ferrolite_sql_runtime::engine::environment::Environment;
+use ferrolite_sql_runtime::engine::first_page::ensure_first_page;
+use ferrolite_sql_runtime::engine::io::EngineIo;
+use ferrolite_sql_runtime::engine::page_caches::{Caches, Share};
+use ferrolite_sql_runtime::engine::reader;
+use ferrolite_sql_runtime::engine::savepoints::{Savepoints, Writer};
+use ferrolite_sql_runtime::engine::write_lock::{WriteLock, WriteQueue};
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::value::ValueRef;
+use ferrolite_sql_runtime::virtual_tables::{State, module};
+use ferrolite_sql_schema::sqlite_sequence;
 use ferrolite_wal::view::WalView;
-use limbo_core::{
-    CheckpointMode, ConnectOpts, Connection, Database as Engine, DatabaseOpts, IO, OpenFlags,
-    OpenOptions,
-};
+use limbo_core::{CheckpointMode, Connection, Database as Engine, IO};
 use parking_lot::Mutex;
 
-use crate::budget::Limits;
-use crate::context::functions::Functions;
-use crate::dialect::{self, Dialect, RewrittenSchemas, SessionContext};
-use crate::engine::environment::Environment;
-use crate::engine::first_page::ensure_first_page;
-use crate::engine::io::EngineIo;
-use crate::engine::page_caches::DEFAULT_CACHE_SIZE;
-use crate::engine::page_caches::{Caches, Share};
-use crate::engine::reader;
-use crate::engine::savepoints::{Savepoints, Writer};
-use crate::engine::write_lock::{WriteLock, WriteQueue};
-use crate::error::{Error, code};
 use crate::import_check;
-use crate::schema::sqlite_sequence;
 use crate::session::Session;
-use crate::value::ValueRef;
-use crate::virtual_tables::{State, module};
 use statistics::Statistics;
 
 pub(crate) use private::PrivateDatabase;
@@ -45,7 +43,7 @@ pub struct Database {
     write_queue: WriteQueue,
     caches: Arc<Caches>,
     limits: Mutex<Limits>,
-    functions: Functions,
+    functions: FunctionSet,
     pub(crate) counters: sqlite_sequence::Changes,
     pub(crate) footprint: crate::session::Footprint,
 }
@@ -72,7 +70,7 @@ impl Database {
     /// Opens the database in `file`, with `view` as its write-ahead log.
     ///
     /// `name` is the file's name in the engine's messages. The file must contain everything committed so far, and the
-    /// view must be empty. The database has the functions that the caller [provides](Functions::provide).
+    /// view must be empty. The database has the functions that the caller [provides](FunctionSet::provide).
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or is not a database that the engine supports.
@@ -126,7 +124,7 @@ impl Database {
             write_queue: WriteQueue::new(),
             caches,
             limits: Mutex::default(),
-            functions: Functions::current(),
+            functions: FunctionSet::current(),
             counters: sqlite_sequence::Changes::default(),
             footprint: crate::session::Footprint::default(),
         }))
@@ -416,45 +414,6 @@ impl Running {
             schema_copies: SchemaCopies::default(),
         })
     }
-}
-
-/// Opens an engine that cannot be attached.
-pub(crate) fn open_engine(
-    io: Arc<dyn IO>,
-    path: &str,
-) -> Result<Arc<Engine>, limbo_core::LimboError> {
-    module::opening(|| Engine::do_open(Arc::clone(&io), path, options()))
-}
-
-/// Returns the options that all databases use.
-fn options() -> OpenOptions {
-    // The engine only compiles VACUUM; the session runs it.
-    let features = DatabaseOpts::new()
-        .with_attach(true)
-        .with_vacuum(true)
-        .with_without_rowid(true);
-    OpenOptions::new(Arc::new(Dialect))
-        .flags(OpenFlags::Create)
-        .db_opts(features)
-}
-
-/// Makes a connection that shares the engine's schema, with whatever [statistics] that has.
-pub(crate) fn connect(engine: &Arc<Engine>) -> Result<Arc<Connection>, limbo_core::LimboError> {
-    let connection = crate::ddl::statistics::skipping(|| connect_with_statistics(engine))?;
-    let _reader = reader::enter(&connection);
-    connection.wal_auto_actions_disable();
-    // Only the PRAGMA resizes the cache; changing the setting alone would have no effect.
-    connection.execute(format!("PRAGMA cache_size = {DEFAULT_CACHE_SIZE}"))?;
-    Ok(connection)
-}
-
-fn connect_with_statistics(
-    engine: &Arc<Engine>,
-) -> Result<Arc<Connection>, limbo_core::LimboError> {
-    let _reader = reader::leave();
-    let mut state = State::default();
-    state.statements.compiler = Some(crate::dialect::compile_nested);
-    engine.connect_with_hooks(ConnectOpts::new(), Arc::new(state))
 }
 
 #[cfg(test)]

@@ -132,13 +132,6 @@ impl Statement {
 }
 
 #[doc(hidden)]
-impl Settings {
-    pub fn matter(&self) -> bool {
-        self.affect_statements()
-    }
-}
-
-#[doc(hidden)]
 impl Progress {
     pub fn give_up(&self) {
         self.cancel();
@@ -158,16 +151,5 @@ impl Reader {
 
     pub fn with_max_places(self, max_ranges: usize) -> Self {
         self.with_max_ranges(max_ranges)
-    }
-}
-
-#[doc(hidden)]
-impl Error {
-    pub fn snapshot_passed() -> Self {
-        Self::stale_snapshot()
-    }
-
-    pub fn is_of_statement(&self) -> bool {
-        self.is_statement_error()
     }
 }

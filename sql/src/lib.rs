@@ -60,61 +60,39 @@
 //! ```
 
 mod apply;
-mod ast;
-mod budget;
-mod checks;
-mod compat;
-mod context;
 pub mod convert;
 mod database;
-mod ddl;
 mod deprecated;
-mod dialect;
-mod engine;
-pub mod error;
-mod error_messages;
-mod foreign_keys;
-mod functions;
-mod guard;
 pub mod import_check;
-mod optimizer;
 mod page_snapshot;
 mod parameters;
-mod parser;
-mod pragma;
 mod rewriter;
 pub mod rows;
-mod rule;
-mod schema;
 mod session;
-mod step;
-mod sys;
-mod transaction;
-mod value;
-mod vector_index;
-mod virtual_tables;
-mod workarounds;
 
-pub use apply::{
+pub use crate::apply::{
     Applier, NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, schema_cookie, schema_format,
 };
-pub use budget::{BorrowedThread, Exceeded, Host, Limits, Memory, Resources};
-pub use context::functions::{Accumulator, Function, FunctionKind, Functions};
-pub use database::Database;
+pub use crate::database::Database;
 #[doc(hidden)]
-pub use deprecated::{Copy, Surroundings, foreign};
+pub use crate::deprecated::{Copy, Surroundings, foreign};
 #[allow(deprecated)]
-pub use deprecated::{Ticket, Turn, TurnLine};
-pub use engine::environment::Environment;
-pub use engine::first_page::is_unwritten;
-pub use engine::page_caches::Caches;
-pub use engine::write_lock::{Waiter, WriteLock, WriteQueue};
-pub use error::Error;
-pub use guard::commit;
-pub use page_snapshot::PageSnapshot;
-pub use pragma::{Pragma, Settings, pragma};
-pub use rewriter::Rewriter;
-pub use rule::{RuleInfo, RuleKind};
-pub use schema::footprint::schema_footprint;
-pub use session::{AttachedDatabase, Columns, Session, Slice, Statement, Step};
-pub use value::{OwnedValue, ValueRef};
+pub use crate::deprecated::{Ticket, Turn, TurnLine};
+pub use crate::page_snapshot::PageSnapshot;
+pub use crate::rewriter::Rewriter;
+pub use crate::session::{AttachedDatabase, Columns, Session, Slice, Statement, Step};
+pub use ferrolite_sql_dialect::pragma::{Pragma, Settings, pragma};
+pub use ferrolite_sql_functions::application::Functions;
+pub use ferrolite_sql_runtime::budget::{
+    BorrowedThread, Exceeded, Host, Limits, Memory, Resources,
+};
+pub use ferrolite_sql_runtime::context::functions::{Accumulator, Function, FunctionKind};
+pub use ferrolite_sql_runtime::engine::environment::Environment;
+pub use ferrolite_sql_runtime::engine::first_page::is_unwritten;
+pub use ferrolite_sql_runtime::engine::page_caches::Caches;
+pub use ferrolite_sql_runtime::engine::write_lock::{Waiter, WriteLock, WriteQueue};
+pub use ferrolite_sql_runtime::error::{self, Error};
+pub use ferrolite_sql_runtime::guard::commit;
+pub use ferrolite_sql_runtime::rule::{RuleInfo, RuleKind};
+pub use ferrolite_sql_runtime::value::{OwnedValue, ValueRef};
+pub use ferrolite_sql_schema::footprint::schema_footprint;

@@ -3,10 +3,11 @@
 use std::fmt;
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::value::ValueRef;
+
 use crate::database::Database;
-use crate::error::{Error, code};
 use crate::session::{Session, Step};
-use crate::value::ValueRef;
 
 /// The pages of a database at one point in time; see [`Database::copy`].
 pub struct PageSnapshot {

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::SessionContext;
+use ferrolite_sql_dialect::connections::{connect, open_engine};
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::rule::RuleInfo;
 use limbo_core::MemoryIO;
-
-use crate::database::{connect, open_engine};
-use crate::dialect::{self, SessionContext};
-use crate::error::Error;
-use crate::rule::RuleInfo;
 
 /// Shows the SQL that the engine compiles for a statement, given a schema.
 ///
@@ -36,7 +36,7 @@ impl Rewriter {
         let client = SessionContext::new(connect(&engine)?, Arc::default());
         for sql in schema {
             let run = || client.connection.execute(sql);
-            client.with_context(sql.as_ptr().addr(), run).0?;
+            ferrolite_sql_dialect::with_context(&client, sql.as_ptr().addr(), run).0?;
         }
         Ok(Self(client))
     }
@@ -47,7 +47,7 @@ impl Rewriter {
     /// Returns an error if the statement does not parse or a rule rejects it. Errors that only compilation detects are
     /// not reported.
     pub fn rewrite(&self, sql: &str) -> Result<Option<String>, Error> {
-        self.0.rewrite(sql)
+        ferrolite_sql_dialect::inspect::rewrite(&self.0, sql)
     }
 
     /// Returns all rules in the order in which they run, followed by the rules of the optimizer.
@@ -75,13 +75,13 @@ impl Rewriter {
     /// # Errors
     /// Returns an error with the code `SQLITE_MISUSE` if a name is not that of a [rule](Self::rules).
     pub fn trace_rules(&self, disabled: &[&str]) -> Result<(), Error> {
-        self.0.trace_rules(disabled)
+        ferrolite_sql_dialect::inspect::trace_rules(&self.0, disabled)
     }
 
     /// Returns the names of the rules that have fired since the last call or [`trace_rules`](Self::trace_rules), in order.
     /// A rule fires when it changes or rejects a statement, or changes how the statement is run.
     #[must_use]
     pub fn take_fired_rules(&self) -> Vec<&'static str> {
-        self.0.take_fired_rules()
+        ferrolite_sql_dialect::inspect::take_fired_rules(&self.0)
     }
 }

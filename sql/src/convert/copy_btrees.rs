@@ -11,13 +11,13 @@ use ferrolite_pager::content::{
     Builder, Content, Encoding, Kind, Sorter, Tree, TreeBuilder, Value, compare_keys, encode,
     values,
 };
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
 
 use super::layout::Layout;
 use super::plan::{Object, Order, Plan, Rows};
 use super::{ConversionOptions, Progress, Stop, Target};
 use crate::apply::NEWEST_SCHEMA_FORMAT;
-use crate::error::Error;
 use crate::import_check::{Unsupported, dump_remedy};
 
 /// The maximum size of a row that is rewritten. Such a row is held in memory as a whole.
@@ -67,7 +67,7 @@ impl<'a> TreeCopier<'a> {
         progress: &'a Progress,
     ) -> Result<Self, Stop> {
         let file = || -> std::io::Result<_> {
-            let mut options = crate::sys::private_file_options();
+            let mut options = ferrolite_sql_runtime::sys::private_file_options();
             let options = options.read(true).write(true).create_new(true);
             let file = options.open(spill)?;
             std::fs::remove_file(spill)?;

@@ -6,14 +6,15 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ferrolite_pager::validate::{self, SchemaEntry};
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::ddl;
+use ferrolite_sql_schema::create_table_text;
+use ferrolite_sql_syntax::parser::{bracket_identifiers, definition};
 use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, Schema};
 
 use super::{Stop, vector_indexes};
 use crate::import_check::is_safe_to_parse;
-use crate::parser::{bracket_identifiers, definition};
-use crate::schema::create_table_text;
-use crate::{ddl, dialect};
 
 /// The schema of a file, in a spelling that the engine understands.
 #[derive(Debug)]

@@ -9,6 +9,9 @@ use std::sync::Arc;
 
 use ferrolite_pager::content::Collation;
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::connections::{connect, open_engine};
+use ferrolite_sql_syntax::ast::scope::EMPTY_SCHEMA;
 use limbo_core::{Dialect as _, LimboError, MemoryIO, SqliteDialect, Value};
 use turso_parser::ast::{
     Cmd, ColumnConstraint, ColumnDefinition, CreateTableBody, Expr, GeneratedColumnType, Literal,
@@ -18,9 +21,6 @@ use turso_parser::ast::{
 use super::Stop;
 use super::definitions::with_string_literals;
 use super::plan::collation;
-use crate::ast::scope::EMPTY_SCHEMA;
-use crate::database::{connect, open_engine};
-use crate::dialect;
 use crate::import_check::{plain, unsupported};
 
 /// How the rows of a new table are derived from those of an old one.

@@ -36,9 +36,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ferrolite_pager::content::{Builder, Content, Encoding, Settings};
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_runtime::error::Error;
 
 use crate::apply::NEWEST_SCHEMA_FORMAT;
-use crate::error::Error;
 use crate::import_check::{Unsupported, examine};
 use definitions::Definitions;
 use plan::Plan;
@@ -286,7 +286,7 @@ fn format_notes(content: &Content<'_>, page_size: u32) -> impl Iterator<Item = S
 const WRITE_BYTES: usize = 1 << 20;
 
 fn create(path: &Path) -> std::io::Result<File> {
-    crate::sys::private_file_options()
+    ferrolite_sql_runtime::sys::private_file_options()
         .write(true)
         .create(true)
         .truncate(true)

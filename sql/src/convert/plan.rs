@@ -7,6 +7,8 @@ use std::sync::Arc;
 use ferrolite_pager::PageFile;
 use ferrolite_pager::content::{Collation, Column, Content, Encoding, Kind, Value};
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_dialect::connections::connect;
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_wal::view::{NoPages, WalView};
 use limbo_core::NamespaceId;
 use turso_parser::ast::SortOrder;
@@ -15,8 +17,7 @@ use super::definitions::Definitions;
 use super::layout::{self, Layout};
 use super::obstacles::label;
 use super::{ConversionOptions, Stop, dependents, virtual_tables};
-use crate::database::{Database, connect};
-use crate::error::Error;
+use crate::database::Database;
 use crate::import_check::virtual_tables::{is_virtual, uses};
 use crate::import_check::{NO_LOG_BYTES, Unsupported, exclusion_remedy, find_unsafe_definition};
 

@@ -8,12 +8,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ferrolite_pager::{PageFile, write_transaction};
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
 use ferrolite_wal::view::{NoPages, WalView};
 
 use super::Stop;
 use crate::database::Database;
-use crate::error::Error;
 use crate::import_check::{is_unrelated_to_schema, unsupported_index};
 use crate::session::Step;
 

@@ -1,11 +1,10 @@
-//! libSQL's vector indexes become [ours](crate::vector_index). Their own B-trees are empty, and the graphs in their
+//! libSQL's vector indexes become [ours](ferrolite_sql_schema::vector_index). Their own B-trees are empty, and the graphs in their
 //! shadow tables are omitted.
 
 use std::collections::HashSet;
 
 use ferrolite_pager::validate::SchemaEntry;
-
-use crate::vector_index::text;
+use ferrolite_sql_schema::vector_index::text;
 
 /// Returns the converted indexes. An invalid definition stays unchanged, so the import check reports it.
 pub(super) fn convert(entries: &mut Vec<SchemaEntry>) -> Vec<SchemaEntry> {
@@ -13,7 +12,7 @@ pub(super) fn convert(entries: &mut Vec<SchemaEntry>) -> Vec<SchemaEntry> {
     let mut shadows = HashSet::new();
     for entry in entries.iter_mut().filter(|entry| entry.kind == "index") {
         if let Some(sql) = &mut entry.sql
-            && crate::guard::inspect(sql).is_ok()
+            && ferrolite_sql_runtime::guard::inspect(sql).is_ok()
             && let Ok(Some(stored)) = text::stored(sql)
         {
             *sql = stored.text;

@@ -3,11 +3,10 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::context::SessionContext;
+use ferrolite_sql_runtime::error::Error;
 use limbo_core::{CheckpointMode, Database as Engine, PlatformIO, SyncMode};
 use tempfile::TempDir;
-
-use crate::context::SessionContext;
-use crate::error::Error;
 
 /// The size of the WAL at which it is checkpointed.
 const MAX_WAL_BYTES: u64 = 4 << 20;
@@ -26,12 +25,12 @@ impl PrivateDatabase {
         let directory = tempfile::tempdir().map_err(failed)?;
         let path = directory.path().join("attached").display().to_string();
         for path in [&path, &format!("{path}-wal")] {
-            let mut options = crate::sys::private_file_options();
+            let mut options = ferrolite_sql_runtime::sys::private_file_options();
             let created = options.write(true).create_new(true).open(path);
             created.map_err(failed)?;
         }
         let engine = Engine::open(Arc::new(PlatformIO::new()?), &path, super::options())?;
-        let connection = super::connect(&engine)?;
+        let connection = ferrolite_sql_dialect::connections::connect(&engine)?;
         connection.set_sync_mode(SyncMode::Off);
         // This writes the first page.
         connection.execute("PRAGMA user_version = 0")?;

@@ -11,14 +11,13 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::context::SessionContext;
+use ferrolite_sql_runtime::context::temporary::ROOT;
+use ferrolite_sql_runtime::engine::reader;
+use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, Database as Engine};
 use parking_lot::Mutex;
-
-use crate::ast::visit::Result;
-use crate::context::SessionContext;
-use crate::context::temporary::ROOT;
-use crate::engine::reader;
 
 /// With fewer tables, a deep copy costs less than the rest of a schema change.
 const MIN_TABLES: usize = 100;
@@ -78,7 +77,7 @@ impl SchemaCopies {
 /// Returns a new connection, or `None` if the engine cannot parse some view. It has no way to list such views, so a copy
 /// would not lose one that is dropped.
 fn connect(engine: &Arc<Engine>) -> Result<Option<Arc<Connection>>> {
-    let connection = super::connect(engine)?;
+    let connection = ferrolite_sql_dialect::connections::connect(engine)?;
     let _reader = reader::enter(&connection);
     let query = "SELECT name FROM sqlite_schema WHERE type = 'view'";
     let views = connection.prepare(query)?.run_collect_rows()?;

@@ -1,17 +1,17 @@
 //! Sessions share the statistics of ANALYZE.
 //!
 //! The engine loads `sqlite_stat1` for each new connection, which gives that connection its own copy of the schema and
-//! replaces the shared schema with another copy. Connections are therefore made [without](crate::ddl::statistics) that
+//! replaces the shared schema with another copy. Connections are therefore made [without](ferrolite_sql_dialect::ddl::statistics) that
 //! step. It runs only when the rows or the schema have changed, in a connection that is then discarded.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::Hasher;
+use std::hash::{DefaultHasher, Hash};
 use std::sync::{Arc, Weak};
 
+use ferrolite_sql_runtime::engine::reader;
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, Database as Engine, LimboError, NamespaceId};
 use parking_lot::Mutex;
-
-use crate::engine::reader;
 
 /// The last shared schema that received statistics, and the hash of their rows.
 #[derive(Default)]
@@ -20,7 +20,7 @@ pub(super) struct Statistics(Mutex<(Weak<Schema>, u64)>);
 impl Statistics {
     /// Returns a new connection whose schema has the current statistics.
     pub(super) fn connect(&self, engine: &Arc<Engine>) -> Result<Arc<Connection>, LimboError> {
-        let connection = super::connect(engine)?;
+        let connection = ferrolite_sql_dialect::connections::connect(engine)?;
         let Some(hash) = hash_of_rows(&connection) else {
             return Ok(connection);
         };
@@ -31,13 +31,13 @@ impl Statistics {
             return Ok(connection);
         }
         // Another session may have loaded them while this one waited for the lock.
-        let connection = super::connect(engine)?;
+        let connection = ferrolite_sql_dialect::connections::connect(engine)?;
         let before = connection.current_schema();
         if is_loaded(&before) {
             return Ok(connection);
         }
         drop(super::connect_with_statistics(engine)?);
-        let connection = super::connect(engine)?;
+        let connection = ferrolite_sql_dialect::connections::connect(engine)?;
         let after = connection.current_schema();
         // The engine ignores a failure to load them, and another session may have changed the schema.
         if !Arc::ptr_eq(&before, &after) && before.schema_version == after.schema_version {

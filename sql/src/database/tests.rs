@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Barrier};
 
 use ferrolite_pager::PageFile;
+use ferrolite_sql_runtime::context::temporary::ROOT;
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_wal::view::{NoPages, WalView};
 
 use super::Database;
-use crate::context::temporary::ROOT;
-use crate::error::Error;
 use crate::session::{Session, Step};
 
 fn open(directory: &tempfile::TempDir) -> Arc<Database> {

@@ -1,23 +1,23 @@
 //! Detection of CHECK constraints, generated columns and indexes that call an [application-defined
-//! function](crate::functions::application).
+//! function](ferrolite_sql_functions::application).
 //!
 //! A client cannot create them, but another program's file may have them. The engine would accept some of them while it has
 //! the function, and the table would then not be writable on a node that lacks it.
 
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_runtime::context::functions::{self, FunctionSet};
+use ferrolite_sql_syntax::ast::aggregates::contents;
+use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::parser::definition;
 use limbo_core::LimboError;
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, Expr, Stmt};
 
 use super::{Unsupported, plain, unsupported};
-use crate::ast::aggregates::contents;
-use crate::ast::scope::{EMPTY_SCHEMA, Scope};
-use crate::ast::visit::{self, Descend, Result, Visitor};
-use crate::context::functions::{self, Functions};
-use crate::parser::definition;
 
 /// Returns the first table or index with such a call. The statements must be [safe to parse](super::depth_check).
 pub(super) fn find_dependent(entries: &[SchemaEntry]) -> Option<Unsupported> {
-    if Functions::current().iter().len() == 0 {
+    if FunctionSet::current().iter().len() == 0 {
         return None;
     }
     let mut stored = entries

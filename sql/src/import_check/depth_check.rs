@@ -5,10 +5,11 @@
 //! client statements, before the engine sees them.
 
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::guard;
 
 use super::{AUTOMATIC, Unsupported, unsupported};
-use crate::error::Error;
-use crate::{dialect, guard};
 
 /// Returns the first object with such a statement.
 pub(crate) fn find_unsafe_definition<'e>(
@@ -46,8 +47,8 @@ pub(crate) fn is_safe_to_parse(sql: &str) -> bool {
 
 /// Returns the reason why a statement must not be parsed, if there is one.
 fn reason(sql: &str) -> Option<String> {
-    let looked_at =
-        guard::inspect(sql).and_then(|_| Ok(crate::parser::bracket_identifiers::with_quotes(sql)?));
+    let looked_at = guard::inspect(sql)
+        .and_then(|_| Ok(ferrolite_sql_syntax::parser::bracket_identifiers::with_quotes(sql)?));
     match looked_at {
         Ok(None) => None,
         Ok(Some(_)) => Some(

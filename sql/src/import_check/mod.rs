@@ -20,14 +20,15 @@ use std::sync::Arc;
 
 use ferrolite_pager::validate::{self, SchemaEntry};
 use ferrolite_pager::{PageFile, auto_vacuum};
+use ferrolite_sql_dialect::connections::{connect, open_engine};
+use ferrolite_sql_dialect::ddl;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_syntax::ast::scope::EMPTY_SCHEMA;
 use ferrolite_sql_text::literal;
 use ferrolite_wal::view::{NoPages, WalView};
 use limbo_core::{Connection, MemoryIO, NamespaceId, Numeric, Value};
 
-use crate::ast::scope::EMPTY_SCHEMA;
-use crate::database::{Database, connect, open_engine};
-use crate::ddl;
-use crate::error::Error;
+use crate::database::Database;
 use crate::session::Session;
 use virtual_tables::is_virtual;
 

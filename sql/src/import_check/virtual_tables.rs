@@ -2,11 +2,11 @@
 
 use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_search::{Definition, MODULES};
+use ferrolite_sql_runtime::virtual_tables::{loadable_text, named};
 use ferrolite_sql_text::literal;
 use limbo_core::Connection;
 
 use super::{Unsupported, exclusion_remedy, plain};
-use crate::virtual_tables::{loadable_text, named};
 
 /// Returns whether the entry is a virtual table.
 pub(crate) fn is_virtual(entry: &SchemaEntry) -> bool {

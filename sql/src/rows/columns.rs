@@ -8,14 +8,14 @@ use std::sync::OnceLock;
 
 use ferrolite_pager::content;
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::value::ValueRef;
 use limbo_core::schema::Type;
 use limbo_core::{Dialect as _, SqliteDialect, Value};
 use parking_lot::Mutex;
 
 use super::computed_values::ScratchTable;
-use crate::dialect;
-use crate::error::{Error, code};
-use crate::value::ValueRef;
 
 /// The description of a table in row events.
 #[derive(Debug)]

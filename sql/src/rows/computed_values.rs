@@ -6,16 +6,15 @@ use std::fmt;
 use std::num::NonZero;
 use std::sync::Arc;
 
+use ferrolite_sql_dialect::connections::{connect, open_engine};
+use ferrolite_sql_dialect::guard_functions;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::value::ValueRef;
 use ferrolite_sql_text::literal;
 use limbo_core::{Connection, Dialect as _, LimboError, MemoryIO, SqliteDialect, Statement, Value};
 use turso_parser::ast::{
     Cmd, ColumnConstraint, CreateTableBody, GeneratedColumnType, Name, QualifiedName, Stmt,
 };
-
-use crate::database::{connect, open_engine};
-use crate::dialect::guard_functions;
-use crate::error::Error;
-use crate::value::ValueRef;
 
 pub(super) struct ScratchTable {
     connection: Arc<Connection>,

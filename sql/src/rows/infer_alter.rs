@@ -5,11 +5,11 @@
 //! cannot be explained in this way is treated as a different table.
 
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_dialect::ddl::is_equivalent_renamed;
+use ferrolite_sql_syntax::parser::schema_text::Columns;
 use ferrolite_sql_text::literal;
 
 use super::columns::Table;
-use crate::ddl::is_equivalent_renamed;
-use crate::parser::schema_text::Columns;
 
 /// The changes to the columns of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -89,13 +89,14 @@ use std::sync::Arc;
 
 use ferrolite_pager::Error as PagerError;
 use ferrolite_pager::changes::{Changes, Known, Place, When};
-pub use ferrolite_pager::changes::{State, Transaction};
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::value::ValueRef;
 
-use crate::error::{Error, code};
-use crate::value::ValueRef;
-pub use columns::{Column, Table};
 use plan::{Compared, Plan, Tables};
 
+pub use ferrolite_pager::changes::{State, Transaction};
+
+pub use columns::{Column, Table};
 // Earlier public names.
 #[doc(hidden)]
 pub use self::Operation as Deed;

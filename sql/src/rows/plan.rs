@@ -8,12 +8,12 @@ use std::sync::Arc;
 use ferrolite_pager::Error as PagerError;
 use ferrolite_pager::changes::{Changes, Place, Rows, Schema, When};
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_runtime::error::Error;
 
 use super::columns::{Table, Values};
 use super::schemas::Schemas;
 use super::virtual_tables::without_shadows;
 use super::{Definition, failed};
-use crate::error::Error;
 use crate::import_check::is_internal;
 
 /// A cache of a schema's tables by root page. Tables that are not reported map to `None`.

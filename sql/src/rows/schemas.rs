@@ -8,6 +8,8 @@ use std::sync::Arc;
 
 use ferrolite_pager::changes::{Changes, When};
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_dialect::ddl::is_equivalent_renamed;
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
 
 use super::columns::Table;
@@ -15,8 +17,6 @@ use super::infer_alter::Steps;
 use super::plan::{Compared, Plan, Rooted, is_reported};
 use super::virtual_tables::{Differences, without_shadows};
 use super::{Definition, Kind, Operation, failed};
-use crate::ddl::is_equivalent_renamed;
-use crate::error::Error;
 use crate::import_check::is_internal;
 
 /// A table before and after.

@@ -9,18 +9,18 @@ mod snapshots;
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::budget;
+use ferrolite_sql_runtime::context::attached::{Attachment, Ids, Link, SEPARATOR};
+use ferrolite_sql_runtime::engine::reader::{self, Readers, Snapshot};
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_runtime::virtual_tables::State;
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
 use limbo_core::{PrepareContext, Value};
 
 use super::{Session, Statement, Step};
-use crate::budget;
-use crate::context::attached::{Attachment, Ids, Link, SEPARATOR};
 use crate::database::{Database, PrivateDatabase};
-use crate::engine::reader::{self, Readers, Snapshot};
-use crate::error::{Error, code};
-use crate::guard::Kind;
-use crate::virtual_tables::State;
 
 /// The maximum number of attached databases, as in SQLite.
 const MAX_ATTACHED: usize = 10;
@@ -290,7 +290,7 @@ impl Session {
 
     /// Runs a statement whose failure must not end the transaction.
     fn execute_nested(&self, sql: &str) -> Result<(), Error> {
-        let _nested = crate::transaction::Nested::part(&self.connection);
+        let _nested = ferrolite_sql_runtime::transaction::Nested::part(&self.connection);
         Ok(self.connection.execute(sql)?)
     }
 

@@ -1,7 +1,7 @@
 //! Cycle detection for foreign key actions.
 //!
 //! The engine runs each level of a cascade in a nested call, without a limit. Along a linked list of rows it would
-//! overflow the stack, so the [budget](crate::budget) monitors the stack of statements that can recurse.
+//! overflow the stack, so the [budget](ferrolite_sql_runtime::budget) monitors the stack of statements that can recurse.
 
 use std::collections::HashSet;
 

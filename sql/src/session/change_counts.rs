@@ -3,8 +3,9 @@
 //! In SQLite only INSERT, UPDATE and DELETE set these counters. The engine also sets them in CREATE INDEX, and in the
 //! statements that the session runs for its own bookkeeping.
 
+use ferrolite_sql_runtime::error::{Error, code};
+
 use super::{Session, Statement};
-use crate::error::{Error, code};
 
 impl Session {
     /// Runs `act`, whose changes the client's counters must not include.

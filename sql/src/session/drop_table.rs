@@ -1,25 +1,24 @@
 //! DROP TABLE with the implicit DELETE that foreign keys require.
 //!
 //! In SQLite, dropping a table applies the same foreign key actions and checks as deleting its rows. The engine handles
-//! the children itself, but finds [only some of them](crate::dialect) and does not defer the check of deferred keys.
+//! the children itself, but finds [only some of them](ferrolite_sql_dialect) and does not defer the check of deferred keys.
 //! Where that matters, the rows are really deleted first, without firing the table's triggers. The same is done if a
 //! foreign key refers to columns of the table that are not a key, because the engine would then refuse to drop the
 //! table. Otherwise the rows that SQLite would delete are only counted, for `changes()`.
 
 use std::sync::Arc;
 
+use ferrolite_sql_bytecode::{Insn, programs};
+use ferrolite_sql_corrections::virtual_table_writes::flushing;
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_runtime::context::settings;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::guard::Kind;
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
-use limbo_core::vdbe::insn::Insn;
 use limbo_core::{Connection, LimboError, NamespaceId};
 
 use super::{Session, Statement, Step};
-use crate::context::settings;
-use crate::dialect;
-use crate::engine::programs;
-use crate::error::Error;
-use crate::guard::Kind;
-use crate::virtual_tables::dml::flushing;
 
 const MAIN: NamespaceId = NamespaceId::ROOT;
 

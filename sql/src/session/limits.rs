@@ -1,16 +1,16 @@
-//! Running statements under a [budget](crate::budget), and cleaning up after a stopped statement.
+//! Running statements under a [budget](ferrolite_sql_runtime::budget), and cleaning up after a stopped statement.
 
 use std::sync::atomic::Ordering;
 
+use ferrolite_sql_runtime::budget::{self, Limits, Stoppable};
+use ferrolite_sql_runtime::context::functions;
+use ferrolite_sql_runtime::context::settings::CACHE_SIZE;
+use ferrolite_sql_runtime::engine::page_caches::DEFAULT_CACHE_SIZE;
+use ferrolite_sql_runtime::engine::reader;
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::lexer::Scanner;
 
 use super::{Session, Statement};
-use crate::budget::{self, Limits, Stoppable};
-use crate::context::functions;
-use crate::context::settings::CACHE_SIZE;
-use crate::engine::page_caches::DEFAULT_CACHE_SIZE;
-use crate::engine::reader;
-use crate::error::Error;
 
 /// The tokens of a statement of at least this size are counted before it is compiled.
 const LARGE_TEXT_BYTES: usize = 64 << 10;

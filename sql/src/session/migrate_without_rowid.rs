@@ -1,4 +1,4 @@
-//! Migration of a database on opening, mainly of native WITHOUT ROWID tables to [emulated](crate::dialect) ones.
+//! Migration of a database on opening, mainly of native WITHOUT ROWID tables to [emulated](ferrolite_sql_dialect) ones.
 //!
 //! Releases up to 0.1 stored the rows of such a table by their key, as SQLite does. The engine can only insert into and
 //! read such a table. When a database is opened for writing, each of these tables is therefore rebuilt with its rows
@@ -11,6 +11,12 @@ mod stale_indexes;
 
 use std::sync::Arc;
 
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::ddl::name_case;
+use ferrolite_sql_runtime::engine::write_lock::WriteLock;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::value::ValueRef;
+use ferrolite_sql_schema::sqlite_sequence;
 use ferrolite_sql_text::literal;
 use ferrolite_wal::view::TakenTransaction;
 use limbo_core::schema::BTreeTable;
@@ -18,12 +24,6 @@ use limbo_core::{Connection, NamespaceId};
 
 use super::{Session, Step};
 use crate::database::Database;
-use crate::ddl::name_case;
-use crate::dialect;
-use crate::engine::write_lock::WriteLock;
-use crate::error::Error;
-use crate::schema::sqlite_sequence;
-use crate::value::ValueRef;
 
 /// The name of the new table until the old one is dropped.
 const INTERIM_NAME: &str = "ferrolite_rebuilt";

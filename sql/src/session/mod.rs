@@ -34,26 +34,27 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
 
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::error_messages::unique;
+use ferrolite_sql_dialect::{SessionContext, ViewTriggers};
+use ferrolite_sql_functions::invalid_text;
+use ferrolite_sql_runtime::budget::{self, Budget};
+use ferrolite_sql_runtime::engine::page_caches::Share;
+use ferrolite_sql_runtime::engine::reader;
+use ferrolite_sql_runtime::engine::savepoints::Savepoints;
+use ferrolite_sql_runtime::engine::write_lock::WriteLock;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::guard::{self, Inspected, Kind, Marks};
+use ferrolite_sql_runtime::transaction::{self, Admitted, Nested, Transaction};
 use limbo_core::{Connection, LimboError, StepResult};
 use parking_lot::Mutex;
 
-use crate::budget::{self, Budget};
 use crate::database::Database;
-use crate::dialect::{self, SessionContext, ViewTriggers};
-use crate::engine::page_caches::Share;
-use crate::engine::reader;
-use crate::engine::savepoints::Savepoints;
-use crate::engine::write_lock::WriteLock;
-use crate::error::{Error, code};
-use crate::error_messages::{self, unique};
-use crate::functions::invalid_text;
-use crate::guard::{self, Inspected, Kind, Marks};
 use crate::parameters;
-use crate::transaction::{self, Admitted, Nested, Transaction};
 use settings::Versions;
 
-pub use crate::step::Step;
 pub use attach::AttachedDatabase;
+pub use ferrolite_sql_runtime::step::Step;
 pub(crate) use schema_memory::Footprint;
 pub use statement::{Columns, Statement};
 pub use virtual_tables::Slice;
@@ -196,7 +197,8 @@ impl Session {
             Err(error) => Err(error),
         };
         let parse = || budget::compilation::interruptible(compile);
-        let (prepared, findings) = self.client.with_context(sql.as_ptr().addr(), parse);
+        let (prepared, findings) =
+            ferrolite_sql_dialect::with_context(&self.client, sql.as_ptr().addr(), parse);
         // The dialect recognizes the statement by the address of its text. A copy would silently skip every rule.
         debug_assert!(
             findings.is_some() || !matches!(prepared, Ok(Some(_))),
@@ -236,7 +238,7 @@ impl Session {
     fn refine_error(&self, sql: &str, error: Error) -> Error {
         let error = self.explain_attached(error);
         let error = unique::refine(&self.connection, error);
-        error_messages::refine(&self.connection, sql, error)
+        ferrolite_sql_dialect::error_messages::refine::refine(&self.connection, sql, error)
     }
 
     /// Gives the session the write lock for its next transaction.
@@ -366,7 +368,8 @@ impl Session {
         if let Some(triggers) = &statement.findings.triggers {
             return self.uncounted(|| self.run_view_trigger_ddl(triggers, statement.kind));
         }
-        let keeps_rowid = statement.findings.keeps_rowid || statement.may_change_schema();
+        let keeps_rowid =
+            statement.findings.corrections.keeps_rowid || statement.may_change_schema();
         let last_rowid = keeps_rowid.then(|| self.last_insert_rowid());
         let result = if is_query {
             let _nested = was_open.then(|| Nested::query(&self.connection));
@@ -468,7 +471,7 @@ impl Session {
     fn keep_last_rowid(&self, statement: &Statement) -> Result<(), Error> {
         let last_rowid = &self.client.last_rowid;
         let may_update = statement.kind == Kind::Insert && statement.marks.conflict;
-        if !may_update || statement.findings.keeps_rowid || !last_rowid.is_hidden() {
+        if !may_update || statement.findings.corrections.keeps_rowid || !last_rowid.is_hidden() {
             return Ok(());
         }
         let rowid = self.last_insert_rowid();
@@ -481,7 +484,7 @@ impl Session {
             if !was_open {
                 transaction::begin(&self.connection, "BEGIN IMMEDIATE")?;
             }
-            triggers.run(&self.client)?;
+            ferrolite_sql_dialect::ddl::instead_of::run(triggers, &self.client)?;
             if !was_open {
                 self.connection.execute("COMMIT")?;
             }
@@ -553,10 +556,10 @@ impl Session {
     fn update_sequences(&self, statement: &mut Statement) -> Result<(), Error> {
         let changes = &self.database.counters;
         let undoes = matches!(statement.kind, Kind::Rollback | Kind::Control);
-        if undoes || statement.findings.changes_counters {
+        if undoes || statement.findings.corrections.changes_counters {
             changes.note();
         }
-        match &mut statement.findings.counter {
+        match &mut statement.findings.corrections.counter {
             Some(counter) => self.uncounted(|| counter.name(&self.connection, changes)),
             None => Ok(()),
         }

@@ -9,15 +9,15 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_dialect::ddl::Definition;
+use ferrolite_sql_dialect::ddl::virtual_tables::Change;
+use ferrolite_sql_runtime::context::settings::WRITABLE_SCHEMA;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::guard;
 use ferrolite_sql_text::dump;
 use ferrolite_sql_text::lexer::Scanner;
 
 use super::{Session, Statement};
-use crate::context::settings::WRITABLE_SCHEMA;
-use crate::ddl::Definition;
-use crate::ddl::virtual_tables::Change;
-use crate::error::Error;
-use crate::guard;
 
 impl Session {
     /// Returns the CREATE VIRTUAL TABLE that `sql` registers, if the session allows that.

@@ -1,12 +1,11 @@
-//! The session's part in keeping [savepoints](crate::engine::savepoints) cheap.
+//! The session's part in keeping [savepoints](ferrolite_sql_runtime::engine::savepoints) cheap.
 
+use ferrolite_sql_bytecode::{Insn, programs};
+use ferrolite_sql_runtime::budget::{self, Exceeded};
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::transaction::Control;
-use limbo_core::vdbe::insn::Insn;
 
 use super::{Session, Statement, Step};
-use crate::budget::{self, Exceeded};
-use crate::engine::programs;
-use crate::error::Error;
 
 /// A statement is assumed to change this many pages, and another for every [`INSTRUCTIONS_PER_PAGE`].
 const PAGES_PER_STATEMENT: u64 = 4;

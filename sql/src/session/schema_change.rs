@@ -2,17 +2,19 @@
 
 use std::sync::atomic::Ordering;
 
+use ferrolite_sql_corrections::compat::instead_of_ddl::Change;
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::changed_objects;
+use ferrolite_sql_dialect::ddl::Definition;
+use ferrolite_sql_runtime::context::settings;
+use ferrolite_sql_runtime::context::temporary::ROOT;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::virtual_tables;
+use ferrolite_sql_schema::schema_rows::begun;
+
 use super::drop_table::dropped;
 use super::{Session, Statement, Step};
-use crate::compat::instead_of_ddl::Change;
-use crate::context::settings;
-use crate::context::temporary::ROOT;
 use crate::database::SchemaCopies;
-use crate::ddl::Definition;
-use crate::dialect::{self, changed_objects};
-use crate::error::Error;
-use crate::schema::schema_rows::begun;
-use crate::virtual_tables;
 
 impl Session {
     /// Compiles a DROP again. How it runs depends on the triggers that a view has now, or on whether a table is virtual
@@ -96,7 +98,7 @@ impl Session {
         })
     }
 
-    /// Runs the statement, together with its [definition](crate::ddl::Definition) if it has one.
+    /// Runs the statement, together with its [definition](ferrolite_sql_dialect::ddl::Definition) if it has one.
     pub(super) fn change_schema(&self, statement: &mut Statement) -> Result<Step, Error> {
         let definition = statement.findings.definition.clone();
         let mut act = || {

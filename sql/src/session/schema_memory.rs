@@ -1,15 +1,15 @@
 //! Reserves the memory for the copies of the schema that a schema change makes.
 
 use ferrolite_memory::{Charge, Purpose};
+use ferrolite_sql_runtime::budget::{self, Exceeded};
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_schema::footprint;
+use ferrolite_sql_schema::schema_rows::{self, Row};
 use ferrolite_sql_text::lexer::Scanner;
 use limbo_core::LimboError;
 use parking_lot::Mutex;
 
 use super::{Session, Statement};
-use crate::budget::{self, Exceeded};
-use crate::error::Error;
-use crate::schema::footprint;
-use crate::schema::schema_rows::{self, Row};
 
 /// The copies that a change makes of the main schema, and of the temporary one.
 const MAIN_COPIES: u64 = 2;

@@ -1,11 +1,12 @@
-//! Deleting or rekeying rows of a large [self-referencing table](crate::dialect) without a table scan for each row.
+//! Deleting or rekeying rows of a large [self-referencing table](ferrolite_sql_dialect) without a table scan for each row.
 
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::Orphans;
+use ferrolite_sql_runtime::context::settings;
+use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_text::literal;
 
 use super::{Session, Statement, Step};
-use crate::context::settings;
-use crate::dialect::{self, Orphans};
-use crate::error::{Error, code};
 
 /// Up to this number of rows, scanning is faster than recompiling the statement.
 const SCAN_THRESHOLD_ROWS: usize = 1000;

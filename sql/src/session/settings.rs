@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::pragma::{self, Change, Plan, Settings, catalog};
+use ferrolite_sql_runtime::context::settings;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::guard::{self, Kind, Marks};
 use ferrolite_sql_text::lexer::Scanner;
 
 use super::{Session, Statement};
-use crate::context::settings;
-use crate::dialect;
-use crate::error::{Error, code};
-use crate::guard::{self, Kind, Marks};
-use crate::pragma::{self, Change, Plan, Settings, catalog};
 
 /// The counter of other sessions' commits, for `PRAGMA data_version`.
 #[derive(Debug)]

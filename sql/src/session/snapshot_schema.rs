@@ -6,17 +6,18 @@
 //! to even newer schemas, so that every statement would fail. The session then loads the schema from its own snapshot,
 //! which requires neither a wait nor a retry.
 
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::Dialect;
+use ferrolite_sql_runtime::budget;
+use ferrolite_sql_runtime::context::temporary::ROOT;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_runtime::transaction::Nested;
+use ferrolite_sql_runtime::virtual_tables::{ID_COLUMN, State};
 use limbo_core::LimboError;
 use limbo_core::schema::{Schema, Table};
 
 use super::Session;
-use crate::budget;
-use crate::context::temporary::ROOT;
-use crate::dialect::{self, Dialect};
-use crate::error::Error;
-use crate::guard::Kind;
-use crate::transaction::Nested;
-use crate::virtual_tables::{ID_COLUMN, State};
 
 impl Session {
     /// Returns the version of the schema for which the last statement was compiled. It increases with each change.

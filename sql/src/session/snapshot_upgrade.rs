@@ -5,8 +5,9 @@
 //! committed. If no session has, the current snapshot has the same content as the transaction's, so the session
 //! switches to it and runs the statement again.
 
+use ferrolite_sql_runtime::error::Error;
+
 use super::{Session, Statement, Step};
-use crate::error::Error;
 
 impl Session {
     /// Runs a write again if a checkpoint caused its `error`. The session holds the write lock, so there are no new frames, and each

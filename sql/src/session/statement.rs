@@ -5,21 +5,21 @@ use std::num::NonZero;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
+use ferrolite_sql_bytecode::{PreparedProgram, scans, session_dependence};
+use ferrolite_sql_corrections::virtual_table_writes::statements::Write;
+use ferrolite_sql_dialect::{Described, StatementInfo};
+use ferrolite_sql_runtime::context::functions::FunctionSet;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::guard::{self, Kind, Marks};
+use ferrolite_sql_runtime::transaction;
+use ferrolite_sql_runtime::value::ValueRef;
+use ferrolite_sql_runtime::virtual_tables::stand_in;
 use ferrolite_sql_text::lexer::Scanner;
-use limbo_core::{MAIN_DB_ID, PreparedProgram, QueryMode, StatementStatusCounter, TEMP_DB_ID};
+use limbo_core::{MAIN_DB_ID, QueryMode, StatementStatusCounter, TEMP_DB_ID};
 
 use super::cascades;
 use super::limits::Counters;
 use super::settings::Pragma;
-use crate::context::functions::Functions;
-use crate::dialect::{Described, StatementInfo};
-use crate::engine::{scans, session_dependence};
-use crate::error::{Error, code};
-use crate::guard::{self, Kind, Marks};
-use crate::transaction;
-use crate::value::ValueRef;
-use crate::virtual_tables::dml::statements::Write;
-use crate::virtual_tables::stand_in;
 
 /// A prepared statement of a [`Session`](super::Session).
 pub struct Statement {
@@ -94,7 +94,7 @@ impl Statement {
             may_recurse: (transaction::calls(program)
                 || self.kind == Kind::Other && guard::frees_space(&program.sql))
                 && (program.write_databases.get(TEMP_DB_ID)
-                    || self.findings.edits.recursion.is_some()
+                    || self.findings.corrections.edits.recursion.is_some()
                     || cascades::has_cycle(&self.inner.get_program().connection.current_schema())),
             // A client that does not accept all rows of RETURNING stops the statement after its changes.
             needs_journal: self.marks.returning || transaction::needs_journal(program),
@@ -118,7 +118,7 @@ impl Statement {
     }
 
     /// Whether the statement may call a function that blocks. `functions` are those of its session.
-    pub(super) fn may_block(&mut self, functions: &Functions) -> bool {
+    pub(super) fn may_block(&mut self, functions: &FunctionSet) -> bool {
         let shape = self.shape();
         *shape
             .may_block
@@ -216,7 +216,7 @@ impl Statement {
     pub fn is_shareable(&self) -> bool {
         matches!(self.kind, Kind::Insert | Kind::Change)
             && self.marks == Marks::default()
-            && self.findings.table_write != Some(Write::Command)
+            && self.findings.corrections.table_write != Some(Write::Command)
     }
 
     /// Returns whether the statement is a query whose result is the same in every session that has the default settings
@@ -236,7 +236,7 @@ impl Statement {
     /// session's last rowid.
     #[must_use]
     pub fn inserts(&self) -> bool {
-        self.kind == Kind::Insert && !self.findings.keeps_rowid
+        self.kind == Kind::Insert && !self.findings.corrections.keeps_rowid
     }
 
     /// Returns whether the statement may depend on its session's history or affect later statements: it reads the last

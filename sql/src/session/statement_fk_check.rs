@@ -14,17 +14,17 @@
 //! COMMIT, the parent keys that [may have orphans](dialect) are therefore looked up, and after a COMMIT that fails on a
 //! foreign key the orphans are counted.
 
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::pragma::Change;
+use ferrolite_sql_runtime::budget::long_instructions::stoppable;
+use ferrolite_sql_runtime::context::settings;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_schema::foreign_keys::{defer_pragma, orphan_queries, returning};
 use limbo_core::schema::{BTreeTable, ForeignKey};
 use turso_parser::ast::ResolveType;
 
 use super::{Session, Statement, Step};
-use crate::budget::long_instructions::stoppable;
-use crate::context::settings;
-use crate::dialect;
-use crate::error::{Error, code};
-use crate::foreign_keys::{defer_pragma, orphan_queries, returning};
-use crate::guard::Kind;
-use crate::pragma::Change;
 
 impl Session {
     /// Commits the open transaction unless it would leave orphans.
@@ -114,7 +114,8 @@ impl Session {
             return self.retry_returning(statement, is_asked);
         }
         if is_autocommit {
-            let begun = crate::transaction::begin(&self.connection, "BEGIN IMMEDIATE");
+            let begun =
+                ferrolite_sql_runtime::transaction::begin(&self.connection, "BEGIN IMMEDIATE");
             begun.map_err(|error| self.explain_write(error))?;
         }
         let checked = self.run_counted(statement, error, is_asked);

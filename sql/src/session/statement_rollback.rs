@@ -3,22 +3,22 @@
 //! - OR FAIL keeps the rows before the one that violates a constraint. A non-numeric rowid is not a constraint
 //!   violation, so SQLite undoes the whole statement, whereas the engine keeps those rows. The engine also keeps rows
 //!   that have violated a foreign key, which SQLite undoes, under a constraint's own FAIL too.
-//! - With actions of a deferred foreign key, the engine [miscounts children](crate::dialect) and commits a statement
+//! - With actions of a deferred foreign key, the engine [miscounts children](ferrolite_sql_dialect) and commits a statement
 //!   that leaves orphans.
 //! - After FAIL the engine commits at once, before the changes to virtual tables can be flushed.
 //!
 //! Such a statement therefore runs inside a savepoint. If it returns rows, it runs once as a trial and then again, so
 //! that the client receives rows only if it succeeds.
 
-use limbo_core::vdbe::insn::Insn;
+use ferrolite_sql_bytecode::{Insn, programs};
+use ferrolite_sql_corrections::virtual_table_writes::flushing;
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::transaction;
+use ferrolite_sql_schema::foreign_keys::orphan_queries;
 use turso_parser::ast::ResolveType;
 
 use super::{Session, Statement, Step};
-use crate::engine::programs;
-use crate::error::{Error, code};
-use crate::foreign_keys::orphan_queries;
-use crate::virtual_tables::dml::flushing;
-use crate::{dialect, transaction};
 
 impl Session {
     /// Runs a statement to its next row or its end.

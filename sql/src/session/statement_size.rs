@@ -6,8 +6,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use limbo_core::PreparedProgram;
-use limbo_core::vdbe::insn::{Insn, Subprogram};
+use ferrolite_sql_bytecode::programs;
+use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram};
 
 use super::Statement;
 
@@ -42,13 +42,13 @@ pub(super) fn program_bytes(program: &PreparedProgram) -> usize {
     while let Some(program) = open.pop() {
         bytes += size_of::<PreparedProgram>()
             + PROGRAM_BYTES
-            + program.insns.capacity() * size_of::<(Insn, usize)>()
-            + program.insns.len() * INSTRUCTION_BYTES
-            + program.cursor_ref.len() * CURSOR_BYTES
+            + programs::list_bytes(program)
+            + programs::len(program) * INSTRUCTION_BYTES
+            + programs::cursors(program).len() * CURSOR_BYTES
             + program.result_columns.len() * COLUMN_BYTES
-            + program.max_registers * VALUE_BYTES
+            + programs::registers(program) * VALUE_BYTES
             + program.sql.len() * TEXT_COPIES;
-        for (instruction, _) in &program.insns {
+        for instruction in programs::instructions(program) {
             match instruction {
                 // A literal may come from a view or a trigger.
                 Insn::String8 { value, .. } => bytes += 2 * value.len(),

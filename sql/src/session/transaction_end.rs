@@ -1,16 +1,16 @@
 //! The end of a transaction, whether by the client, by an error or by the node, and the handover of its pages and the
 //! write lock.
 
+use ferrolite_sql_runtime::engine::spills;
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_runtime::transaction::ErrorEffect;
 use ferrolite_sql_text::literal;
 use ferrolite_sql_text::transaction::Savepoints;
 use ferrolite_wal::view::TakenTransaction;
 use limbo_core::LimboError;
 
 use super::Session;
-use crate::engine::spills;
-use crate::error::Error;
-use crate::guard::Kind;
-use crate::transaction::ErrorEffect;
 
 impl Session {
     /// Keeps the transaction open after an error, or [aborts](Self::abort_transaction) it.

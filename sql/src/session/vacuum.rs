@@ -14,15 +14,16 @@ use std::io;
 
 use ferrolite_pager::content::Content;
 use ferrolite_pager::validate::PageReader;
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_runtime::budget;
+use ferrolite_sql_runtime::engine::io::from_view;
+use ferrolite_sql_runtime::engine::reader;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_schema::schema_rows::{begun, reload_schema};
 
 use super::{Session, Step};
 use crate::apply::FrameWriter;
-use crate::engine::io::from_view;
-use crate::engine::reader;
-use crate::error::{Error, code};
 use crate::page_snapshot::PageSnapshot;
-use crate::schema::schema_rows::{begun, reload_schema};
-use crate::{budget, dialect};
 
 impl Session {
     /// Runs VACUUM. The session holds the write lock.

@@ -1,18 +1,18 @@
-//! Keeps the [writers](crate::virtual_tables::writers) of virtual tables in step with statements and transactions.
+//! Keeps the [writers](ferrolite_sql_runtime::virtual_tables::writers) of virtual tables in step with statements and transactions.
 //!
 //! Changes stay buffered across the queries and writes of a transaction, so that a group commit adds one segment to a
 //! full-text index. Any other statement flushes them first, including COMMIT, savepoints and schema changes.
 
 use ferrolite_search::Slicing;
+use ferrolite_sql_corrections::virtual_table_writes::statements::Write;
+use ferrolite_sql_runtime::budget;
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_runtime::virtual_tables::{State, state};
 use limbo_core::{LimboError, QueryMode};
 use turso_parser::ast::ResolveType;
 
 use super::{Session, Statement};
-use crate::budget;
-use crate::error::{Error, code};
-use crate::guard::Kind;
-use crate::virtual_tables::dml::statements::Write;
-use crate::virtual_tables::{State, state};
 
 /// The point at which a long command continues; see [`Statement::allow_slices`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl Session {
             && !statement.writes_temporary();
         state.defer_flush(defers);
         state.advance();
-        if statement.findings.table_write == Some(Write::Command) {
+        if statement.findings.corrections.table_write == Some(Write::Command) {
             statement.next_slice = None;
             state.run.lock().slicing = statement.slicing.take().filter(|_| !was_open);
         }
@@ -72,7 +72,7 @@ impl Session {
 
     /// Counts the rows of a statement whose target is a virtual table.
     pub(super) fn count_table_writes(&self, statement: &mut Statement) {
-        if statement.findings.table_write.is_some()
+        if statement.findings.corrections.table_write.is_some()
             && statement.inner.get_query_mode() == QueryMode::Normal
             && let Some(state) = self.table_state()
         {

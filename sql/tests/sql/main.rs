@@ -9,19 +9,17 @@
 
 mod atomicity;
 mod attach;
-mod engine_bugs;
 mod errors;
 mod foreign_keys;
 mod functions;
 mod import;
-mod layers;
 mod limits;
 mod pragmas;
 mod preconditions;
 mod queries;
 mod recorded_cases;
 mod rows;
-mod rules;
+mod rule_switches;
 mod schema;
 mod storage;
 mod support;

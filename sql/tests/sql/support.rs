@@ -93,3 +93,53 @@ pub fn play(script: &str) {
         "others cannot go on after {script}"
     );
 }
+
+/// Runs the first statement of `sql`, removes it from `sql`, and returns its rows.
+pub fn run_first(
+    session: &mut Session,
+    sql: &mut &str,
+    with_columns: bool,
+) -> Result<String, Error> {
+    let mut statement = session.prepare(sql)?.unwrap();
+    *sql = sql[statement.tail()..].trim_start();
+    if session.lacks_write_lock(&statement) {
+        let lock = session.database().write_queue().try_take().unwrap();
+        session.take_write_lock(lock);
+    }
+    let mut rows = Vec::new();
+    if with_columns {
+        let columns = statement.columns();
+        for (name, declared) in columns.names.iter().zip(&columns.declared) {
+            let declared = declared.as_ref().map(|it| format!(" {it}"));
+            rows.push(format!("<{name}{}>", declared.unwrap_or_default()));
+        }
+    }
+    while session.step(&mut statement)? == Step::Row {
+        let values = statement.row().map(|value| match value {
+            ValueRef::Null => "NULL".to_owned(),
+            ValueRef::Integer(value) => value.to_string(),
+            ValueRef::Real(value) => format!("{value:?}"),
+            ValueRef::Text(value) => format!("'{value}'"),
+            ValueRef::Blob(value) => format!("{value:?}"),
+        });
+        rows.push(format!("({})", values.collect::<Vec<_>>().join(", ")));
+    }
+    Ok(if rows.is_empty() {
+        "ok".to_owned()
+    } else {
+        rows.join(" ")
+    })
+}
+
+/// Runs statements up to the first that fails. Returns their results, and whether all succeeded.
+pub fn run_all(session: &mut Session, mut sql: &str, with_columns: bool) -> (String, bool) {
+    let mut results = Vec::new();
+    let mut is_ok = true;
+    while is_ok && !sql.is_empty() {
+        let result = run_first(session, &mut sql, with_columns);
+        session.settle(drop);
+        is_ok = result.is_ok();
+        results.push(result.unwrap_or_else(|error| format!("error: {error}")));
+    }
+    (results.join("; "), is_ok)
+}

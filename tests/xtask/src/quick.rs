@@ -23,7 +23,11 @@ pub fn run(repository: &Repository, named: &[String]) -> Result {
         )
         .into());
     }
-    let crates: BTreeSet<&str> = paths.iter().filter_map(|it| owner(&members, it)).collect();
+    let mut crates: BTreeSet<&str> = paths.iter().filter_map(|it| owner(&members, it)).collect();
+    // Most tests of the SQL layer need all its crates.
+    if crates.iter().any(|it| it.starts_with("sql/")) {
+        crates.insert("sql");
+    }
     let mut packages = Vec::new();
     for directory in crates {
         let manifest = repository.read(&format!("{directory}/Cargo.toml"))?;
@@ -69,7 +73,8 @@ fn package_name(manifest: &str) -> Option<&str> {
 fn owner<'a>(members: &[&'a str], path: &str) -> Option<&'a str> {
     let is_in = |directory: &str| std::path::Path::new(path).starts_with(directory);
     let (tests, program) = CLUSTER_TESTS;
-    let member = members.iter().copied().find(|member| is_in(member));
+    let member = members.iter().copied().filter(|member| is_in(member));
+    let member = member.max_by_key(|member| member.len());
     member.or(is_in(tests).then_some(program))
 }
 
@@ -85,6 +90,7 @@ mod tests {
         let members = members(&manifest);
         for (path, package) in [
             ("sql/src/lib.rs", Some("ferrolite-sql")),
+            ("sql/optimizer/src/lib.rs", Some("ferrolite-sql-optimizer")),
             ("lib/sql-text", Some("ferrolite-sql-text")),
             ("tests/cluster/main.rs", Some("ferrolite")),
             ("tests/sql/run", None),

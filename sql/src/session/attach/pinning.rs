@@ -11,20 +11,19 @@
 
 use std::sync::mpsc::{Receiver, channel};
 
+use ferrolite_sql_bytecode::{Insn, programs};
+use ferrolite_sql_runtime::budget;
+use ferrolite_sql_runtime::context::attached::{Attachment, Ids};
+use ferrolite_sql_runtime::engine::write_lock::{Waiter, WriteLock};
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_text::literal;
 use limbo_core::LimboError;
-use limbo_core::vdbe::insn::Insn;
 
 use super::Source;
 use super::snapshots::MAX_ATTEMPTS;
-use crate::budget;
-use crate::context::attached::{Attachment, Ids};
-use crate::engine::programs;
-use crate::engine::write_lock::{Waiter, WriteLock};
-use crate::error::Error;
-use crate::guard::Kind;
 use crate::session::{Session, Statement};
-use crate::transaction::Nested;
 
 impl Session {
     /// Pins the databases that a statement is about to read.
@@ -178,8 +177,8 @@ impl Session {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use crate::error::code;
     use crate::session::snapshot_schema::tests::{database, run};
+    use ferrolite_sql_runtime::error::code;
 
     /// The schema changes after the companion has taken its snapshot, and again after the engine has taken its own.
     #[test]

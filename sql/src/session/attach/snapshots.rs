@@ -3,25 +3,26 @@
 //! The engine exposes neither the schema nor the snapshot of an attached database. For a database of the cluster, the
 //! *companion* connection therefore takes a snapshot just before the statement does, and holds it as long. The
 //! statement checks that its own snapshot has the same schema version. No VACUUM then lies between the two, so the
-//! companion can also stand in as the [reader](crate::engine::reader).
+//! companion can also stand in as the [reader](ferrolite_sql_runtime::engine::reader).
 //!
 //! The schema of a private database is rebuilt from its schema table, which includes uncommitted changes.
 
 use std::sync::Arc;
 
+use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_dialect::Usage;
+use ferrolite_sql_runtime::budget;
+use ferrolite_sql_runtime::context::attached::{Attachment, has_relation};
+use ferrolite_sql_runtime::error::{Error, code};
+use ferrolite_sql_runtime::guard::Kind;
+use ferrolite_sql_runtime::transaction::Nested;
+use ferrolite_sql_schema::schema_rows::{begun, nested, text_value};
+use ferrolite_sql_syntax::parser::schema_text;
 use ferrolite_sql_text::literal;
 use limbo_core::{PrepareContext, Value};
 
 use super::Source;
-use crate::context::attached::{Attachment, has_relation};
-use crate::dialect::Usage;
-use crate::error::{Error, code};
-use crate::guard::Kind;
-use crate::parser::schema_text;
-use crate::schema::schema_rows::{begun, nested, text_value};
 use crate::session::{Session, Statement, Step};
-use crate::transaction::Nested;
-use crate::{budget, dialect};
 
 /// How often a statement is compiled while other sessions keep changing the schema of an attached database.
 pub(super) const MAX_ATTEMPTS: usize = 20;

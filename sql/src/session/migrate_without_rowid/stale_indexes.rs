@@ -6,18 +6,17 @@
 //! |---|---|
 //! | A record that predates ADD COLUMN took a [misread](exact_numbers) default | All that have such a default |
 //! | `\|\|` of two blobs was a blob | Those with a blob in an operand |
-//! | A string with an [extreme exponent](crate::functions::last_edits::exact_reals) was misread | Those of a small database. Such keys are common, and a scan would delay each failover |
+//! | A string with an [extreme exponent](ferrolite_sql_functions::last_edits::exact_reals) was misread | Those of a small database. Such keys are common, and a scan would delay each failover |
 
+use ferrolite_sql_runtime::error::Error;
+use ferrolite_sql_schema::exact_numbers;
+use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Column, Index};
 use limbo_core::{NamespaceId, WalkControl, walk_expr_mut};
 use turso_parser::ast::{Expr, Literal, Operator, UnaryOperator};
 
-use ferrolite_sql_text::literal;
-
 use super::super::Session;
 use super::run;
-use crate::error::Error;
-use crate::schema::exact_numbers;
 
 /// A database of at most this many pages is checked in a few hundredths of a second.
 const SMALL_PAGES: u32 = 1_024;

@@ -5,11 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ferrolite_pager::{PageFile, validate};
+use ferrolite_sql_dialect::connections::connect;
 use ferrolite_wal::view::{NoPages, WalView};
 use limbo_core::Connection;
 
 use super::native_without_rowid;
-use crate::database::{Database, connect};
+use crate::database::Database;
 
 fn open(path: &Path) -> Arc<Database> {
     let file = Arc::new(PageFile::open(path).unwrap());

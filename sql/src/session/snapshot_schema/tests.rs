@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use ferrolite_pager::PageFile;
+use ferrolite_sql_runtime::error::Error;
 use ferrolite_wal::view::{NoPages, WalView};
 
 use crate::database::Database;
-use crate::error::Error;
 use crate::session::{Session, Statement, Step};
 
 const SCHEMA: [&str; 9] = [

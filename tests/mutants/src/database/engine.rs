@@ -7,7 +7,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "gate-open",
         defect: "the engine may write to the database file at any time",
         edits: &[expression(
-            "sql/src/engine/io.rs",
+            "sql/runtime/src/engine/io.rs",
             "self.0.load(Ordering::SeqCst)",
             "true",
         )],
@@ -16,7 +16,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "turn-for-two",
         defect: "the write lock is given to a writer while another one has it",
         edits: &[statements(
-            "sql/src/engine/write_lock.rs",
+            "sql/runtime/src/engine/write_lock.rs",
             "if queue.taken { return None; }",
             "",
         )],
@@ -34,7 +34,7 @@ pub(super) const MUTANTS: &[Mutant] = &[
         name: "failed-read-unreported",
         defect: "the engine is not told that a read has failed",
         edits: &[statements(
-            "sql/src/engine/io.rs",
+            "sql/runtime/src/engine/io.rs",
             "read.error(*error);",
             "",
         )],

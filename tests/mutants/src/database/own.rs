@@ -47,6 +47,14 @@ impl Tests {
         let files = mutant.edits.iter().map(|edit| edit.file);
         let homes: BTreeSet<&str> = files
             .filter_map(|file| Some(file.split_once("/src/")?.0))
+            // The crates of the SQL layer are tested together.
+            .map(|home| {
+                if home.starts_with("sql/") {
+                    "sql"
+                } else {
+                    home
+                }
+            })
             .collect();
         for home in homes {
             let directory = built.scratch().join(home);

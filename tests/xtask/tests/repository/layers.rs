@@ -12,6 +12,14 @@ const CRATES: &[&str] = &[
     "lib/memory",
     "lib/sql-text",
     "lib/search",
+    "sql/bytecode",
+    "sql/runtime",
+    "sql/functions",
+    "sql/syntax",
+    "sql/schema",
+    "sql/corrections",
+    "sql/optimizer",
+    "sql/dialect",
     "sql",
     "lib/wire",
     "lib/socket",
@@ -108,10 +116,59 @@ fn crates_use_only_lower_layers() {
             let used = line.split(['.', ' ']).next().unwrap();
             let layer = CRATES
                 .iter()
-                .position(|known| known.rsplit('/').next() == Some(used));
+                .position(|known| known.replace("sql/", "sql-").rsplit('/').next() == Some(used));
             assert!(layer.is_some_and(|layer| layer < own), "{name} uses {used}");
             seen += 1;
         }
     }
     assert!(seen > 10, "hardly any dependencies were found");
+}
+
+fn sql_crates() -> impl Iterator<Item = PathBuf> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let names = CRATES.iter().filter(|it| it.starts_with("sql"));
+    names.map(move |name| root.join(name))
+}
+
+#[test]
+fn no_crate_of_the_sql_layer_is_too_large() {
+    const MAX_LINES: usize = 25_000;
+    for directory in sql_crates() {
+        let files = rust_files(&directory.join("src")).into_iter();
+        let files = files
+            .filter(|it| !it.ends_with("tests.rs") && !it.parent().unwrap().ends_with("tests"));
+        let lines: usize = files
+            .map(|it| fs::read_to_string(it).unwrap().lines().count())
+            .sum();
+        assert!(
+            (1..=MAX_LINES).contains(&lines),
+            "{directory:?} has {lines} lines"
+        );
+    }
+}
+
+/// An upgrade of the engine may change these at any time.
+#[test]
+fn only_one_crate_reaches_into_compiled_programs() {
+    for directory in sql_crates() {
+        let code: String = rust_files(&directory.join("src"))
+            .iter()
+            .map(|it| code(it))
+            .collect();
+        for word in ["vdbe", ".insns", ".cursor_ref", ".max_registers"] {
+            assert_eq!(
+                code.contains(word),
+                directory.ends_with("bytecode"),
+                "{word} in {directory:?}"
+            );
+        }
+    }
+}
+
+/// They build in parallel, and a change of one does not rebuild the other.
+#[test]
+fn the_optimizer_is_independent_of_the_corrections() {
+    let optimizer = sql_crates().find(|it| it.ends_with("optimizer")).unwrap();
+    let manifest = fs::read_to_string(optimizer.join("Cargo.toml")).unwrap();
+    assert!(!manifest.contains("ferrolite-sql-corrections"));
 }

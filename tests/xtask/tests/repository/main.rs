@@ -4,3 +4,4 @@
 mod client_size;
 mod docs;
 mod layers;
+mod one_build;

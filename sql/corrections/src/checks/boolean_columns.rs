@@ -1,0 +1,46 @@
+//! Columns named TRUE or FALSE: these words are constants only if no table in scope has such a column.
+//!
+//! ```sql
+//! SELECT true FROM answers     -- answers(true, false)
+//! SELECT "true" FROM answers
+//! ```
+//!
+//! The engine's parser always takes them for constants. SQLite renames such columns of subqueries and views, so only
+//! tables count.
+//!
+//! A new CHECK, generated column or index must quote such a column. Existing ones keep the constant, from which their
+//! index entries were computed.
+
+use ferrolite_sql_schema::definitions::check_boolean_word;
+use ferrolite_sql_syntax::ast::patterns::boolean_word;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use turso_parser::ast::{Expr, Name, Stmt};
+
+pub(crate) struct BooleanColumns;
+
+impl Visitor for BooleanColumns {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Some(word) = boolean_word(expr)
+            && let Some(found) = scope.find(None, word)
+            && found.source.table().is_some()
+        {
+            *expr = Expr::Id(Name::exact(found.name().to_owned()));
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+/// Applies [`check_boolean_word`] to a CREATE INDEX.
+pub fn check_index(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::statement(stmt, scope, &mut IndexWords)
+}
+
+struct IndexWords;
+
+impl Visitor for IndexWords {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        check_boolean_word(expr, |word| scope.find(None, word).is_some())?;
+        Ok(Descend::Yes)
+    }
+}

@@ -1,0 +1,59 @@
+//! The affinity of a subquery that has become a call or a parameter.
+//!
+//! SQL has no syntax for that of a parameter, so the text of a query has a CAST of a marker.
+
+use ferrolite_sql_bytecode::Affinity;
+use ferrolite_sql_functions as functions;
+use ferrolite_sql_syntax::ast::row_values::width;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::scope::affinity::{cast, with_affinity};
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use turso_parser::ast::{Expr, Stmt};
+
+const MARKER: &str = "ferrolite_unconverted";
+
+/// Sets the affinity of each scalar subquery in an operand, so that it remains when the subquery is replaced.
+pub(super) fn keep(operand: &mut Expr, scope: &Scope<'_>) {
+    match operand {
+        Expr::Parenthesized(list) => list.iter_mut().for_each(|it| keep(it, scope)),
+        Expr::Collate(inner, _) => keep(inner, scope),
+        Expr::Subquery(_) => {
+            if width(operand, scope) == Some(1)
+                && let Some(affinity) = scope.affinity(operand).filter(|it| *it != Affinity::None)
+            {
+                *operand = with_affinity(std::mem::take(operand), affinity);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Returns a form of [`with_affinity`] that can be printed.
+pub(super) fn marked(value: Expr, affinity: Option<Affinity>) -> Expr {
+    match affinity {
+        None | Some(Affinity::None) => value,
+        Some(affinity) => cast(functions::expr(MARKER, vec![value]), affinity),
+    }
+}
+
+/// Replaces the markers in a query that has been parsed again.
+pub fn restore(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::statement(stmt, scope, &mut Restore)
+}
+
+struct Restore;
+
+impl Visitor for Restore {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Cast { expr: call, .. } = &*expr
+            && let Expr::FunctionCall { name, args, .. } = &**call
+            && let (MARKER, [value]) = (name.as_str(), args.as_slice())
+            && let Some(affinity) = scope.affinity(expr)
+        {
+            *expr = with_affinity((**value).clone(), affinity);
+        }
+        Ok(Descend::Yes)
+    }
+}

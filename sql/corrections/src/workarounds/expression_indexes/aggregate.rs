@@ -1,0 +1,162 @@
+//! Indexed expressions in aggregate queries: after the aggregation, they are computed from a row of the group.
+//!
+//! ```sql
+//! CREATE INDEX i ON t(lower(a));
+//! SELECT lower(a) || '!' FROM t WHERE lower(a) > 'm' GROUP BY b
+//! SELECT lower(+a) || '!' FROM t WHERE lower(a) > 'm' GROUP BY b
+//! ```
+//!
+//! The engine reads the value from the index, whose cursor has left the group by then. That affects the result columns,
+//! HAVING and ORDER BY, outside of the arguments of aggregates. A term of GROUP BY is not affected, because the engine
+//! saves its value, unless the term may be JSON.
+
+use ferrolite_sql_syntax::ast::aggregates::contents::{Contents, is_aggregate, position};
+use ferrolite_sql_syntax::ast::equivalence::is_same;
+use ferrolite_sql_syntax::ast::equivalence::{column, operands};
+use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::row_values::core;
+use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in};
+use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use turso_parser::ast::{
+    Expr, GroupBy, Literal, OneSelect, Operator, ResultColumn, Select, SortedColumn, Stmt,
+};
+
+use super::{Keys, disguise_all};
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let keys = Keys::of(stmt, scope)?;
+    visit::statement(stmt, scope, &mut AfterAggregation(&keys))
+}
+
+struct AfterAggregation<'a>(&'a Keys);
+
+impl Visitor for AfterAggregation<'_> {
+    fn select(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        if !select.body.compounds.is_empty() {
+            order_by_position(select);
+        }
+        for (one, order_by) in properties::sorted_members(select) {
+            let order_by = order_by.map(Vec::as_mut_slice).unwrap_or_default();
+            self.member(one, order_by, outer)?;
+        }
+        Ok(())
+    }
+}
+
+impl AfterAggregation<'_> {
+    fn member(
+        &self,
+        one: &mut OneSelect,
+        order_by: &mut [SortedColumn],
+        scope: &Scope<'_>,
+    ) -> Result {
+        let OneSelect::Select {
+            columns,
+            from,
+            group_by,
+            window_clause,
+            ..
+        } = one
+        else {
+            return Ok(());
+        };
+        let mut has_groups = group_by.is_some();
+        for expr in properties::shown(columns) {
+            has_groups = has_groups || Contents::of(expr)?.aggregate;
+        }
+        if !has_groups {
+            return Ok(());
+        }
+        let (mut saved, mut condition) = (Vec::new(), None);
+        if let Some(GroupBy { exprs, having }) = group_by {
+            let mut tables = Scope::within(scope);
+            from.iter().for_each(|from| tables.add_from(from));
+            let terms = exprs.iter_mut();
+            saved.extend(terms.filter_map(|term| self.saved(term, columns, &tables)));
+            condition = having.as_deref_mut();
+        }
+        let is_exempt =
+            |expr: &Expr| is_aggregate(expr) || saved.iter().any(|term| is_same(term, expr));
+        let windows = properties::window_terms(window_clause);
+        let sorted = order_by.iter_mut().map(|term| &mut *term.expr);
+        let shown = properties::shown(columns);
+        for expr in shown.chain(condition).chain(windows).chain(sorted) {
+            disguise_all(expr, scope, self.0, &is_exempt)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the expression of a term of GROUP BY, if the engine saves its value. Otherwise the term no longer refers to
+    /// an indexed result column, so that it still matches the index when that column is disguised.
+    fn saved(&self, term: &mut Expr, columns: &[ResultColumn], tables: &Scope<'_>) -> Option<Expr> {
+        let shown = result_column(term, columns, tables).filter(|expr| self.0.has(core(expr)));
+        let expr = shown.unwrap_or(term).clone();
+        if !may_be_json(&expr) {
+            return Some(expr);
+        }
+        *term = expr;
+        None
+    }
+}
+
+/// Returns the result column that a term refers to by position or by alias.
+fn result_column<'c>(
+    term: &Expr,
+    columns: &'c [ResultColumn],
+    tables: &Scope<'_>,
+) -> Option<&'c Expr> {
+    match term {
+        Expr::Id(name) if tables.lacks(name.as_str()) => aliased_in(columns, name.as_str()),
+        Expr::Literal(_) => before_stars(columns).nth(position(term)?),
+        _ => None,
+    }
+}
+
+/// Returns the result columns whose positions are known.
+fn before_stars(columns: &[ResultColumn]) -> impl Iterator<Item = &Expr> {
+    columns.iter().map_while(|column| match column {
+        ResultColumn::Expr(expr, _) => Some(&**expr),
+        ResultColumn::Star | ResultColumn::TableStar(_) => None,
+    })
+}
+
+/// Replaces the terms of a compound query's ORDER BY that repeat a result expression with its position. They would no
+/// longer match once that expression is disguised.
+fn order_by_position(select: &mut Select) {
+    let mut order_by = std::mem::take(&mut select.order_by);
+    for term in &mut order_by {
+        let mut term = &mut *term.expr;
+        while let Expr::Collate(inner, _) = term {
+            term = inner;
+        }
+        if column(core(term)).is_some() || !has_column(term) {
+            continue;
+        }
+        let position = properties::members(select).find_map(|one| match one {
+            OneSelect::Select { columns, .. } => {
+                before_stars(columns).position(|shown| is_same(core(shown), term))
+            }
+            OneSelect::Values(_) => None,
+        });
+        if let Some(position) = position {
+            *term = Expr::Literal(Literal::Numeric((position + 1).to_string()));
+        }
+    }
+    select.order_by = order_by;
+}
+
+fn has_column(expr: &Expr) -> bool {
+    column(expr).is_some() || operands(expr).into_iter().any(has_column)
+}
+
+fn may_be_json(expr: &Expr) -> bool {
+    let is_json = match expr {
+        Expr::FunctionCall { name, .. } => {
+            let start = name.as_str().get(..4);
+            start.is_some_and(|start| start.eq_ignore_ascii_case("json"))
+        }
+        Expr::Binary(_, operator, _) => *operator == Operator::ArrowRight,
+        _ => false,
+    };
+    is_json || operands(expr).into_iter().any(may_be_json)
+}

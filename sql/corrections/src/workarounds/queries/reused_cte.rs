@@ -1,0 +1,103 @@
+//! A common table expression that is read several times is materialized where the engine would not do so.
+//!
+//! ```sql
+//! WITH w AS (SELECT DISTINCT a FROM t),
+//!      v AS (SELECT (WITH r AS (SELECT min(a) AS n FROM w WHERE x.a) SELECT n FROM r) FROM w AS x)
+//! SELECT * FROM v
+//! ```
+//!
+//! The engine does not count the references in the definitions of an inner WITH, and does not materialize a correlated
+//! table. References from other definitions then share one plan with its cursors, so that an inner loop ends the outer one.
+
+use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::table_references::TableReferences;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use limbo_core::schema::Schema;
+use turso_parser::ast::{Expr, Materialized, Select, Stmt, With};
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let is_write = !matches!(stmt, Stmt::Select(_));
+    if is_write && let Some(mut with) = properties::with_of(stmt).and_then(Option::take) {
+        let mut inner = InnerDefinitions::default();
+        visit::statement(stmt, scope, &mut inner)?;
+        let all = TableReferences::in_statement(stmt, scope.schema)?;
+        mark(&mut with, all, inner, false, scope.schema)?;
+        if let Some(place) = properties::with_of(stmt) {
+            *place = Some(with);
+        }
+    }
+    visit::statement(stmt, scope, &mut ReusedCte::default())
+}
+
+#[derive(Default)]
+struct ReusedCte {
+    /// The traversal has reached a subquery in an expression, so a WITH may be correlated.
+    follows_subquery: bool,
+}
+
+impl Visitor for ReusedCte {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        self.follows_subquery |= matches!(
+            expr,
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. }
+        );
+        Ok(Descend::Yes)
+    }
+
+    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+        let Some(mut with) = query.with.take() else {
+            return Ok(());
+        };
+        let mut inner = InnerDefinitions::default();
+        visit::select(query, &Scope::of(outer.schema), &mut inner)?;
+        let all = TableReferences::within(query, outer.schema)?;
+        mark(&mut with, all, inner, self.follows_subquery, outer.schema)?;
+        query.with = Some(with);
+        Ok(())
+    }
+}
+
+/// Marks the tables of a WITH. `all` and `inner` have the references of its query.
+fn mark(
+    with: &mut With,
+    mut all: TableReferences,
+    mut inner: InnerDefinitions,
+    may_be_correlated: bool,
+    schema: &Schema,
+) -> Result {
+    for table in &mut with.ctes {
+        visit::select(&mut table.select, &Scope::of(schema), &mut inner)?;
+    }
+    if !may_be_correlated && inner.0.names().next().is_none() {
+        return Ok(());
+    }
+    for table in &mut with.ctes {
+        all.add(&mut table.select, schema)?;
+    }
+    for table in &mut with.ctes {
+        let name = &table.tbl_name;
+        if (may_be_correlated || inner.0.of(name) > 0)
+            && all.of(name) > 1
+            && TableReferences::within(&mut table.select, schema)?.of(name) == 0
+        {
+            table.materialized = Materialized::Yes;
+        }
+    }
+    Ok(())
+}
+
+/// Collects the references in the definitions of every WITH.
+#[derive(Default)]
+struct InnerDefinitions(TableReferences);
+
+impl Visitor for InnerDefinitions {
+    const NEEDS_NAMES: bool = false;
+
+    fn select(&mut self, query: &mut Select, outer: &Scope<'_>) -> Result {
+        let mut tables = query.with.iter_mut().flat_map(|with| &mut with.ctes);
+        tables.try_for_each(|table| self.0.add(&mut table.select, outer.schema))
+    }
+}

@@ -1,0 +1,32 @@
+//! Scope of the rowid: an unqualified `rowid` belongs to the nearest query in which exactly one table has a rowid.
+//!
+//! ```sql
+//! SELECT (SELECT rowid) FROM t
+//! SELECT (SELECT t.rowid) FROM t
+//! ```
+//!
+//! The engine does not look in enclosing queries, and counts subqueries and views among the tables that have a rowid.
+
+use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
+use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use turso_parser::ast::{Expr, Name};
+
+pub(crate) struct RowidScope;
+
+impl Visitor for RowidScope {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if let Expr::Id(name) = expr
+            && is_rowid(name.as_str())
+            && !scope.is_alias(name.as_str())
+            && let Some(found) = scope.find(None, name.as_str())
+            && found.column.is_none()
+            && (found.depth > 0 || scope.sources.len() > 1)
+            && !scope.is_ambiguous(name.as_str())
+            && let Some(qualified) = scope.find(Some(&found.source.name), name.as_str())
+            && std::ptr::eq(qualified.source, found.source)
+        {
+            *expr = Expr::Qualified(Name::exact(found.source.name.clone()), name.clone());
+        }
+        Ok(Descend::Yes)
+    }
+}

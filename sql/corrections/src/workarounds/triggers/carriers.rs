@@ -1,0 +1,314 @@
+//! Carriers: internal triggers that make the engine compile subprograms which it would otherwise omit.
+//!
+//! The engine omits the call of a trigger that it is already compiling, and recognizes that trigger by its address. In
+//! a *copy* of a trigger, it therefore omits no call. With [recursive triggers](super::recursion), each trigger that
+//! writes gets such a copy in the session's in-memory schema:
+//!
+//! ```sql
+//! CREATE TRIGGER "… body of g" AFTER UPDATE OF _rowid_ ON t WHEN 0 BEGIN /* the commands of g */ END
+//! UPDATE OR IGNORE t SET _rowid_ = NULL
+//! ```
+//!
+//! The UPDATE is compiled but never run. It yields the subprogram of `g` under one conflict clause, with the same
+//! parameters as any other compilation of `g`. A DELETE trigger has a second carrier, which deletes one row for
+//! [REPLACE](super::replace). A carrier never fires, so it has no effect on sessions without recursive triggers.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use ferrolite_sql_bytecode::instructions::numbered;
+use ferrolite_sql_bytecode::programs;
+use ferrolite_sql_bytecode::{Insn, PreparedProgram};
+use ferrolite_sql_runtime::budget::compilation;
+use ferrolite_sql_runtime::context::SessionContext;
+use ferrolite_sql_runtime::context::temporary::{self, ROOT};
+use ferrolite_sql_schema::foreign_keys::parent_affinity::{PREFIX, is_internal};
+use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::expansion;
+use ferrolite_sql_text::literal;
+use limbo_core::schema::Trigger;
+use limbo_core::{LimboError, MAIN_DB_ID, Statement, TEMP_DB_ID};
+use turso_parser::ast::{
+    Expr, Name, Operator, QualifiedName, ResolveType, Stmt, TriggerCmd, TriggerEvent, TriggerTime,
+};
+
+use super::editor::{Editor, callee, calls};
+
+/// The name of the rowid that statements are least likely to assign. Those that do also compile the carriers.
+const ROWID: &str = "_rowid_";
+
+/// What a carrier contains.
+const BODY: &str = "body of ";
+const DELETION: &str = "deletion for ";
+
+fn name(content: &str, trigger: &Trigger) -> String {
+    format!("{PREFIX}{content}{}", trigger.name.to_lowercase())
+}
+
+/// Returns the carriers of a trigger.
+pub fn of(trigger: &Trigger) -> impl Iterator<Item = Trigger> {
+    contents(trigger).map(|content| build(content, trigger))
+}
+
+fn contents(trigger: &Trigger) -> impl Iterator<Item = &'static str> + use<> {
+    let is_fired = !is_internal(trigger) && trigger.time != TriggerTime::InsteadOf;
+    let body = (is_fired && writes(trigger)).then_some(BODY);
+    let deletion = (is_fired && trigger.event == TriggerEvent::Delete).then_some(DELETION);
+    body.into_iter().chain(deletion)
+}
+
+/// Whether a trigger has a carrier for its commands.
+pub(super) fn has_body(trigger: &Trigger) -> bool {
+    contents(trigger).any(|content| content == BODY)
+}
+
+fn writes(trigger: &Trigger) -> bool {
+    let mut commands = trigger.commands.iter();
+    commands.any(|command| !matches!(command, TriggerCmd::Select(_)))
+}
+
+fn build(content: &str, trigger: &Trigger) -> Trigger {
+    let exact = |name: &str| Name::exact(name.to_owned());
+    let commands = match content {
+        BODY => trigger.commands.clone(),
+        _ => vec![TriggerCmd::Delete {
+            tbl_name: exact(&trigger.table_name),
+            where_clause: Some(Box::new(Expr::Binary(
+                Box::new(Expr::Id(exact(ROWID))),
+                Operator::Equals,
+                Box::new(Expr::Qualified(exact("old"), exact(ROWID))),
+            ))),
+        }],
+    };
+    Trigger {
+        name: name(content, trigger),
+        sql: String::new(),
+        table_name: trigger.table_name.clone(),
+        time: TriggerTime::After,
+        event: TriggerEvent::UpdateOf(vec![exact(ROWID)]),
+        when_clause: Some(properties::nothing()),
+        commands,
+        ..*trigger
+    }
+}
+
+/// Adds the missing carriers of permanent triggers. Like other internal triggers, they are removed when the schema
+/// changes.
+pub fn install(client: &SessionContext, stmt: &Stmt) -> Result {
+    if !super::changes_rows(stmt) {
+        return Ok(());
+    }
+    let schema = client.connection.current_schema();
+    let present: HashSet<&str> = schema.triggers(ROOT).map(|it| it.name.as_str()).collect();
+    let mut missing = Vec::new();
+    for trigger in schema.triggers(ROOT) {
+        let contents = contents(trigger).filter(|it| !present.contains(&*name(it, trigger)));
+        missing.extend(contents.map(|content| build(content, trigger)));
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let is_rewritten = client.is_rewritten(&schema);
+    drop(schema);
+    client.connection.with_schema_mut(|schema| {
+        missing.into_iter().try_for_each(|carrier| {
+            let table = carrier.table_name.clone();
+            schema.add_trigger(ROOT, carrier, &table)
+        })
+    })??;
+    if is_rewritten {
+        client.mark_rewritten(&client.connection.current_schema());
+    }
+    Ok(())
+}
+
+/// A table, by its database and its name in lowercase.
+type TableId = (usize, String);
+
+/// Compiles carriers for one statement.
+pub(super) struct Carriers<'a> {
+    client: &'a SessionContext,
+    adjust: &'a dyn Fn(Statement) -> Result<Statement>,
+    /// The UPDATE statements that were compiled.
+    updates: Vec<(TableId, Option<ResolveType>, Arc<PreparedProgram>)>,
+    /// Those that contain the deletions in use.
+    deleting: Vec<Arc<PreparedProgram>>,
+}
+
+impl<'a> Carriers<'a> {
+    pub(super) fn new(
+        client: &'a SessionContext,
+        adjust: &'a dyn Fn(Statement) -> Result<Statement>,
+    ) -> Self {
+        Self {
+            client,
+            adjust,
+            updates: Vec::new(),
+            deleting: Vec::new(),
+        }
+    }
+
+    /// Returns a trigger's subprogram with all of its calls.
+    pub(super) fn body(
+        &mut self,
+        trigger: &Trigger,
+        on_conflict: Option<ResolveType>,
+    ) -> Result<Arc<PreparedProgram>> {
+        let update = self.update(self.table_of(trigger), on_conflict)?;
+        let wanted = name(BODY, trigger);
+        find(&update, |it| {
+            it.name == wanted && it.temporary == trigger.temporary
+        })
+    }
+
+    /// Returns a subprogram that deletes the row with the rowid in its parameter, or `None` if the table has no DELETE
+    /// triggers.
+    pub(super) fn deletion(
+        &mut self,
+        database: usize,
+        table: &str,
+    ) -> Result<Option<Arc<PreparedProgram>>> {
+        let id = (database, table.to_ascii_lowercase());
+        let main = self.client.connection.current_schema();
+        let temporary = self.client.temporary.schema();
+        let is_deletion = |it: &Trigger| contents(it).any(|content| content == DELETION);
+        let permanent = main.get_triggers_for_table(ROOT, table);
+        let mut permanent = permanent.filter(|_| database == MAIN_DB_ID);
+        let temporary = temporary.iter();
+        let mut temporary = temporary.flat_map(|it| it.get_triggers_for_table(ROOT, table));
+        let (trigger, is_temporary) = match permanent.find(|it| is_deletion(it)) {
+            Some(trigger) => (trigger, false),
+            None => match temporary.find(|it| is_deletion(it)) {
+                Some(trigger) => (trigger, true),
+                None => return Ok(None),
+            },
+        };
+        let known = match database {
+            MAIN_DB_ID => main.get_btree_table(ROOT, table),
+            _ => (self.client.temporary.schema()).and_then(|it| it.get_btree_table(ROOT, table)),
+        };
+        let is_hidden = is_temporary && database == MAIN_DB_ID && self.client.temporary.has(table);
+        if is_hidden || known.is_none_or(|known| known.get_column(ROWID).is_some()) {
+            return Err(LimboError::ParseError(format!(
+                "REPLACE cannot fire the DELETE triggers of {table}, because the table has a column named {ROWID} or \
+                 is hidden by a temporary table; turn PRAGMA recursive_triggers off"
+            )));
+        }
+        let update = self.update(id, None)?;
+        let wanted = name(DELETION, trigger);
+        let deletion = find(&update, |it| {
+            it.name == wanted && it.temporary == is_temporary
+        })?;
+        self.deleting.push(update);
+        Ok(Some(deletion))
+    }
+
+    /// Makes a statement begin transactions in the databases that only its DELETE triggers use.
+    pub(super) fn add_transactions(&self, editor: &mut Editor<'_>) -> Result {
+        for update in &self.deleting {
+            for (_, begin) in numbered(update) {
+                let Insn::Transaction { db, .. } = *begin else {
+                    continue;
+                };
+                let writes = update.write_databases.get(db);
+                let own = programs::instructions_mut(&mut editor.program)
+                    .find(|it| matches!(it, Insn::Transaction { db: own, .. } if *own == db));
+                match own {
+                    Some(own) if writes => own.clone_from(begin),
+                    Some(_) => {}
+                    None => editor.at_start([begin.clone()]),
+                }
+                match writes {
+                    true => editor.program.write_databases.set(db)?,
+                    false => editor.program.read_databases.set(db)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn table_of(&self, trigger: &Trigger) -> TableId {
+        let is_temporary = || trigger.temporary && self.client.temporary.has(&trigger.table_name);
+        let database = match trigger.target_database_id {
+            Some(database) => database,
+            None if is_temporary() => TEMP_DB_ID,
+            None => MAIN_DB_ID,
+        };
+        (database, trigger.table_name.to_ascii_lowercase())
+    }
+
+    /// Compiles the UPDATE that contains the carriers of a table.
+    fn update(
+        &mut self,
+        table: TableId,
+        on_conflict: Option<ResolveType>,
+    ) -> Result<Arc<PreparedProgram>> {
+        let mut known = self.updates.iter();
+        if let Some((.., program)) = known.find(|it| it.0 == table && it.1 == on_conflict) {
+            return Ok(Arc::clone(program));
+        }
+        let database = match table.0 {
+            MAIN_DB_ID => "main",
+            _ => "temp",
+        };
+        let clause = on_conflict.map_or_else(String::new, |it| format!("OR {it} "));
+        let name = literal::identifier(&table.1);
+        let sql = format!("UPDATE {clause}{database}.{name} SET {ROWID} = NULL");
+        let connection = &self.client.connection;
+        let statement = compilation::interruptible(|| {
+            compilation::watch(connection, self.measure(database, &table.1)?)?;
+            (self.adjust)(connection.prepare(sql)?)
+        })?;
+        let program = Arc::clone(statement.get_program().prepared());
+        self.updates
+            .push((table, on_conflict, Arc::clone(&program)));
+        Ok(program)
+    }
+
+    /// Checks that the carriers of a table are not too large to compile, and returns their size in terms. Those of
+    /// temporary triggers are not in the session's copy of the schema, so every kind of write is measured.
+    fn measure(&self, database: &str, table: &str) -> Result<u64> {
+        let connection = &self.client.connection;
+        let schemas = self.client.temporary.over(connection.current_schema())?;
+        let exact = |name: &str| Name::exact(name.to_owned());
+        let name = QualifiedName::fullname(exact(database), exact(table));
+        let known = temporary::table(schemas.visible(), &name, false);
+        let columns = known.iter().flat_map(|known| known.columns());
+        let columns = columns.filter_map(|column| column.name.as_deref());
+        let sets: Vec<String> = (columns.chain(ferrolite_sql_syntax::ast::scope::ROWID))
+            .map(|column| format!("{} = NULL", literal::identifier(column)))
+            .collect();
+        let table = format!("{database}.{}", literal::identifier(table));
+        let writes = [
+            format!("INSERT INTO {table} DEFAULT VALUES"),
+            format!("UPDATE {table} SET {}", sets.join(", ")),
+            format!("DELETE FROM {table}"),
+        ];
+        let writes = writes
+            .iter()
+            .filter_map(|it| ferrolite_sql_syntax::parser::definition(it));
+        writes
+            .map(|stmt| {
+                expansion::check_actions(&stmt, &schemas, connection.foreign_keys_enabled())
+            })
+            .sum()
+    }
+}
+
+fn find(
+    update: &PreparedProgram,
+    is_wanted: impl Fn(&Trigger) -> bool,
+) -> Result<Arc<PreparedProgram>> {
+    for (_, called) in calls(update) {
+        let program = callee(called)?;
+        if program.trigger.as_deref().is_some_and(&is_wanted) {
+            return Ok(program);
+        }
+    }
+    // Temporary triggers have no carriers during DROP TABLE.
+    Err(LimboError::ParseError(
+        "a trigger cannot fire itself in this statement; turn PRAGMA recursive_triggers off"
+            .to_owned(),
+    ))
+}

@@ -1,0 +1,292 @@
+//! SQL dialect: makes the engine behave like SQLite.
+//!
+//! The engine calls a [dialect](limbo_core::Dialect) to parse each statement before it compiles it. Where the engine
+//! would interpret a statement differently from SQLite, or not at all, this dialect returns an AST that means to the
+//! engine what the statement means to SQLite. The engine itself is unchanged, and stock `sqlite3` can read what is
+//! stored.
+//!
+//! Each check or rewrite is a named [rule](ferrolite_sql_runtime::rule), and the [`pipeline`] lists them in order. A rule's module
+//! begins with the behaviour of SQLite that it preserves, a minimal statement before and after, and what it must not
+//! change. Rules traverse the AST with a [visitor](ferrolite_sql_syntax::ast::visit) and resolve names with a
+//! [`Scope`](ferrolite_sql_syntax::ast::scope::Scope). The statement's [features](ferrolite_sql_syntax::stage::features) determine which rules apply.
+//!
+//! The [`context`] identifies the session that sent a statement. Statements that the engine parses for itself are not
+//! rewritten, but the ASTs that it keeps for triggers, indexes and tables are; see [`stored_ast`]. The session's
+//! [temporary](ferrolite_sql_runtime::context::temporary) objects hide permanent ones. The
+//! [size of the expansion](ferrolite_sql_syntax::expansion) is checked before anything is expanded.
+#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+
+pub mod attached;
+pub mod changed_objects;
+pub mod connections;
+pub mod ddl;
+pub mod error_messages;
+pub mod inspect;
+mod nested_query;
+pub mod pipeline;
+pub mod pragma;
+mod programs;
+pub mod recompile;
+mod replay;
+mod rewrites;
+pub mod stages;
+pub mod statement_info;
+pub mod stored_ast;
+mod temporary_reload;
+pub mod temporary_schema;
+mod temporary_triggers;
+mod temporary_views;
+mod trigger_bodies;
+mod virtual_tables;
+
+use ferrolite_sql_bytecode::programs::Handle;
+use ferrolite_sql_corrections::compat::upsert_subquery;
+use ferrolite_sql_corrections::virtual_table_writes::flushing;
+use ferrolite_sql_corrections::workarounds::triggers;
+use ferrolite_sql_functions as functions;
+use ferrolite_sql_optimizer::access_paths::statistics;
+use ferrolite_sql_runtime::context;
+use ferrolite_sql_schema::foreign_keys::replace_reinsert;
+use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
+use ferrolite_sql_schema::{autoincrement, composite_key, create_table_text, without_rowid};
+use ferrolite_sql_syntax::parser::{balance_and_or, schema_text};
+use ferrolite_sql_text::lexer::Scanner;
+use limbo_core::schema::{BTreeTable, Schema};
+use limbo_core::{Connection, Func, LimboError, SqliteDialect, Value};
+use turso_parser::ast::{Cmd, CreateTableBody, QualifiedName, Stmt};
+
+use crate::pragma::schema_functions;
+
+pub use attached::Usage;
+pub(crate) use ferrolite_sql_corrections::compat::expand_views::remember as remember_views;
+pub use ferrolite_sql_corrections::compat::instead_of_ddl::ViewTriggers;
+pub use ferrolite_sql_functions::guard_functions;
+pub use ferrolite_sql_runtime::context::SessionContext;
+pub use ferrolite_sql_runtime::context::schema_cache::RewrittenSchemas;
+pub(crate) use ferrolite_sql_schema::definitions::check_stored;
+pub use ferrolite_sql_schema::foreign_keys::defer_pragma::has_children as has_deferred_children;
+pub use ferrolite_sql_schema::foreign_keys::defer_pragma::is_passive as is_passive_key;
+pub use ferrolite_sql_schema::foreign_keys::defer_pragma::put_back as put_back_foreign_keys;
+pub use ferrolite_sql_schema::foreign_keys::defer_pragma::restore as restore_foreign_keys;
+pub use ferrolite_sql_schema::foreign_keys::defer_pragma::take_counted as take_counted_foreign_keys;
+pub use ferrolite_sql_schema::foreign_keys::mismatch::drop_own as drop_own_foreign_keys;
+pub use ferrolite_sql_schema::foreign_keys::mismatch::has_mismatch;
+pub use ferrolite_sql_schema::foreign_keys::mismatch::hide as hide_foreign_keys;
+pub use ferrolite_sql_schema::foreign_keys::mismatch::show as show_foreign_keys;
+pub use ferrolite_sql_schema::foreign_keys::parent_affinity::is_internal;
+pub use ferrolite_sql_schema::foreign_keys::parent_affinity::may_miss_children;
+pub use ferrolite_sql_schema::foreign_keys::self_referencing::Orphans;
+pub use ferrolite_sql_syntax::ast::description::Described;
+pub use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
+pub use ferrolite_sql_syntax::ast::tables::has_rowid;
+pub use ferrolite_sql_syntax::expansion::check_stored_views;
+pub(crate) use nested_query::for_virtual_table as compile_nested;
+pub use pipeline::rules;
+pub use recompile::lacks_schema_of_snapshot;
+pub use recompile::step as step_guarded;
+pub(crate) use replay::replaying;
+pub use stages::edit_input;
+pub use statement_info::StatementInfo;
+pub use statement_info::with_context;
+pub use stored_ast::after_change;
+pub use stored_ast::correct_tables;
+pub use stored_ast::on_open;
+pub use stored_ast::rewritten_table;
+pub use stored_ast::with_string_literals;
+pub(crate) use temporary_reload::edited;
+pub use temporary_schema::before_emptying as before_emptying_temporary;
+pub use temporary_schema::private_schema;
+pub use temporary_schema::without_keys as without_temporary_keys;
+pub(crate) use temporary_schema::{before_dropping_column, reload as reload_temporary};
+
+type Result<T> = std::result::Result<T, LimboError>;
+
+/// Returns the text to store for a CREATE TABLE. WITHOUT ROWID and STORED are replaced by their emulations, and the
+/// table's name by `name` if one is given. Everything else remains as written.
+///
+/// # Errors
+/// Returns SQLite's error for an invalid table, and `Corrupt` if the text is not a CREATE TABLE.
+pub fn kept_table(sql: &str, name: Option<&str>) -> Result<String> {
+    let kept = create_table_text::kept_as(sql, name)?;
+    kept.ok_or_else(|| LimboError::Corrupt(format!("not a CREATE TABLE statement: {sql}")))
+}
+
+/// The engine's hooks; see the [module documentation](self).
+pub struct Dialect;
+
+/// Returns the tables that a client's statement may write to, if it
+/// [may violate a foreign key only temporarily](replace_reinsert::may_resolve_violation).
+pub fn may_resolve_violation(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
+    match balance_and_or::parse(sql).ok()?.0? {
+        Cmd::Stmt(stmt) => replace_reinsert::may_resolve_violation(
+            &client.schema_of_target(&stmt),
+            &stmt,
+            client.connection.get_auto_commit(),
+        ),
+        _ => None,
+    }
+}
+
+/// Returns the tables that a client's statement may write to, if it [may violate](replace_reinsert::may_violate) a
+/// foreign key.
+pub fn may_violate(client: &SessionContext, sql: &str) -> Option<Vec<String>> {
+    match balance_and_or::parse(sql).ok()?.0? {
+        Cmd::Stmt(stmt) => replace_reinsert::may_violate(&client.schema_of_target(&stmt), &stmt),
+        _ => None,
+    }
+}
+
+/// Runs `act` [without the foreign keys](Tree::without_keys) of a self-referencing table.
+pub fn without_tree_keys<T>(
+    client: &SessionContext,
+    tree: &Tree,
+    act: impl FnOnce() -> T,
+) -> Result<T> {
+    after_change(client)?;
+    tree.without_keys(client, act)
+}
+
+/// Adjusts the program of a client's statement that has just been compiled.
+pub fn finish<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
+    ferrolite_sql_corrections::workarounds::generated_columns::not_null::check_enforced(
+        statement.get(),
+    )?;
+    let statement = crate::pragma::ignored_checks::skip(statement)?;
+    let statement = adjust(client, statement, info)?;
+    // Last of the edits that reach subprograms. It may compile further ones, which need the same edits.
+    let further = |statement| adjust(client, statement, &StatementInfo::default());
+    let statement = triggers::apply(client, statement, &info.corrections.edits, &further)?;
+    let statement = match info.has_virtual_tables {
+        true => flushing::add(statement)?,
+        false => statement,
+    };
+    let statement = match client.attached.is_empty() {
+        true => statement,
+        false => attached::program::check(client, statement, info.attached)?,
+    };
+    temporary_reload::undoable(statement)
+}
+
+/// Runs the rules on programs, and adds the function guards.
+fn adjust<S: Handle>(client: &SessionContext, statement: S, info: &StatementInfo) -> Result<S> {
+    ferrolite_sql_functions::add_checks(programs::adjust(statement, info, client.trace.get())?)
+}
+
+impl Dialect {
+    fn format_from_ast(
+        &self,
+        input: &str,
+        name: &QualifiedName,
+        body: &CreateTableBody,
+    ) -> Result<String> {
+        let mut body = body.clone();
+        if Scanner::new(input).any(|word| word.is("autoincrement")) {
+            autoincrement::put_back(&mut body);
+        }
+        limbo_core::Dialect::format_table_sql(&SqliteDialect, input, name, &body)
+    }
+}
+
+impl limbo_core::Dialect for Dialect {
+    fn name(&self) -> &'static str {
+        // Files and the engine's registry identify databases of SQLite's dialect by this name.
+        SqliteDialect.name()
+    }
+
+    fn parse(&self, sql: &str) -> Result<(Option<Cmd>, usize)> {
+        ferrolite_sql_runtime::budget::note_compilation();
+        if let Some(parameters) = recompile::parse(sql) {
+            return parameters;
+        }
+        let Some(client) = context::client(sql) else {
+            crate::ddl::statistics::check_not_skipped()?;
+            let query = statistics::adjusted_query(sql);
+            if let Some(query) = query.or_else(|| virtual_tables::schema_query(sql)) {
+                return Ok((stages::parse(&query, None)?.0, sql.len()));
+            }
+            let mut parsed = stages::parse(sql, None)?;
+            replay::rewrite(parsed.0.as_mut())?;
+            return Ok(parsed);
+        };
+        // Other sessions may have changed the schema. The engine checks for that only after parsing.
+        client.connection.maybe_update_schema();
+        stages::for_session(&client, sql)
+    }
+
+    fn parse_table_sql(&self, sql: &str, root_page: i64) -> Result<BTreeTable> {
+        if let Some(table) = temporary_reload::loaded_table(sql) {
+            return Ok(table);
+        }
+        let mut table = stored_ast::table(sql, root_page)?;
+        schema_text::keep_types(&mut table, sql);
+        without_rowid::restore_type(&mut table);
+        composite_key::unmark_columns(&mut table);
+        Ok(table)
+    }
+
+    fn parse_table_sql_ast(&self, sql: &str) -> Result<Stmt> {
+        SqliteDialect.parse_table_sql_ast(sql)
+    }
+
+    fn table_sql_for_replay(&self, sql: &str) -> Result<String> {
+        SqliteDialect.table_sql_for_replay(sql)
+    }
+
+    fn format_table_sql(
+        &self,
+        input: &str,
+        name: &QualifiedName,
+        body: &CreateTableBody,
+    ) -> Result<String> {
+        // A real WITHOUT ROWID table, which only the engine's own statements create, remains one. If the engine could
+        // not read the text back, the text is generated from the AST.
+        let kept = schema_text::kept(input).filter(|_| !is_without_rowid(body));
+        let kept = kept.and_then(|text| create_table_text::kept_as(&text, None).ok()?);
+        let kept = kept.filter(|text| stored_ast::table(text, 1).is_ok());
+        kept.map_or_else(|| self.format_from_ast(input, name, body), Ok)
+    }
+
+    fn format_rewritten_table_sql(&self, stmt: &Stmt) -> Result<String> {
+        SqliteDialect.format_rewritten_table_sql(stmt)
+    }
+
+    fn register_catalog(&self, schema: &mut Schema, custom_types: bool) -> Result<()> {
+        SqliteDialect.register_catalog(schema, custom_types)?;
+        ferrolite_sql_schema::vector_index::top_k::register(schema)?;
+        schema_functions::register(schema)
+    }
+
+    fn register_native_extensions(
+        &self,
+        options: limbo_core::OpenOptions,
+    ) -> limbo_core::OpenOptions {
+        let options = ferrolite_sql_runtime::virtual_tables::module::register(options);
+        functions::application::register(functions::percentile::register(options))
+    }
+
+    fn resolve_function(&self, name: &str, arguments: usize) -> Result<Option<Func>> {
+        if name == virtual_tables::CONNECT {
+            return virtual_tables::connect_function().map(Some);
+        }
+        functions::resolve(name, arguments)
+    }
+
+    fn exec_scalar_function(
+        &self,
+        connection: &Connection,
+        name: &str,
+        arguments: &[Value],
+    ) -> Result<Value> {
+        match upsert_subquery::execute(connection, name, arguments, nested_query::prepare) {
+            Some(value) => functions::checked(value?),
+            None => functions::execute(connection, name, arguments),
+        }
+    }
+}
+
+fn is_without_rowid(body: &CreateTableBody) -> bool {
+    matches!(body, CreateTableBody::ColumnsAndConstraints { options, .. } if options.contains_without_rowid())
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

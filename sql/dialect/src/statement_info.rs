@@ -1,0 +1,67 @@
+//! Statement metadata that the rules collect for the session.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use ferrolite_sql_corrections::compat::instead_of_ddl::ViewTriggers;
+use ferrolite_sql_corrections::rules::Corrections;
+use ferrolite_sql_runtime::context::SessionContext;
+use ferrolite_sql_schema::foreign_keys::self_referencing::Tree;
+use ferrolite_sql_syntax::ast::description::Described;
+
+use crate::ddl::Definition;
+
+thread_local! {
+    /// The result of the last run of the pipeline within [`with_context`].
+    static REPORTED: Cell<Option<StatementInfo>> = const { Cell::new(None) };
+}
+
+/// What the rules have determined about a statement.
+#[derive(Debug, Default)]
+pub struct StatementInfo {
+    pub corrections: Corrections,
+    /// The columns of the result of a query or of RETURNING.
+    pub result_columns: Option<Vec<Described>>,
+    pub attached: super::attached::Usage,
+    /// The schemas of the temporary and the attached databases, by their numbers.
+    pub(crate) other_schemas: Vec<(usize, std::sync::Weak<limbo_core::schema::Schema>)>,
+    /// The session has not switched the optimizer off.
+    pub(crate) is_optimized: bool,
+    /// A change that the session applies itself, instead of running the statement.
+    pub triggers: Option<ViewTriggers>,
+    /// The schema change that the statement makes.
+    pub definition: Option<Arc<Definition>>,
+    /// The tables and views that a CREATE or DROP [changes](super::changed_objects).
+    pub changed: Option<Vec<String>>,
+    /// The statement may cause actions of deferred foreign keys.
+    pub has_deferred_actions: bool,
+    /// The statement deletes rows from a self-referencing table, or changes their keys.
+    pub tree: Option<Arc<Tree>>,
+    /// The statement changes or reads rows, and the schema may have virtual tables.
+    pub has_virtual_tables: bool,
+}
+
+/// Restores the result of the enclosing call, also when the engine panics.
+struct Restore(Option<StatementInfo>);
+
+impl Drop for Restore {
+    fn drop(&mut self) {
+        REPORTED.set(self.0.take());
+    }
+}
+
+/// Like [`SessionContext::enter`], and also returns the [`StatementInfo`] if the engine parsed the text.
+pub fn with_context<T>(
+    client: &Arc<SessionContext>,
+    text: usize,
+    act: impl FnOnce() -> T,
+) -> (T, Option<StatementInfo>) {
+    let _restore = Restore(REPORTED.take());
+    let result = client.enter(text, act);
+    (result, REPORTED.take())
+}
+
+/// Stores the result of the pipeline for the session.
+pub(crate) fn report(info: StatementInfo) {
+    REPORTED.set(Some(info));
+}

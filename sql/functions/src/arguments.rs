@@ -1,0 +1,110 @@
+//! Function arguments, and size checks for values.
+
+use ferrolite_sql_runtime::budget::{admit_memory, check_interrupt, max_value_bytes};
+use limbo_core::{LimboError, Register, Value};
+
+pub(crate) use ferrolite_sql_runtime::value::bytes;
+
+pub(crate) type Result<T = ()> = std::result::Result<T, LimboError>;
+
+/// How many times the largest value a function may use as scratch memory.
+const SCRATCH_FACTOR: usize = 8;
+
+/// The arguments of a call, in either form that the engine passes.
+#[derive(Clone, Copy)]
+pub(crate) enum Arguments<'a> {
+    Values(&'a [Value]),
+    Registers(&'a [Register]),
+}
+
+impl<'a> Arguments<'a> {
+    pub(crate) fn len(self) -> usize {
+        match self {
+            Self::Values(values) => values.len(),
+            Self::Registers(registers) => registers.len(),
+        }
+    }
+
+    pub(crate) fn optional(self, index: usize) -> Option<&'a Value> {
+        match self {
+            Self::Values(values) => values.get(index),
+            Self::Registers(registers) => registers.get(index).map(Register::get_value),
+        }
+    }
+
+    /// An argument, or NULL if it was not given.
+    pub(crate) fn get(self, index: usize) -> &'a Value {
+        static NULL: Value = Value::Null;
+        self.optional(index).unwrap_or(&NULL)
+    }
+
+    pub(crate) fn iter(self) -> impl ExactSizeIterator<Item = &'a Value> + Clone {
+        (0..self.len()).map(move |index| self.get(index))
+    }
+
+    /// The accumulator of an aggregate, if the first argument is one.
+    pub(crate) fn accumulator(self) -> &'a [Value] {
+        use limbo_core::types::AggContext::Builtin;
+        match self {
+            Self::Registers([Register::Aggregate(Builtin(state)), ..]) => state,
+            _ => &[],
+        }
+    }
+}
+
+/// The length in bytes of a value that is converted to a string. Invalid UTF-8 in a blob becomes U+FFFD.
+pub(crate) fn text_size(value: &Value) -> usize {
+    match value {
+        Value::Null => 0,
+        Value::Numeric(_) => value.to_string().len(),
+        Value::Text(text) => text.as_str().len(),
+        Value::Blob(blob) => sum(blob.utf8_chunks().map(|chunk| {
+            let replaced = usize::from(!chunk.invalid().is_empty());
+            chunk.valid().len() + replaced * char::REPLACEMENT_CHARACTER.len_utf8()
+        })),
+    }
+}
+
+/// A sum that saturates.
+pub(crate) fn sum(sizes: impl IntoIterator<Item = usize>) -> usize {
+    sizes.into_iter().fold(0, usize::saturating_add)
+}
+
+/// Checks the size of a value that is already allocated.
+pub(crate) fn check_size(size: usize) -> Result {
+    if size > max_value_bytes() {
+        return Err(LimboError::TooBig);
+    }
+    Ok(())
+}
+
+/// Returns a result unless it exceeds the largest value.
+pub fn checked(value: Value) -> Result<Value> {
+    check_size(bytes(&value).len())?;
+    Ok(value)
+}
+
+/// Checks that a function may allocate `size` bytes of scratch memory.
+pub(crate) fn admit_scratch(size: usize) -> Result {
+    /// Less is not worth a measurement of the statement's memory.
+    const LARGE: usize = 256 << 10;
+
+    check_size(size / SCRATCH_FACTOR)?;
+    if size < LARGE {
+        return Ok(());
+    }
+    admit_memory(size as u64)
+}
+
+/// Admits a function whose result is at most `FACTOR` times as long as its arguments.
+pub(crate) fn admit_growth<const FACTOR: usize>(arguments: Arguments<'_>) -> Result {
+    admit_scratch(sum(arguments.iter().map(|it| bytes(it).len())).saturating_mul(FACTOR))
+}
+
+/// Checks for an interrupt in a loop that has processed `size` bytes. Each [`check_interrupt`] counts as a short step,
+/// so a long step makes several calls.
+pub(crate) fn account(size: usize) -> Result {
+    const STEP_BYTES: usize = 16 << 10;
+
+    (0..=size / STEP_BYTES).try_for_each(|_| check_interrupt())
+}

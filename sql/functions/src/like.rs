@@ -1,0 +1,40 @@
+//! Case-sensitive LIKE, for `PRAGMA case_sensitive_like = ON`.
+//!
+//! ```sql
+//! SELECT a LIKE 'x%' FROM t
+//! SELECT ferrolite_like('x%', a) FROM t
+//! ```
+//!
+//! The pragma also applies to the function `like`. GLOB is always case-sensitive.
+
+use limbo_core::{LimboError, Value};
+
+use super::{Case, MAX_PATTERN_BYTES, Pattern};
+
+/// The name of the case-sensitive function.
+pub const FUNCTION: &str = "ferrolite_like";
+
+/// Executes the function. Its arguments are the pattern, the string, and an optional escape character.
+pub(crate) fn run(arguments: &[Value]) -> std::result::Result<Value, LimboError> {
+    let fail = |words: &str| Err(LimboError::ParseError(words.to_owned()));
+    let texts: Vec<Option<String>> = arguments
+        .iter()
+        .map(|value| (!matches!(value, Value::Null)).then(|| value.to_string()))
+        .collect();
+    let (pattern, text, escape) = match texts.as_slice() {
+        [Some(pattern), Some(text)] => (pattern, text, None),
+        [Some(pattern), Some(text), Some(escape)] => {
+            let mut characters = escape.chars();
+            match (characters.next(), characters.next()) {
+                (Some(escape), None) => (pattern, text, Some(escape)),
+                _ => return fail("ESCAPE expression must be a single character"),
+            }
+        }
+        _ => return Ok(Value::Null),
+    };
+    if pattern.len() > MAX_PATTERN_BYTES {
+        return fail("LIKE or GLOB pattern too complex");
+    }
+    let matches = Pattern::like(pattern, escape, Case::Sensitive).matches(text)?;
+    Ok(Value::from_i64(matches.into()))
+}

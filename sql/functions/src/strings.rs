@@ -1,0 +1,227 @@
+//! Functions that build strings and blobs. Each computes the exact size of its result and then calls the engine.
+
+use ferrolite_sql_runtime::budget::admit_value;
+use limbo_core::functions::string::{exec_lpad, exec_repeat, exec_rpad};
+use limbo_core::{Connection, Numeric, Value};
+
+use super::arguments::{Arguments, Result, bytes, sum, text_size};
+use super::invalid_text::is_binary;
+use super::printf;
+
+/// A length or count as the engine reads it. Negative numbers and anything that is not a number count as 0.
+fn count(value: &Value) -> usize {
+    #[allow(clippy::cast_possible_truncation, reason = "the cast saturates")]
+    let count = match value {
+        Value::Numeric(Numeric::Integer(integer)) => *integer,
+        Value::Numeric(Numeric::Float(float)) => f64::from(*float) as i64,
+        Value::Text(text) => text.as_str().parse().unwrap_or(0),
+        Value::Null | Value::Blob(_) => 0,
+    };
+    usize::try_from(count.max(0)).unwrap_or(usize::MAX)
+}
+
+pub(crate) fn zeroblob(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_value(count(arguments.get(0)))?;
+    arguments.get(0).exec_zeroblob()
+}
+
+pub(crate) fn randomblob(connection: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_value(count(arguments.get(0)))?;
+    let fill = |blob: &mut [u8]| connection.get_pager().io.fill_bytes(blob);
+    arguments.get(0).exec_randomblob(fill)
+}
+
+pub(crate) fn repeat(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    let (text, times) = (arguments.get(0), arguments.get(1));
+    admit_value(text_size(text).saturating_mul(count(times)))?;
+    Ok(exec_repeat(text, times))
+}
+
+pub(crate) fn lpad(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_value(padded_size(arguments))?;
+    let fill = arguments.optional(2);
+    Ok(exec_lpad(arguments.get(0), arguments.get(1), fill))
+}
+
+pub(crate) fn rpad(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_value(padded_size(arguments))?;
+    let fill = arguments.optional(2);
+    Ok(exec_rpad(arguments.get(0), arguments.get(1), fill))
+}
+
+fn padded_size(arguments: Arguments<'_>) -> usize {
+    let prefix = |text: &str, characters| sum(text.chars().take(characters).map(char::len_utf8));
+    let Some(text) = arguments.get(0).cast_text_ref() else {
+        return 0;
+    };
+    let wanted = count(arguments.get(1));
+    let Some(missing) = wanted.checked_sub(text.chars().count()) else {
+        return prefix(&text, wanted);
+    };
+    let fill = arguments.optional(2);
+    let Some(fill) = fill.map_or(Some(" ".into()), Value::cast_text_ref) else {
+        return 0;
+    };
+    match fill.chars().count() {
+        0 => text.len(),
+        period => sum([
+            text.len(),
+            (missing / period).saturating_mul(fill.len()),
+            prefix(&fill, missing % period),
+        ]),
+    }
+}
+
+pub(crate) fn replace(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    /// Below this size the bound is cheaper than counting the matches, and as good.
+    const SMALL: usize = 4096;
+
+    let [source, pattern, replacement] = [0, 1, 2].map(|index| arguments.get(index));
+    let inserted = text_size(replacement);
+    let bound = text_size(source).saturating_mul(inserted.max(1));
+    if bound > SMALL
+        && let (Some(source), Some(pattern)) = (source.cast_text_ref(), pattern.cast_text_ref())
+    {
+        let is_ignored = pattern.is_empty() || pattern.starts_with('\0');
+        let matches = if is_ignored {
+            0
+        } else {
+            source.matches(&*pattern).count()
+        };
+        let kept = source.len() - matches * pattern.len();
+        admit_value(kept.saturating_add(matches.saturating_mul(inserted)))?;
+    }
+    Ok(Value::exec_replace(source, pattern, replacement)?)
+}
+
+pub(crate) fn printf(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    match arguments {
+        Arguments::Values(values) => printf::run(values),
+        Arguments::Registers(_) => printf::run(&arguments.iter().cloned().collect::<Vec<_>>()),
+    }
+}
+
+pub(crate) fn hex(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_value(bytes(arguments.get(0)).len().saturating_mul(2))?;
+    Ok(arguments.get(0).exec_hex())
+}
+
+pub(crate) fn quote(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_value(quoted_size(arguments.get(0)))?;
+    Ok(arguments.get(0).exec_quote())
+}
+
+pub(crate) fn unistr_quote(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    let value = arguments.get(0);
+    let mut size = quoted_size(value);
+    if matches!(value, Value::Text(_)) && before_nul(value).any(|byte| byte < b' ') {
+        let escapes = before_nul(value).map(|byte| match byte {
+            ..b' ' => "u0001".len(),
+            b'\\' => 1,
+            _ => 0,
+        });
+        size = sum([size, "unistr()".len(), sum(escapes)]);
+    }
+    admit_value(size)?;
+    Ok(value.exec_unistr_quote())
+}
+
+fn before_nul(value: &Value) -> impl Iterator<Item = u8> {
+    bytes(value).iter().copied().take_while(|byte| *byte != 0)
+}
+
+fn quoted_size(value: &Value) -> usize {
+    match value {
+        Value::Blob(blob) => sum([blob.len(), blob.len(), "X''".len()]),
+        _ => {
+            let doubled = before_nul(value).map(|byte| 1 + usize::from(byte == b'\''));
+            sum(doubled).saturating_add("''".len())
+        }
+    }
+}
+
+pub(crate) fn lower(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_text(arguments)?;
+    Ok(arguments.get(0).exec_lower().unwrap_or(Value::Null))
+}
+
+pub(crate) fn upper(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_text(arguments)?;
+    Ok(arguments.get(0).exec_upper().unwrap_or(Value::Null))
+}
+
+/// Admits a result as long as the first argument is as a string.
+pub(crate) fn admit_text(arguments: Arguments<'_>) -> Result {
+    admit_value(text_size(arguments.get(0)))
+}
+
+pub(crate) fn concat(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    admit_value(sum(arguments.iter().map(size_unless_number)))?;
+    Ok(Value::exec_concat_strings(arguments.iter()))
+}
+
+pub(crate) fn concat_ws(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
+    let separator = arguments.get(0);
+    if matches!(separator, Value::Null) {
+        return Ok(Value::Null);
+    }
+    let parts = arguments.iter().skip(1);
+    let parts = parts.filter(|part| !matches!(part, Value::Null));
+    let gaps = parts.clone().count().saturating_sub(1);
+    let separators = gaps.saturating_mul(text_size(separator));
+    admit_value(sum(parts.clone().map(size_unless_number)).saturating_add(separators))?;
+    // The engine's function ignores blobs, as it does NULL.
+    let separator = separator.cast_text_ref().unwrap_or_default();
+    let parts: Vec<_> = parts.filter_map(Value::cast_text_ref).collect();
+    Ok(Value::build_text(parts.join(&*separator)))
+}
+
+/// The `||` operator. Two blobs give a string, unless their bytes are not valid UTF-8.
+pub(crate) fn join(left: &Value, right: &Value) -> Result<Value> {
+    admit_value(match (left, right) {
+        (Value::Null, _) | (_, Value::Null) => 0,
+        (Value::Blob(left), Value::Blob(right)) => sum([left.len(), right.len()]),
+        _ => sum([left, right].map(size_unless_number)),
+    })?;
+    Ok(match left.exec_concat(right)? {
+        Value::Blob(joined) => match str::from_utf8(&joined) {
+            Ok(text) => Value::build_text(text.to_owned()),
+            Err(_) => Value::Blob(joined),
+        },
+        joined => joined,
+    })
+}
+
+/// The `||` operator where only the bytes of its result are used. They are SQLite's even if they are not valid UTF-8.
+pub(crate) fn join_bytes(left: &Value, right: &Value) -> Result<Value> {
+    if !is_binary(left) && !is_binary(right) {
+        return join(left, right);
+    }
+    admit_value(sum([left, right].map(|it| bytes(it).len())))?;
+    join(&left.exec_cast("BLOB")?, &right.exec_cast("BLOB")?)
+}
+
+/// Numbers are not formatted twice. The check of the result covers their few bytes.
+fn size_unless_number(value: &Value) -> usize {
+    match value {
+        Value::Numeric(_) => 0,
+        _ => text_size(value),
+    }
+}
+
+/// Admits the result of `strftime()`, counting the shortest expansion of each substitution.
+pub(crate) fn admit_strftime(arguments: Arguments<'_>) -> Result {
+    let mut format = bytes(arguments.get(0)).iter();
+    let mut size = 0_usize;
+    while let Some(byte) = format.next() {
+        let expansion = match (*byte == b'%').then(|| format.next()).flatten() {
+            Some(b'F') => 10,
+            Some(b'T' | b'J') => 8,
+            Some(b'f' | b'R') => 5,
+            Some(b'Y' | b'G') => 4,
+            _ => 1,
+        };
+        size = size.saturating_add(expansion);
+    }
+    admit_value(size)
+}

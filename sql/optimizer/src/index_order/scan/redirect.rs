@@ -1,0 +1,263 @@
+//! Changes the order in which a loop visits its range.
+
+use ferrolite_sql_bytecode::instructions::copy;
+use ferrolite_sql_bytecode::programs::{self, goto, target};
+use ferrolite_sql_bytecode::{CmpInsFlags, CollationSeq, Insn, NullMatchingMask, PreparedProgram};
+use ferrolite_sql_syntax::ast::visit::Result;
+
+use super::{Bound, Scan};
+
+impl Scan {
+    /// Makes the loop run in a direction. With `split`, it begins at the NULLs of the first column that is not fixed, or
+    /// after them if `split` is false, and visits the skipped rows last.
+    pub(crate) fn redirect(
+        &self,
+        program: &mut PreparedProgram,
+        is_forward: bool,
+        split: Option<bool>,
+    ) -> Result {
+        if is_forward == self.is_forward && split.is_none() {
+            return Ok(());
+        }
+        // The original seek remains: it ends the loop if the range is empty.
+        let open = programs::replace(program, self.open, goto(programs::len(program)))?;
+        programs::append(program, [open]);
+        let start = self.start.map(|start| self.save(program, start));
+        if self.end.is_some() {
+            programs::append(program, [goto(self.open + 1)]);
+            let first = programs::replace(program, self.top, goto(programs::len(program)))?;
+            if self.ends_at_null {
+                programs::append(program, [first]);
+            }
+        }
+        let (from, to) = match is_forward == self.is_forward {
+            true => (start, self.end),
+            false => (self.end, start),
+        };
+        let Some(includes_nulls) = split else {
+            let test = self.append_pass(program, is_forward, from, to, self.exit);
+            return programs::replace(program, self.step, self.advance(is_forward, test)).map(drop);
+        };
+        let fixed = self.fixed_columns();
+        let (key, is_second) = (
+            programs::allocate(program, fixed + 1),
+            programs::allocate(program, 1),
+        );
+        let nulls = |is_inclusive| Bound {
+            register: key,
+            count: fixed + 1,
+            is_inclusive,
+        };
+        let pass = |value| Insn::Integer {
+            value,
+            dest: is_second,
+        };
+        let null = Insn::Null {
+            dest: key + fixed,
+            dest_end: None,
+        };
+        programs::append(program, [null]);
+        programs::append(program, start.map(|start| copy(start.register, key, fixed)));
+        let second = programs::len(program) + 2;
+        programs::append(program, [pass(0), goto(second)]);
+        programs::append(program, [pass(1)]);
+        let second_test = self.append_pass(
+            program,
+            is_forward,
+            from,
+            Some(nulls(!includes_nulls)),
+            self.exit,
+        );
+        programs::replace(program, second - 1, goto(programs::len(program)))?;
+        let first_test =
+            self.append_pass(program, is_forward, Some(nulls(includes_nulls)), to, second);
+        let step = programs::len(program);
+        programs::replace(program, self.step, goto(step))?;
+        programs::append(
+            program,
+            [
+                Insn::If {
+                    reg: is_second,
+                    target_pc: target(step + 3),
+                    jump_if_null: false,
+                },
+                self.advance(is_forward, first_test),
+                goto(second),
+                self.advance(is_forward, second_test),
+                goto(self.exit),
+            ],
+        );
+        Ok(())
+    }
+
+    /// Appends code that keeps the start key, which the end key overwrites. On a table that is the first rowid found.
+    fn save(&self, program: &mut PreparedProgram, start: Bound) -> Bound {
+        let register = programs::allocate(program, start.count);
+        let (instruction, is_inclusive) = match self.index {
+            Some(_) => (
+                copy(start.register, register, start.count),
+                start.is_inclusive,
+            ),
+            None => (self.rowid(register), true),
+        };
+        programs::append(program, [instruction]);
+        Bound {
+            register,
+            count: start.count,
+            is_inclusive,
+        }
+    }
+
+    /// Appends code that finds the first row of a range and enters the body. Returns the address for the further rows.
+    fn append_pass(
+        &self,
+        program: &mut PreparedProgram,
+        is_forward: bool,
+        from: Option<Bound>,
+        to: Option<Bound>,
+        exit: usize,
+    ) -> usize {
+        programs::append(program, [self.seek(is_forward, from, exit)]);
+        let test = programs::len(program);
+        let (cursor_id, target_pc) = (self.cursor, target(exit));
+        if let Some(Bound {
+            register,
+            count: num_regs,
+            is_inclusive,
+        }) = to
+        {
+            let start_reg = register;
+            let instruction = if self.index.is_some() {
+                match (is_forward, is_inclusive) {
+                    (true, true) => Insn::IdxGT {
+                        cursor_id,
+                        start_reg,
+                        num_regs,
+                        target_pc,
+                    },
+                    (true, false) => Insn::IdxGE {
+                        cursor_id,
+                        start_reg,
+                        num_regs,
+                        target_pc,
+                    },
+                    (false, true) => Insn::IdxLT {
+                        cursor_id,
+                        start_reg,
+                        num_regs,
+                        target_pc,
+                    },
+                    (false, false) => Insn::IdxLE {
+                        cursor_id,
+                        start_reg,
+                        num_regs,
+                        target_pc,
+                    },
+                }
+            } else {
+                // A loop over a table is only ever reversed, so it ends at a saved rowid.
+                let rowid = programs::allocate(program, 1);
+                programs::append(program, [self.rowid(rowid)]);
+                let (lhs, rhs) = if is_forward {
+                    (register, rowid)
+                } else {
+                    (rowid, register)
+                };
+                Insn::Lt {
+                    lhs,
+                    rhs,
+                    target_pc,
+                    flags: CmpInsFlags::default(),
+                    collation: CollationSeq::Binary,
+                }
+            };
+            programs::append(program, [instruction]);
+        }
+        programs::append(program, [goto(self.body)]);
+        test
+    }
+
+    /// Returns the instruction that finds the first row from a bound, and jumps to `exit` if there is none.
+    pub(crate) fn seek(&self, is_forward: bool, from: Option<Bound>, exit: usize) -> Insn {
+        let (cursor_id, target_pc, is_index) = (self.cursor, target(exit), self.index.is_some());
+        let Some(Bound {
+            register: start_reg,
+            count: num_regs,
+            is_inclusive,
+        }) = from
+        else {
+            let pc_if_empty = target_pc;
+            return match is_forward {
+                true => Insn::Rewind {
+                    cursor_id,
+                    pc_if_empty,
+                },
+                false => Insn::Last {
+                    cursor_id,
+                    pc_if_empty,
+                },
+            };
+        };
+        let (eq_only, null_matching_mask) = (false, NullMatchingMask::default());
+        match (is_forward, is_inclusive) {
+            (true, true) => Insn::SeekGE {
+                is_index,
+                cursor_id,
+                start_reg,
+                num_regs,
+                target_pc,
+                eq_only,
+                null_matching_mask,
+            },
+            (true, false) => Insn::SeekGT {
+                is_index,
+                cursor_id,
+                start_reg,
+                num_regs,
+                target_pc,
+            },
+            (false, true) => Insn::SeekLE {
+                is_index,
+                cursor_id,
+                start_reg,
+                num_regs,
+                target_pc,
+                eq_only,
+                null_matching_mask,
+            },
+            (false, false) => Insn::SeekLT {
+                is_index,
+                cursor_id,
+                start_reg,
+                num_regs,
+                target_pc,
+            },
+        }
+    }
+
+    fn advance(&self, is_forward: bool, top: usize) -> Insn {
+        let (cursor_id, is_index) = (self.cursor, self.index.is_some());
+        let fullscan = self.start.is_none() && self.end.is_none();
+        match is_forward {
+            true => Insn::Next {
+                cursor_id,
+                pc_if_next: target(top),
+                fullscan,
+                is_index,
+            },
+            false => Insn::Prev {
+                cursor_id,
+                pc_if_prev: target(top),
+                fullscan,
+                is_index,
+            },
+        }
+    }
+
+    fn rowid(&self, dest: usize) -> Insn {
+        Insn::RowId {
+            cursor_id: self.cursor,
+            dest,
+        }
+    }
+}

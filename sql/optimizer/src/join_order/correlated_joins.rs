@@ -1,0 +1,134 @@
+//! The [optimizer](crate) also applies to the subqueries of UPDATE and DELETE that refer to the changed table.
+//!
+//! ```sql
+//! UPDATE shelf SET loans = (SELECT count(*) FROM loan JOIN book ON book.id = loan.book WHERE book.shelf = shelf.id)
+//! UPDATE shelf SET loans = (SELECT count(*) FROM book CROSS JOIN loan WHERE book.id = loan.book AND book.shelf = shelf.id)
+//! ```
+//!
+//! Each scalar subquery or EXISTS in SET and WHERE is optimized as the result column of a query of that table. The rule
+//! skips a statement with WITH or FROM, whose tables that query would lack. It also skips a value of SET with a filtered
+//! `IN (SELECT …)`, which is computed once: as an EXISTS, it would see the rows that the statement has changed since.
+
+use ferrolite_sql_runtime::rule::Trace;
+use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use ferrolite_sql_syntax::expansion::Measured;
+use turso_parser::ast::{Expr, FromClause, OneSelect, ResultColumn, SelectTable, Stmt, Update};
+
+use crate::qualify_names;
+
+/// Each subquery has its own work limit, so only this many are optimized.
+const MAX_SUBQUERIES: usize = 8;
+
+pub(crate) fn may_apply(stmt: &Stmt) -> bool {
+    matches!(
+        stmt,
+        Stmt::Update(Update {
+            with: None,
+            from: None,
+            ..
+        }) | Stmt::Delete { with: None, .. }
+    )
+}
+
+pub(crate) fn rewrite(
+    stmt: &mut Stmt,
+    scope: &Scope<'_>,
+    measured: Measured,
+    trace: Option<&Trace>,
+) -> Result {
+    let mut changed = stmt.clone();
+    let (table, sets, condition) = match &mut changed {
+        Stmt::Update(update) => (&update.tbl_name, &mut update.sets, &mut update.where_clause),
+        Stmt::Delete {
+            tbl_name,
+            where_clause,
+            ..
+        } => (&*tbl_name, &mut Vec::new(), where_clause),
+        _ => return Ok(()),
+    };
+    let mut rule = CorrelatedJoins {
+        target: super::as_source(table, None),
+        statement: scope,
+        measured,
+        trace,
+        remaining: MAX_SUBQUERIES,
+    };
+    for set in sets {
+        let mut filtered = FilteredIn(false);
+        visit::expr(&mut set.expr, scope, &mut filtered)?;
+        if !filtered.0 {
+            visit::expr(&mut set.expr, scope, &mut rule)?;
+        }
+    }
+    if let Some(condition) = condition {
+        visit::expr(condition, scope, &mut rule)?;
+    }
+    if measured.check_rewritten(&changed, scope.schema).is_ok() {
+        *stmt = changed;
+    }
+    Ok(())
+}
+
+/// Looks for an IN whose subquery is more than a whole table. SQLite reads the index of a whole table in place.
+struct FilteredIn(bool);
+
+impl Visitor for FilteredIn {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        if let Expr::InSelect { rhs, .. } = expr {
+            self.0 |= !matches!(&rhs.body.select,
+                OneSelect::Select { from: Some(from), where_clause: None, .. }
+                    if from.joins.is_empty() && matches!(*from.select, SelectTable::Table(..)));
+        }
+        Ok(Descend::Yes)
+    }
+}
+
+struct CorrelatedJoins<'s> {
+    target: SelectTable,
+    statement: &'s Scope<'s>,
+    measured: Measured,
+    trace: Option<&'s Trace>,
+    remaining: usize,
+}
+
+impl Visitor for CorrelatedJoins<'_> {
+    const NEEDS_NAMES: bool = false;
+
+    fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
+        let query = match expr {
+            Expr::Subquery(query) | Expr::Exists(query) if self.remaining > 0 => query,
+            Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } => return Ok(Descend::No),
+            _ => return Ok(Descend::Yes),
+        };
+        self.remaining -= 1;
+        // An uncorrelated subquery is optimized as a statement of its own.
+        if qualify_names::name(&mut Stmt::Select((**query).clone()), self.statement).is_ok() {
+            return Ok(Descend::No);
+        }
+        let from = FromClause {
+            select: Box::new(self.target.clone()),
+            joins: Vec::new(),
+        };
+        let columns = vec![ResultColumn::Expr(Box::new(expr.clone()), None)];
+        let mut whole = Stmt::Select(properties::alone(properties::plain(columns, Some(from))));
+        crate::rewrite(&mut whole, self.statement, self.measured, self.trace)?;
+        if let Stmt::Select(optimized) = &mut whole
+            && let OneSelect::Select {
+                columns,
+                from: Some(from),
+                ..
+            } = &mut optimized.body.select
+            && optimized.with.is_none()
+            && from.joins.is_empty()
+            && *from.select == self.target
+            && let Some(result) = properties::shown(columns).next()
+        {
+            std::mem::swap(expr, result);
+        }
+        Ok(Descend::No)
+    }
+}

@@ -1,0 +1,177 @@
+//! Index selection for UPDATE … FROM.
+//!
+//! ```sql
+//! UPDATE book SET price = 0 FROM loan JOIN reader ON reader.id = loan.reader WHERE loan.book = book.id AND shelf > 7
+//! UPDATE book INDEXED BY by_shelf SET price = 0 FROM loan INDEXED BY by_book JOIN reader ON …
+//! ```
+//!
+//! The engine joins the changed table with those in FROM, and may scan one of them where an index finds a few rows. No
+//! CROSS JOIN can place the changed table. The equivalent query is therefore [planned](super::cost), and each table is
+//! told to use the index of its step. In any other order, the engine would have to scan that index.
+//!
+//! The first step may search by an implied equality, such as `book.shelf = 7` from `loan.shelf = 7` and the join. That
+//! is added, and the written one is hidden from the engine, which would otherwise start with its table.
+
+use ferrolite_sql_syntax::ast::equivalence::is_same;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_syntax::ast::{chains, properties};
+use limbo_core::schema::Schema;
+use turso_parser::ast::{
+    Expr, Indexed, JoinOperator, JoinedSelectTable, OneSelect, Operator, SelectTable, Stmt, Update,
+};
+
+use super::cost::{Plan, Step};
+use super::sources::{Ctes, Join, Source};
+use super::terms::{Term, Test};
+use super::{as_source, indexed_by};
+use crate::affinity::Tables;
+use crate::push_down_predicates::PushDown;
+use crate::qualify_names;
+
+pub(crate) fn may_apply(stmt: &Stmt) -> bool {
+    matches!(stmt, Stmt::Update(Update { from: Some(_), .. }))
+}
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    let schema = scope.schema;
+    let Stmt::Update(update) = stmt else {
+        return Ok(());
+    };
+    let Some(mut query) = query_of(update) else {
+        return Ok(());
+    };
+    let written = table_names(&mut query);
+    // The engine reports what is wrong with a name.
+    if qualify_names::name(&mut query, scope).is_err() {
+        return Ok(());
+    }
+    // An implied condition has the names of the query.
+    let has_same_names = written == table_names(&mut query);
+    let condition = update.where_clause.as_deref_mut();
+    let indexes = indexes(&mut query, condition.filter(|_| has_same_names), schema)?;
+    let tables = update.from.iter_mut().flat_map(properties::tables);
+    let places = tables.map(|(table, _)| match table {
+        SelectTable::Table(_, _, indexed) => Some(indexed),
+        _ => None,
+    });
+    for (place, index) in places.chain([Some(&mut update.indexed)]).zip(indexes) {
+        if let Some(place) = place {
+            *place = index;
+        }
+    }
+    Ok(())
+}
+
+/// Returns a query with the tables of FROM, followed by the changed table.
+fn query_of(update: &Update) -> Option<Stmt> {
+    let mut from = update.from.clone()?;
+    let is_group = |(table, _): (&mut SelectTable, _)| matches!(table, SelectTable::Sub(..));
+    if properties::tables(&mut from).any(is_group) {
+        return None;
+    }
+    from.joins.push(JoinedSelectTable {
+        operator: JoinOperator::Comma,
+        table: Box::new(as_source(&update.tbl_name, update.indexed.clone())),
+        constraint: None,
+    });
+    let mut one = properties::plain(Vec::new(), Some(from));
+    if let OneSelect::Select { where_clause, .. } = &mut one {
+        where_clause.clone_from(&update.where_clause);
+    }
+    let mut query = properties::alone(one);
+    query.with.clone_from(&update.with);
+    Some(Stmt::Select(query))
+}
+
+fn table_names(query: &mut Stmt) -> Vec<Option<String>> {
+    if let Stmt::Select(query) = query
+        && let OneSelect::Select {
+            from: Some(from), ..
+        } = &mut query.body.select
+    {
+        let names = properties::tables(from)
+            .map(|(table, _)| properties::called(table).map(|it| it.as_str().to_owned()));
+        return names.collect();
+    }
+    Vec::new()
+}
+
+/// Returns the index for each table of a query in the written order, or nothing if the choice is left to the engine.
+/// Implied equalities are used only if there is a `condition` to add them to.
+fn indexes(
+    query: &mut Stmt,
+    condition: Option<&mut Expr>,
+    schema: &Schema,
+) -> Result<Vec<Option<Indexed>>> {
+    let tables = Tables::of(query, schema)?;
+    let Stmt::Select(query) = query else {
+        return Ok(Vec::new());
+    };
+    let push = PushDown::new(&tables, schema, None);
+    let Some(mut join) = Join::of(&mut query.body.select, &push, &Ctes::new())? else {
+        return Ok(Vec::new());
+    };
+    let may_add = condition.is_some();
+    let is_available = |term: &Term| !term.is_implied || may_add && is_fixing(term);
+    // The subqueries remain as they are written.
+    for source in &mut join.sources {
+        source.terms.retain(is_available);
+        for term in &mut source.terms {
+            term.can_push_down = false;
+        }
+    }
+    let plan = Plan::best(&join);
+    // A table that is scanned anyway may be part of a hash join.
+    let scans = |(step, _): (&Step<'_>, _)| step.source.is_table() && step.by.is_empty();
+    if !join.is_free || plan.hints().any(scans) || plan.may_miss_access_path() {
+        return Ok(Vec::new());
+    }
+    if let Some(condition) = condition {
+        add_implied(&plan, condition);
+    }
+    let index = |source: &Source| {
+        let step = plan.steps.iter().find(|it| it.source.bit == source.bit)?;
+        indexed_by(step.key, schema)
+    };
+    Ok(join.sources.iter().map(index).collect())
+}
+
+/// Whether a term is an equality with a constant.
+fn is_fixing(term: &Term) -> bool {
+    term.is_constant && term.is_searchable && term.test == Test::OneOf(1)
+}
+
+/// Adds the implied equalities that a plan uses. If it starts with one, the written equalities that the join makes
+/// redundant are hidden.
+fn add_implied(plan: &Plan<'_>, condition: &mut Expr) {
+    let used = plan.steps.iter().flat_map(|step| &step.by);
+    let implied = used.filter(|term| term.is_implied);
+    let implied: Vec<Expr> = implied.map(|term| term.condition.clone()).collect();
+    if implied.is_empty() {
+        return;
+    }
+    let mut terms = chains::terms(condition.clone(), Operator::And);
+    let mut first = plan.steps.iter().take(1).flat_map(|step| &step.by);
+    if first.any(|term| term.is_implied) {
+        let mut before = 0;
+        for step in &plan.steps {
+            let own = || step.source.terms.iter();
+            let joins = || own().filter(|it| it.is_join() && it.is_searchable);
+            let redundant = own().filter(|term| {
+                is_fixing(term)
+                    && joins().any(|it| it.column == term.column && it.needs & !before == 0)
+            });
+            for term in redundant {
+                for written in terms.iter_mut().filter(|it| is_same(it, &term.condition)) {
+                    *written = properties::not_indexed(std::mem::take(written));
+                }
+            }
+            before |= step.source.bit;
+        }
+    }
+    terms.extend(implied);
+    if let Some(rewritten) = chains::chain(terms, Operator::And) {
+        *condition = rewritten;
+    }
+}

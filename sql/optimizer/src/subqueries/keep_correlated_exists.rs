@@ -1,0 +1,91 @@
+//! Prevents the conversion of EXISTS to a join if the subquery has only inequalities.
+//!
+//! ```sql
+//! SELECT name FROM book WHERE shelf = 7 AND EXISTS (SELECT 1 FROM offer WHERE offer.price < book.price)
+//! SELECT name FROM book WHERE shelf = 7 AND EXISTS (SELECT 1 FROM offer WHERE offer.price < book.price LIMIT 1)
+//! ```
+//!
+//! For the join, the engine builds an automatic index on the whole table. A scan stops at the first match, which is
+//! usually near for an inequality. The index remains if the query tests each row of that same table, because it then
+//! costs no more than the query's own scan.
+
+use ferrolite_sql_syntax::ast::properties;
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
+use turso_parser::ast::{Expr, OneSelect, Operator, Select, UnaryOperator};
+
+use super::build::{limit, number};
+use super::columns::own;
+
+/// Keeps such subqueries correlated.
+pub(crate) struct KeepCorrelatedExists;
+
+impl Visitor for KeepCorrelatedExists {
+    fn filter(&mut self, condition: &mut Expr, scope: &Scope<'_>) -> Result {
+        keep(condition, true, scope);
+        Ok(())
+    }
+}
+
+/// `is_alone` is set if the query has no other condition.
+fn keep(condition: &mut Expr, is_alone: bool, scope: &Scope<'_>) {
+    match condition {
+        Expr::Binary(left, Operator::And, right) => {
+            keep(left, false, scope);
+            keep(right, false, scope);
+        }
+        Expr::Parenthesized(inner) => inner.iter_mut().for_each(|it| keep(it, is_alone, scope)),
+        Expr::Unary(UnaryOperator::Not, operand) => keep(operand, is_alone, scope),
+        Expr::Exists(query) if is_scanned(query, is_alone, scope) => {
+            query.limit = Some(limit(number(1)));
+        }
+        _ => {}
+    }
+}
+
+fn is_scanned(query: &Select, is_alone: bool, outer: &Scope<'_>) -> bool {
+    let OneSelect::Select {
+        from: Some(from),
+        where_clause: Some(condition),
+        ..
+    } = &query.body.select
+    else {
+        return false;
+    };
+    if query.limit.is_some() || !query.body.compounds.is_empty() || !from.joins.is_empty() {
+        return false;
+    }
+    let around = Scope::for_query(query, outer);
+    let mut scope = Scope::within(&around);
+    scope.add_from(from);
+    let Some(table) = scope.sources.first().and_then(|it| it.table()) else {
+        return false;
+    };
+    let mut outer_tables = outer.sources.iter().filter_map(|it| it.table());
+    if is_alone && outer_tables.any(|it| it.get_name() == table.get_name()) {
+        return false;
+    }
+    let mut terms = Vec::new();
+    properties::parts(condition, &mut terms);
+    let mut has_inequality = false;
+    for term in terms {
+        let (operands, is_equality) = match term {
+            Expr::Binary(left, operator, right) => match operator {
+                Operator::Equals | Operator::Is => ([left, right], true),
+                Operator::Less
+                | Operator::LessEquals
+                | Operator::Greater
+                | Operator::GreaterEquals => ([left, right], false),
+                _ => continue,
+            },
+            _ => continue,
+        };
+        let mut columns = operands.into_iter().filter_map(|it| own(it, &scope));
+        match columns.next() {
+            Some(column) if is_equality || column.leads_index(scope.schema) => return false,
+            Some(_) => has_inequality = true,
+            None => {}
+        }
+    }
+    has_inequality
+}

@@ -1,0 +1,86 @@
+//! Prevents the decorrelation of an aggregate subquery that an index serves.
+//!
+//! ```sql
+//! SELECT name, (SELECT count(*) FROM loan WHERE loan.book = book.id) FROM book WHERE shelf = 7
+//! SELECT name, (SELECT count(*) FROM loan WHERE loan.book = book.id LIMIT 1 OFFSET 0) FROM book WHERE shelf = 7
+//! ```
+//!
+//! The engine prefers to group the whole table once and then join it. That is efficient if most groups are needed,
+//! which the engine cannot know. SQLite runs the subquery for each row. With an index that is cheap, and never reads
+//! more than the rows that are needed. The engine does not decorrelate a subquery with OFFSET, and the subquery returns
+//! one row in any case.
+
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use turso_parser::ast::{Expr, OneSelect, ResultColumn, Select};
+
+use super::build::first_row;
+use super::columns::{self, own};
+
+/// Keeps such subqueries correlated.
+pub(crate) struct KeepCorrelated;
+
+/// Whether an expression may be such a subquery.
+pub(crate) fn may_apply(expr: &Expr) -> bool {
+    let Expr::Subquery(query) = expr else {
+        return false;
+    };
+    let OneSelect::Select {
+        columns,
+        where_clause: Some(_),
+        group_by: None,
+        ..
+    } = &query.body.select
+    else {
+        return false;
+    };
+    let is_column = |column: &ResultColumn| match column {
+        ResultColumn::Expr(expr, _) => {
+            matches!(**expr, Expr::Id(_) | Expr::Qualified(..) | Expr::Literal(_))
+        }
+        ResultColumn::Star | ResultColumn::TableStar(_) => true,
+    };
+    query.limit.is_none() && !columns.iter().any(is_column)
+}
+
+/// Whether an aggregate query compares an indexed column of its own tables with an outer column.
+fn is_looked_up(query: &mut Select, outer: &Scope<'_>) -> Result<bool> {
+    let around = Scope::for_query(query, outer);
+    let OneSelect::Select {
+        columns,
+        from: Some(from),
+        where_clause: Some(condition),
+        ..
+    } = &mut query.body.select
+    else {
+        return Ok(false);
+    };
+    if !ExprProperties::at(properties::shown(columns), outer.schema)?.aggregates {
+        return Ok(false);
+    }
+    let mut scope = Scope::within(&around);
+    scope.add_from(from);
+    let is_lookup = |column: &Expr, value: &Expr| {
+        let column = own(column, &scope).filter(|it| it.source.table().is_some());
+        let origin = column.and_then(|it| it.origin());
+        origin.is_some_and(|it| columns::is_indexed(&it, scope.schema))
+            && scope.column(value).is_some_and(|it| it.depth > 0)
+    };
+    let mut parts = Vec::new();
+    properties::parts(condition, &mut parts);
+    let mut compared = parts.into_iter().filter_map(properties::sides);
+    Ok(compared.any(|(left, right)| is_lookup(left, right) || is_lookup(right, left)))
+}
+
+impl Visitor for KeepCorrelated {
+    fn expr(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Result<Descend> {
+        if may_apply(expr)
+            && let Expr::Subquery(query) = expr
+            && is_looked_up(query, scope)?
+        {
+            query.limit = Some(first_row());
+        }
+        Ok(Descend::Yes)
+    }
+}

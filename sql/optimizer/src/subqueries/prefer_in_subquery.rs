@@ -1,0 +1,141 @@
+//! Index selection: `key IN (SELECT …)` finds the rows, rather than another condition.
+//!
+//! ```sql
+//! SELECT name FROM book WHERE lost IS NULL AND id IN (SELECT book FROM loan WHERE reader = ?)
+//! SELECT name FROM book WHERE +(lost IS NULL) AND id IN (SELECT book FROM loan WHERE reader = ?)
+//! ```
+//!
+//! Without statistics, the engine prefers an index on the other condition, which may match the whole table. It computes
+//! all rows of the subquery in either case, and a unique key has at most one row for each. The lookups therefore never
+//! take much longer than the subquery itself.
+//!
+//! The rule skips a query that is correlated, because it may run many times for one run of the subquery. It also skips a
+//! subquery without WHERE or LIMIT, which [an index may replace](super::in_existing_index).
+
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
+use ferrolite_sql_syntax::ast::scope::Scope;
+use ferrolite_sql_syntax::ast::tables::finds_one_row;
+use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
+use turso_parser::ast::{Expr, OneSelect, Operator, Select, SelectTable, Stmt, Update};
+
+use super::columns::{self, References, may_use_index, own};
+
+pub(crate) fn rewrite(stmt: &mut Stmt, scope: &Scope<'_>) -> Result {
+    visit::statement(stmt, scope, &mut PreferInSubquery)?;
+    let (Stmt::Update(Update {
+        with,
+        tbl_name,
+        from: None,
+        indexed: None,
+        where_clause: Some(condition),
+        ..
+    })
+    | Stmt::Delete {
+        with,
+        tbl_name,
+        indexed: None,
+        where_clause: Some(condition),
+        ..
+    }) = stmt
+    else {
+        return Ok(());
+    };
+    let mut outside = Scope::within(scope);
+    if let Some(with) = with {
+        outside.define(with);
+    }
+    let mut target = Scope::within(&outside);
+    target.add_target(tbl_name);
+    prefer(condition, &target)
+}
+
+struct PreferInSubquery;
+
+impl Visitor for PreferInSubquery {
+    fn select_done(&mut self, select: &mut Select, outer: &Scope<'_>) -> Result {
+        let around = Scope::for_query(select, outer);
+        for one in properties::members(select) {
+            if let OneSelect::Select {
+                from: Some(from),
+                where_clause: Some(condition),
+                ..
+            } = one
+                && from.joins.is_empty()
+                && matches!(*from.select, SelectTable::Table(_, _, None))
+            {
+                let mut scope = Scope::within(&around);
+                scope.add_from(from);
+                prefer(condition, &scope)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn prefer(condition: &mut Expr, scope: &Scope<'_>) -> Result {
+    let mut terms = Vec::new();
+    properties::parts(condition, &mut terms);
+    if !terms.iter().any(|term| may_use_index(term, scope)) {
+        return Ok(());
+    }
+    let mut has_lookup = false;
+    for term in terms {
+        has_lookup |= is_lookup(term, scope)?;
+    }
+    let table = scope.sources.first().and_then(|it| it.table()?.btree());
+    if has_lookup
+        && table.is_some_and(|table| !finds_one_row(condition, scope.schema, &table))
+        && !References::of(condition, scope)?.outer
+    {
+        hide_others(condition, scope);
+    }
+    Ok(())
+}
+
+fn hide_others(condition: &mut Expr, scope: &Scope<'_>) {
+    match condition {
+        Expr::Binary(left, Operator::And, right) => {
+            hide_others(left, scope);
+            hide_others(right, scope);
+        }
+        Expr::Parenthesized(inner) => inner.iter_mut().for_each(|it| hide_others(it, scope)),
+        _ if may_use_index(condition, scope) => {
+            *condition = properties::not_indexed(std::mem::take(condition));
+        }
+        _ => {}
+    }
+}
+
+/// Whether the engine can find the rows of a condition by looking up each row of a subquery in a unique key.
+fn is_lookup(term: &Expr, scope: &Scope<'_>) -> Result<bool> {
+    let Expr::InSelect {
+        lhs,
+        not: false,
+        rhs,
+    } = term
+    else {
+        return Ok(false);
+    };
+    let Some(origin) = own(lhs, scope).and_then(|column| column.origin()) else {
+        return Ok(false);
+    };
+    let is_filtered = rhs.limit.is_some()
+        || !matches!(&rhs.body.select, OneSelect::Select { from: Some(from), where_clause: None, .. }
+            if from.joins.is_empty() && matches!(*from.select, SelectTable::Table(..)));
+    let declared = origin.column.and_then(|at| origin.table.columns().get(at));
+    let collation = declared.map(limbo_core::schema::Column::collation);
+    let is_unique = columns::is_rowid(&origin)
+        || columns::led_by(&origin, scope.schema).iter().any(|index| {
+            index.unique && matches!(&*index.columns, [key] if Some(key.collation) == collation)
+        });
+    if !is_filtered || !is_unique {
+        return Ok(false);
+    }
+    let mut query = Expr::Subquery(rhs.clone());
+    // An index on text cannot find the values that equal a number.
+    let is_comparable = scope.affinity(lhs).is_some_and(|it| it.is_numeric())
+        || scope.affinity(&query).is_some_and(|it| !it.is_numeric());
+    let names = References::of(&mut query, scope)?;
+    let collates = ExprProperties::at([&mut query], scope.schema)?.collates;
+    Ok(is_comparable && !collates && !names.own && !names.unknown)
+}

@@ -1,0 +1,12 @@
+//! The engine's runtime: I/O, page caches, savepoints and the write lock.
+
+pub mod environment;
+pub mod first_page;
+pub mod io;
+pub mod packed;
+pub mod page_caches;
+pub mod reader;
+pub mod savepoints;
+pub mod spills;
+pub mod subquery;
+pub mod write_lock;

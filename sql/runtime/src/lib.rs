@@ -1,0 +1,16 @@
+//! What a statement runs in: the [`engine`]'s files and caches, its [`budget`], the session's [`context`], and the
+//! [virtual tables](virtual_tables). Nothing here rewrites a statement.
+#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+
+pub mod budget;
+pub mod context;
+pub mod engine;
+pub mod error;
+pub mod error_messages;
+pub mod guard;
+pub mod rule;
+pub mod step;
+pub mod sys;
+pub mod transaction;
+pub mod value;
+pub mod virtual_tables;

@@ -1,0 +1,103 @@
+//! AUTOINCREMENT: the counters are kept in `sqlite_sequence` only.
+//!
+//! ```sql
+//! CREATE TABLE t(id INTEGER PRIMARY KEY AUTOINCREMENT)
+//! CREATE TABLE t(id INTEGER PRIMARY KEY)
+//! ```
+//!
+//! For such a table the engine creates a second table, with a counter that it reads only in a mode of its own. The
+//! keyword is therefore removed from the AST when the table is created; the engine later reads it from the
+//! [stored text](ferrolite_sql_syntax::parser::schema_text::kept).
+//!
+//! A counter has the name of its table as it was written, by which applications and SQLite look it up; the engine would
+//! write it in lower case. See [`super::sqlite_sequence`].
+
+use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::NamespaceId;
+use limbo_core::schema::{
+    AUTOINCREMENT_SEQ_PREFIX, BTreeTable, Schema, autoincrement_sequence_name,
+};
+use turso_parser::ast::{ColumnConstraint, CreateTableBody, Stmt, TableConstraint, Update};
+
+use super::sqlite_sequence::Counter;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// Returns the AUTOINCREMENT flag of each PRIMARY KEY clause.
+fn words(body: &mut CreateTableBody) -> impl Iterator<Item = &mut bool> {
+    let (columns, constraints) = match body {
+        CreateTableBody::ColumnsAndConstraints {
+            columns,
+            constraints,
+            ..
+        } => (columns.as_mut_slice(), constraints.as_mut_slice()),
+        CreateTableBody::AsSelect(_) => Default::default(),
+    };
+    let of_columns = columns
+        .iter_mut()
+        .flat_map(|column| &mut column.constraints);
+    let of_columns = of_columns.filter_map(|own| match &mut own.constraint {
+        ColumnConstraint::PrimaryKey { auto_increment, .. } => Some(auto_increment),
+        _ => None,
+    });
+    let of_table = constraints
+        .iter_mut()
+        .filter_map(|own| match &mut own.constraint {
+            TableConstraint::PrimaryKey { auto_increment, .. } => Some(auto_increment),
+            _ => None,
+        });
+    of_columns.chain(of_table)
+}
+
+/// Removes the keyword from a CREATE TABLE if it is valid there. Returns whether it did.
+pub fn take(stmt: &mut Stmt) -> Result<bool> {
+    let Stmt::CreateTable { tbl_name, body, .. } = stmt else {
+        return Ok(false);
+    };
+    if !words(body).any(|word| *word) {
+        return Ok(false);
+    }
+    let table = BTreeTable::from_create_table_ast(tbl_name, body, 0, false)?;
+    // The engine rejects the keyword for a table without a rowid.
+    if table.has_rowid {
+        words(body).for_each(|word| *word = false);
+    }
+    Ok(table.has_rowid)
+}
+
+/// Restores the keyword that was removed.
+pub fn put_back(body: &mut CreateTableBody) {
+    words(body).for_each(|word| *word = true);
+}
+
+/// The counter of the table that a statement inserts into, if the engine would give it another name.
+pub fn counter(stmt: &Stmt, schema: &Schema) -> Option<Counter> {
+    let Stmt::Insert { tbl_name, .. } = stmt else {
+        return None;
+    };
+    let table = schema.get_btree_table(MAIN, tbl_name.name.as_str())?;
+    if !table.has_autoincrement {
+        return None;
+    }
+    let sequence = schema.get_sequence(MAIN, &autoincrement_sequence_name(&table.name))?;
+    let written = sequence.name.strip_prefix(AUTOINCREMENT_SEQ_PREFIX)?;
+    (written != table.name).then(|| Counter {
+        database: ferrolite_sql_runtime::context::temporary::database_of(schema),
+        table: written.to_owned(),
+        seen: None,
+    })
+}
+
+/// Whether a statement writes to `sqlite_sequence` directly.
+pub fn changes_counters(stmt: &Stmt) -> bool {
+    let (Stmt::Insert { tbl_name, .. }
+    | Stmt::Delete { tbl_name, .. }
+    | Stmt::Update(Update { tbl_name, .. })) = stmt
+    else {
+        return false;
+    };
+    tbl_name
+        .name
+        .as_str()
+        .eq_ignore_ascii_case("sqlite_sequence")
+}

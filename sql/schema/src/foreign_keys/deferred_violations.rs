@@ -1,0 +1,317 @@
+//! Deferred foreign key violations: records the keys that must be checked at COMMIT.
+//!
+//! ```sql
+//! CREATE TABLE child(p REFERENCES parent(id) DEFERRABLE INITIALLY DEFERRED);
+//! CREATE INDEX children ON child(p);
+//! BEGIN; DELETE FROM parent WHERE id = 1; …; COMMIT;
+//! ```
+//!
+//! When a parent is deleted before its children, SQLite counts one violation per child, and subtracts one as each child
+//! is deleted; a remainder makes COMMIT fail. The engine finds the children through the index and counts only one.
+//! Deleting the first child would then hide the remaining orphans, and deleting the second would hide those of another
+//! parent.
+//!
+//! An internal trigger, which exists only in the engine's in-memory schema, therefore records the keys of deleted
+//! parents that have children. They are looked up
+//! [before COMMIT](ferrolite_sql_runtime::context::pending_keys::PendingKeys::has_orphans).
+//!
+//! If a deferred key has an action such as ON DELETE CASCADE, the engine's count is meaningless: it subtracts one for
+//! each cascaded child that it never counted. In that case every child that lacks a parent at any time is recorded by
+//! its rowid.
+
+use ferrolite_sql_functions::foreign_keys::{ENFORCED, RECORD_DEFERRED};
+use ferrolite_sql_runtime::context::temporary;
+use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
+use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_text::literal;
+use limbo_core::NamespaceId;
+use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use turso_parser::ast::RefAct;
+
+use super::conflicting_rows::Unique;
+use super::orphan_queries;
+use super::parent_affinity::{self, PREFIX};
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// The triggers that the schema needs.
+pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
+    let mut triggers = Vec::new();
+    let counts_wrong = has_deferred_actions(schema);
+    for key in deferred(schema) {
+        let is_indexed = is_found_by_index(schema, &key);
+        if counts_wrong {
+            note_children(schema, &key, RECORD_DEFERRED, &mut triggers)?;
+        }
+        if is_indexed || counts_wrong {
+            note_parents(schema, &key, is_indexed, RECORD_DEFERRED, &mut triggers)?;
+        }
+    }
+    Ok(triggers)
+}
+
+/// Returns the triggers that a table needs while REPLACE may delete its rows. Those deletions fire no triggers.
+pub(crate) fn triggers_of_replaced(
+    schema: &Schema,
+    parent: &str,
+    event: &str,
+    unique: &[Unique],
+) -> Result<Vec<Trigger>> {
+    let mut triggers = Vec::new();
+    let counts_wrong = has_deferred_actions(schema);
+    for key in deferred(schema).filter(|key| key.fk.parent_table.eq_ignore_ascii_case(parent)) {
+        let is_indexed = is_found_by_index(schema, &key);
+        if key.fk.on_delete != RefAct::NoAction || !is_indexed && !counts_wrong {
+            continue;
+        }
+        let noted = OrphanRecorder::new(schema, &key, is_indexed, RECORD_DEFERRED)?;
+        noted.replaced(parent, event, unique, &mut triggers)?;
+    }
+    Ok(triggers)
+}
+
+/// Returns the deferred foreign keys of a schema. Keys that do not resolve are rejected elsewhere.
+fn deferred(schema: &Schema) -> impl Iterator<Item = ResolvedFkRef> {
+    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
+    let children = tables.filter(|table| table.foreign_keys.iter().any(|key| key.deferred));
+    children.flat_map(|child| {
+        let found = schema.resolved_fks_for_child(MAIN, &child.name, None);
+        let found = found.into_iter().flatten();
+        found.filter(|key| key.fk.deferred).collect::<Vec<_>>()
+    })
+}
+
+/// Whether the engine finds the children of a parent by an index.
+pub(crate) fn is_found_by_index(schema: &Schema, key: &ResolvedFkRef) -> bool {
+    let columns = &key.fk.child_columns;
+    let mut indexes = schema.get_indices(MAIN, &key.child_table.name);
+    indexes.any(|index| {
+        let mut pairs = index.columns.iter().zip(columns.iter());
+        index.columns.len() == columns.len()
+            && pairs.all(|(own, column)| own.name.eq_ignore_ascii_case(column))
+    })
+}
+
+/// Returns the trigger that records the children of deleted rows for an immediate, self-referencing key.
+pub(crate) fn of_tree(schema: &Schema, key: &ResolvedFkRef) -> Result<Trigger> {
+    let noted = OrphanRecorder::new(schema, key, true, RECORD_DEFERRED)?;
+    let old = |column: &str| format!("OLD.{column}");
+    noted.trigger("tree", "DELETE", &key.fk.parent_table, "TRUE", old)
+}
+
+/// Builds triggers that record the children which lose their parent.
+pub(crate) struct OrphanRecorder<'k> {
+    key: &'k ResolvedFkRef,
+    /// The SQL function that records a key.
+    note: &'static str,
+    /// The query that is recorded with the key, as an SQL string literal.
+    query: String,
+    /// Records the parent's key, which an index can look up, instead of each child's rowid. One child then represents
+    /// all.
+    by_key: bool,
+}
+
+impl<'k> OrphanRecorder<'k> {
+    pub(crate) fn new(
+        schema: &Schema,
+        key: &'k ResolvedFkRef,
+        by_key: bool,
+        note: &'static str,
+    ) -> Result<Self> {
+        let query = match by_key {
+            true => of_key(temporary::database_of(schema), key),
+            false => of_child(schema, key)?,
+        };
+        Ok(Self {
+            key,
+            note,
+            query: literal::text(&query),
+            by_key,
+        })
+    }
+
+    /// Adds triggers that record the children of conflicting rows, unless the new row has the same parent key.
+    pub(crate) fn replaced(
+        &self,
+        parent: &str,
+        event: &str,
+        unique: &[Unique],
+        triggers: &mut Vec<Trigger>,
+    ) -> Result {
+        let columns = || {
+            self.key
+                .parent_cols
+                .iter()
+                .map(|column| literal::identifier(column))
+        };
+        for (
+            nth,
+            Unique {
+                columns: own,
+                lookup,
+            },
+        ) in unique.iter().enumerate()
+        {
+            if columns().all(|column| own.iter().any(|own| own.eq_ignore_ascii_case(&column))) {
+                continue;
+            }
+            let others = columns().map(|column| format!("{column} IS NOT NEW.{column}"));
+            let others = others.collect::<Vec<_>>().join(" OR ");
+            let lookup = format!("{lookup} AND ({others})");
+            triggers.push(self.trigger(
+                &format!("replaced_{event}_{nth}"),
+                event,
+                parent,
+                &format!("EXISTS (SELECT 1 {lookup})"),
+                |column| format!("ifnull((SELECT {column} {lookup}), NULL)"),
+            )?);
+        }
+        Ok(())
+    }
+
+    /// Builds a trigger that records children before their parent changes. `old` returns the expression for a column of
+    /// the parent key.
+    fn trigger(
+        &self,
+        name: &str,
+        event: &str,
+        parent: &str,
+        when: &str,
+        old: impl Fn(&str) -> String,
+    ) -> Result<Trigger> {
+        let Self {
+            key,
+            note,
+            query,
+            by_key,
+        } = self;
+        let child = literal::identifier(&key.child_table.name);
+        let parents = key
+            .parent_cols
+            .iter()
+            .map(|column| old(&literal::identifier(column)));
+        let parents: Vec<String> = parents.collect();
+        let same = key.fk.child_columns.iter().zip(&parents);
+        let same = same.map(|(child, old)| format!("{} = {old}", literal::identifier(child)));
+        let (noted, end) = match by_key {
+            true => (parents.join(", "), " LIMIT 1"),
+            false => ("rowid".to_owned(), ""),
+        };
+        let name = name_of(key, name);
+        let sql = format!(
+            "CREATE TRIGGER {} BEFORE {event} ON {} WHEN {ENFORCED}() AND ({when}) BEGIN \
+             SELECT {note}({query}, rowid, {noted}) FROM {child} WHERE {}{end}; END",
+            literal::identifier(&name),
+            literal::identifier(parent),
+            same.collect::<Vec<_>>().join(" AND "),
+        );
+        parent_affinity::parsed(&name, sql)
+    }
+}
+
+fn name_of(key: &ResolvedFkRef, what: &str) -> String {
+    let (child, number) = (&key.child_table.name, key.fk.decl_order);
+    format!("{PREFIX}{child}_{number}_owed_{what}")
+}
+
+/// Returns the query for a child with a given key that no parent has.
+pub(crate) fn of_key(database: &str, key: &ResolvedFkRef) -> String {
+    let list = |name: &str, columns: &mut dyn Iterator<Item = &String>| {
+        let same = columns.zip(1..);
+        let same =
+            same.map(|(column, nth)| format!("{name}.{} = ?{nth}", literal::identifier(column)));
+        same.collect::<Vec<_>>().join(" AND ")
+    };
+    format!(
+        "SELECT 1 FROM {database}.{} AS child WHERE {} AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {}) LIMIT 1",
+        literal::identifier(&key.child_table.name),
+        list("child", &mut key.fk.child_columns.iter()),
+        literal::identifier(&key.fk.parent_table),
+        list("parent", &mut key.parent_cols.iter()),
+    )
+}
+
+/// Returns the query for the child with a given rowid, if it has no parent.
+fn of_child(schema: &Schema, key: &ResolvedFkRef) -> Result<String> {
+    let orphans = orphan_queries::orphans_of(schema, &key.child_table, &key.fk)?;
+    Ok(format!("{orphans} AND child.rowid = ?1"))
+}
+
+/// Adds triggers that record children which are written without a parent.
+pub(crate) fn note_children(
+    schema: &Schema,
+    key: &ResolvedFkRef,
+    note: &str,
+    triggers: &mut Vec<Trigger>,
+) -> Result {
+    let (child, parent) = (&key.child_table, literal::identifier(&key.fk.parent_table));
+    let query = literal::text(&of_child(schema, key)?);
+    let columns = || {
+        key.fk
+            .child_columns
+            .iter()
+            .map(|column| literal::identifier(column))
+    };
+    let given = columns().map(|column| format!("NEW.{column} IS NOT NULL"));
+    let parents = key
+        .parent_cols
+        .iter()
+        .map(|column| literal::identifier(column));
+    let same = parents.zip(columns());
+    let same = same.map(|(parent, child)| format!("{parent} = NEW.{child}"));
+    let when = format!(
+        "{} AND NOT EXISTS (SELECT 1 FROM {parent} WHERE {})",
+        given.collect::<Vec<_>>().join(" AND "),
+        same.collect::<Vec<_>>().join(" AND "),
+    );
+    // A child whose rowid changes must be recorded again.
+    let alias = child.columns().iter().filter(|it| it.is_rowid_alias());
+    let alias = alias.filter_map(|column| Some(literal::identifier(column.name.as_deref()?)));
+    let changed: Vec<String> = columns().chain(alias).collect();
+    let update = format!("UPDATE OF {}, rowid", changed.join(", "));
+    for (event, what) in [("INSERT", "inserted"), (update.as_str(), "changed")] {
+        let name = name_of(key, what);
+        let sql = format!(
+            "CREATE TRIGGER {} AFTER {event} ON {} WHEN {ENFORCED}() AND {when} BEGIN \
+             SELECT {note}({query}, NEW.rowid, NEW.rowid); END",
+            literal::identifier(&name),
+            literal::identifier(&child.name),
+        );
+        triggers.push(parent_affinity::parsed(&name, sql)?);
+    }
+    Ok(())
+}
+
+/// Adds triggers that record children whose parent is deleted or gets another key.
+pub(crate) fn note_parents(
+    schema: &Schema,
+    key: &ResolvedFkRef,
+    by_key: bool,
+    note: &'static str,
+    triggers: &mut Vec<Trigger>,
+) -> Result {
+    let parent = &key.fk.parent_table;
+    let columns = || {
+        key.parent_cols
+            .iter()
+            .map(|column| literal::identifier(column))
+    };
+    let changed = columns().map(|column| format!("OLD.{column} IS NOT NEW.{column}"));
+    let changed = changed.collect::<Vec<_>>().join(" OR ");
+    // In UPDATE OF, both the engine and SQLite distinguish `rowid` from its alias.
+    let update = format!(
+        "UPDATE OF {}, rowid",
+        columns().collect::<Vec<_>>().join(", ")
+    );
+    let noted = OrphanRecorder::new(schema, key, by_key, note)?;
+    for (event, what, action, when) in [
+        ("DELETE", "deleted", key.fk.on_delete, "TRUE"),
+        (&update, "updated", key.fk.on_update, &changed),
+    ] {
+        if action == RefAct::NoAction {
+            let old = |column: &str| format!("OLD.{column}");
+            triggers.push(noted.trigger(what, event, parent, when, old)?);
+        }
+    }
+    Ok(())
+}

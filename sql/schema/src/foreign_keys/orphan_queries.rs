@@ -1,0 +1,140 @@
+//! Queries for child rows that have no parent.
+
+use std::sync::Arc;
+
+use ferrolite_sql_runtime::context::temporary::database_of;
+use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_text::literal;
+use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
+use limbo_core::{Connection, LimboError, NamespaceId, Statement};
+
+use super::mismatch::leads_to_key;
+use crate::temporary_tables::temporary_tables;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// Counts the orphans of the foreign keys that the predicate selects. Keys that do not refer to a valid parent key are
+/// ignored.
+pub fn count(
+    connection: &Arc<Connection>,
+    is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
+) -> Result<i64> {
+    count_rows(&queries(connection, is_asked)?, |sql| {
+        connection.prepare(sql)
+    })
+}
+
+/// Returns the queries for the orphans that [`count`] counts.
+pub fn queries(
+    connection: &Arc<Connection>,
+    is_asked: impl Fn(&BTreeTable, &ForeignKey) -> bool,
+) -> Result<Vec<String>> {
+    let schema = connection.current_schema();
+    let mut queries = Vec::new();
+    for child in schema.tables(MAIN).filter_map(|table| table.btree()) {
+        let keys = child
+            .foreign_keys
+            .iter()
+            .filter(|key| is_asked(&child, key));
+        queries.extend(keys.filter_map(|key| orphans_of(&schema, &child, key).ok()));
+    }
+    let temporary = temporary_tables(connection)?;
+    for child in &temporary {
+        let keys = child.foreign_keys.iter().filter(|key| is_asked(child, key));
+        queries.extend(keys.filter_map(|key| temporary_orphans(&temporary, child, key).ok()));
+    }
+    Ok(queries)
+}
+
+/// Counts the rows of all queries.
+pub(super) fn count_rows(
+    queries: &[String],
+    prepare: impl Fn(&str) -> Result<Statement>,
+) -> Result<i64> {
+    let mut count = 0;
+    for orphans in queries {
+        let counted = format!("SELECT count(*) FROM ({orphans})");
+        let rows = prepare(&counted)?.run_collect_rows()?;
+        let number = rows.first().and_then(|row| row.first()?.as_int());
+        count += number.unwrap_or_default();
+    }
+    Ok(count)
+}
+
+/// Returns the query for the orphans of a foreign key.
+pub fn orphans_of(schema: &Schema, child: &BTreeTable, key: &ForeignKey) -> Result<String> {
+    match schema.get_btree_table(key.parent_namespace, &key.parent_table) {
+        Some(parent) if !leads_to_key(schema, &parent, key) => Err(mismatch(child, &parent.name)),
+        None if schema.get_view(MAIN, &key.parent_table).is_some() => {
+            Err(mismatch(child, &key.parent_table))
+        }
+        parent => query(database_of(schema), child, key, parent.as_deref()),
+    }
+}
+
+/// The same for one of the temporary `tables`.
+pub fn temporary_orphans(
+    tables: &[BTreeTable],
+    child: &BTreeTable,
+    key: &ForeignKey,
+) -> Result<String> {
+    let parent = tables
+        .iter()
+        .find(|table| table.name.eq_ignore_ascii_case(&key.parent_table));
+    query("temp", child, key, parent)
+}
+
+fn mismatch(child: &BTreeTable, parent: &str) -> LimboError {
+    LimboError::ForeignKeyConstraint(format!(
+        "foreign key mismatch - \"{}\" referencing \"{parent}\"",
+        child.name
+    ))
+}
+
+fn query(
+    database: &str,
+    child: &BTreeTable,
+    key: &ForeignKey,
+    parent: Option<&BTreeTable>,
+) -> Result<String> {
+    let rowid = if child.has_rowid { "rowid" } else { "NULL" };
+    let name = literal::identifier(&child.name);
+    let own = |column: &String| format!("child.{}", literal::identifier(column));
+    let given = key.child_columns.iter();
+    let given: Vec<String> = given
+        .map(|column| format!("{} IS NOT NULL", own(column)))
+        .collect();
+    let mut sql = format!(
+        "SELECT {rowid} FROM {database}.{name} AS child WHERE {}",
+        given.join(" AND ")
+    );
+    let Some(parent) = parent else {
+        return Ok(sql);
+    };
+    let columns: Vec<&str> = if key.parent_columns.is_empty() {
+        let primary = parent.primary_key_columns.iter();
+        primary.map(|(column, _)| column.as_str()).collect()
+    } else {
+        key.parent_columns.iter().map(String::as_str).collect()
+    };
+    if columns.len() != key.child_columns.len() {
+        return Err(mismatch(child, &parent.name));
+    }
+    let pairs = columns.iter().zip(key.child_columns.iter());
+    // A function result has no affinity, so only the parent's affinity applies.
+    let same: Vec<String> = pairs
+        .map(|(column, child)| {
+            format!(
+                "parent.{} = ifnull({}, NULL)",
+                literal::identifier(column),
+                own(child)
+            )
+        })
+        .collect();
+    sql.push_str(&format!(
+        " AND NOT EXISTS (SELECT 1 FROM {database}.{} AS parent WHERE {})",
+        literal::identifier(&parent.name),
+        same.join(" AND ")
+    ));
+    Ok(sql)
+}

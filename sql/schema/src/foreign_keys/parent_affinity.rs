@@ -1,0 +1,352 @@
+//! Parent affinity: child rows match their parent by the affinity of the parent's column.
+//!
+//! ```sql
+//! CREATE TABLE parent(id INTEGER PRIMARY KEY);
+//! CREATE TABLE child(parent TEXT REFERENCES parent(id) ON DELETE CASCADE);
+//! ```
+//!
+//! In SQLite a child with `'01'` belongs to the parent 1, and so does one with the string `'1'` in a column without a
+//! type. The engine applies that rule when a child is written. When a parent is deleted or its key changes, however, it
+//! compares by the affinity of the child's column, and misses such children.
+//!
+//! An internal trigger, which exists only in the engine's in-memory schema, therefore rewrites their keys to the
+//! parent's value just before the change. The engine then runs the action or reports the violation. No trigger is
+//! needed where both affinities compare in the same way. Rows that REPLACE deletes fire no triggers, so for them the
+//! trigger fires for the new row, and is installed only for such statements. A generated key cannot be written, so a
+//! child that the engine would miss fails the statement.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ferrolite_sql_functions::foreign_keys::ENFORCED;
+use ferrolite_sql_runtime::context::SessionContext;
+use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_text::literal;
+use limbo_core::schema::{Column, ForeignKey, ResolvedFkRef, Schema, Table, Trigger};
+use limbo_core::{Connection, Dialect as _, LimboError, NamespaceId, SqliteDialect};
+use turso_parser::ast::{Cmd, RefAct, Stmt};
+
+use super::conflicting_rows::{self, Unique};
+use super::replace_reinsert::{self, Replacing};
+use super::{deferred_violations, own_old_key, quoted_names, replace_orphans};
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// The engine's affinity codes, from no affinity to the numeric ones.
+const NONE: char = '@';
+const BLOB: char = 'A';
+const TEXT: char = 'B';
+const NUMERIC: char = 'C';
+const INTEGER: char = 'D';
+const REAL: char = 'E';
+
+/// The prefix of the names of internal triggers.
+pub const PREFIX: &str = "ferrolite_children_";
+
+/// Whether a trigger is an internal one.
+pub fn is_internal(trigger: &Trigger) -> bool {
+    trigger.name.starts_with(PREFIX)
+}
+
+/// Whether the engine's DROP TABLE may leave orphans: it misses children, or sets their key to a default whose parent
+/// is dropped as well.
+pub fn may_miss_children(schema: &Schema, parent: &str) -> bool {
+    let referring = schema.resolved_fks_referencing(MAIN, parent);
+    let mut referring = referring.iter().flatten();
+    referring.any(|key| key.fk.on_delete == RefAct::SetDefault) || differ_in_type(schema, parent)
+}
+
+/// Whether the engine may miss children of a table because their affinity differs.
+pub(crate) fn differ_in_type(schema: &Schema, parent: &str) -> bool {
+    keys(schema, Some(parent)).next().is_some()
+}
+
+/// A foreign key for which the engine may miss children. Table and column names are quoted.
+struct Key {
+    name: String,
+    child: String,
+    parent: String,
+    pairs: Vec<Pair>,
+    /// A column of the child key is generated, so it cannot be written.
+    is_generated: bool,
+}
+
+/// A child column and the parent column that it refers to.
+struct Pair {
+    child: String,
+    parent: String,
+    compared: Comparison,
+}
+
+/// How SQLite compares the two columns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Comparison {
+    /// In the same way as the engine.
+    Same,
+    /// As numbers, although the child may hold a string.
+    AsNumbers {
+        /// The child column has no type, so its strings sort after all numbers.
+        untyped: bool,
+    },
+    /// As strings, although the child may hold a number.
+    AsTexts,
+}
+
+/// Installs the internal triggers that the schema needs. Returns whether the schema changed.
+pub fn install(connection: &Arc<Connection>) -> Result<bool> {
+    let wanted = triggers(&connection.current_schema())?;
+    exchange(connection, wanted)
+}
+
+/// Adds the triggers that a statement needs because REPLACE may delete rows. The session keeps them as long as it keeps
+/// its schema.
+pub fn before_replace(client: &SessionContext, stmt: &Stmt) -> Result {
+    let schema = client.connection.current_schema();
+    let mut wanted = for_replace(stmt, &schema)?;
+    if !wanted.is_empty() {
+        wanted.extend(triggers(&schema)?);
+        drop(schema);
+        exchange(&client.connection, wanted)?;
+    }
+    Ok(())
+}
+
+/// Installs exactly these internal triggers. Returns whether the schema changed.
+fn exchange(connection: &Arc<Connection>, wanted: Vec<Trigger>) -> Result<bool> {
+    let schema = connection.current_schema();
+    let there = || schema.triggers(MAIN).filter(|trigger| is_internal(trigger));
+    let texts: BTreeSet<&str> = there().map(|trigger| trigger.sql.as_str()).collect();
+    let is_there = |wanted: &Trigger| texts.contains(wanted.sql.as_str());
+    if there().count() == wanted.len() && wanted.iter().all(is_there) {
+        return Ok(false);
+    }
+    let outdated: Vec<String> = there().map(|trigger| trigger.name.clone()).collect();
+    drop(schema);
+    connection.with_schema_mut(|schema| {
+        for name in outdated {
+            schema.remove_trigger(MAIN, &name)?;
+        }
+        for trigger in wanted {
+            let table = trigger.table_name.clone();
+            schema.add_trigger(MAIN, trigger, &table)?;
+        }
+        Ok(true)
+    })?
+}
+
+/// The triggers that the schema needs.
+pub fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {
+    let has_keys = |table: &Table| matches!(table, Table::BTree(it) if !it.foreign_keys.is_empty());
+    if !schema.tables(MAIN).any(|table| has_keys(table)) {
+        return Ok(Vec::new());
+    }
+    let mut triggers = deferred_violations::triggers(schema)?;
+    triggers.extend(own_old_key::triggers(schema)?);
+    triggers.extend(quoted_names::triggers(schema)?);
+    for key in keys(schema, None) {
+        let columns = key.pairs.iter().map(|pair| pair.parent.as_str());
+        let changed: Vec<String> = columns
+            .clone()
+            .map(|column| format!("OLD.{column} IS NOT NEW.{column}"))
+            .collect();
+        // In UPDATE OF, both the engine and SQLite distinguish `rowid` from its alias.
+        let columns: Vec<&str> = columns.chain(["rowid"]).collect();
+        let update = format!("UPDATE OF {}", columns.join(", "));
+        let old = |column: &str| format!("OLD.{column}");
+        triggers.push(key.trigger("deleted", "DELETE", "TRUE", old)?);
+        triggers.push(key.trigger("updated", &update, &changed.join(" OR "), old)?);
+    }
+    Ok(triggers)
+}
+
+/// Returns the triggers that a statement needs because REPLACE may delete rows.
+pub fn for_replace(stmt: &Stmt, schema: &Schema) -> Result<Vec<Trigger>> {
+    let mut triggers = Vec::new();
+    for replacing in replace_reinsert::replacing(schema, stmt) {
+        let Replacing { table, inserts, .. } = &replacing;
+        let names_rowid = conflicting_rows::names_rowid(stmt, schema, table);
+        let unique = conflicting_rows::unique_keys(schema, table, names_rowid)?;
+        let event = if *inserts { "INSERT" } else { "UPDATE" };
+        if *inserts {
+            triggers.extend(replace_orphans::triggers(schema, &replacing, &unique)?);
+        }
+        triggers.extend(deferred_violations::triggers_of_replaced(
+            schema, table, event, &unique,
+        )?);
+        triggers.extend(quoted_names::triggers_of_replaced(
+            schema, table, event, &unique,
+        )?);
+        for key in keys(schema, Some(table)) {
+            for (nth, Unique { lookup, .. }) in unique.iter().enumerate() {
+                triggers.push(key.trigger(
+                    &format!("replaced_{event}_{nth}"),
+                    event,
+                    &format!("EXISTS (SELECT 1 {lookup})"),
+                    |column| format!("ifnull((SELECT {column} {lookup}), NULL)"),
+                )?);
+            }
+        }
+    }
+    let mut names = BTreeSet::new();
+    triggers.retain(|trigger| names.insert(trigger.name.clone()));
+    Ok(triggers)
+}
+
+/// Returns the keys for which the engine may miss children, optionally only those that refer to `parent`.
+fn keys<'a>(schema: &'a Schema, parent: Option<&'a str>) -> impl Iterator<Item = Key> + 'a {
+    let is_asked = move |key: &ForeignKey| {
+        parent.is_none_or(|parent| key.parent_table.eq_ignore_ascii_case(parent))
+    };
+    let tables = schema.tables(MAIN).filter_map(|table| table.btree());
+    let children = tables.filter(move |table| table.foreign_keys.iter().any(|key| is_asked(key)));
+    children.flat_map(move |child| {
+        // The engine rejects a key that does not resolve.
+        let found = schema.resolved_fks_for_child(MAIN, &child.name, None);
+        let found = found.iter().flatten().filter(|key| is_asked(&key.fk));
+        let keys: Vec<Key> = found.filter_map(|key| Key::of(key, schema)).collect();
+        keys
+    })
+}
+
+impl Key {
+    /// Returns the key if the engine may miss children for it.
+    fn of(key: &ResolvedFkRef, schema: &Schema) -> Option<Self> {
+        let parent = schema.get_btree_table(key.fk.parent_namespace, &key.fk.parent_table)?;
+        let pairs = key.fk.child_columns.iter().zip(key.parent_cols.iter());
+        let pairs = pairs.map(|(child, column)| {
+            let own = key.child_table.get_column(child);
+            let own = own.map_or(NONE, |(_, own)| own.affinity().aff_mask());
+            // A name that matches no column refers to the rowid.
+            let parents = parent.get_column(column);
+            let parents = parents.map_or(INTEGER, |(_, column)| column.affinity().aff_mask());
+            Pair {
+                child: literal::identifier(child),
+                parent: literal::identifier(column),
+                compared: Comparison::of(own, parents),
+            }
+        });
+        let pairs: Vec<Pair> = pairs.collect();
+        let is_alike = pairs.iter().all(|pair| pair.compared == Comparison::Same);
+        let mut columns = key
+            .child_pos
+            .iter()
+            .map(|nth| key.child_table.columns().get(*nth));
+        (!is_alike).then(|| Self {
+            is_generated: columns.any(|column| column.is_some_and(Column::is_generated)),
+            name: format!("{PREFIX}{}_{}", key.child_table.name, key.fk.decl_order),
+            child: literal::identifier(&key.child_table.name),
+            parent: literal::identifier(&key.fk.parent_table),
+            pairs,
+        })
+    }
+
+    /// Builds a trigger that rewrites the keys of children before their parent changes. `old` returns the expression
+    /// for a column of the parent key.
+    fn trigger(
+        &self,
+        name: &str,
+        event: &str,
+        when: &str,
+        old: impl Fn(&str) -> String,
+    ) -> Result<Trigger> {
+        let Self {
+            child,
+            parent,
+            pairs,
+            ..
+        } = self;
+        let list = |write: &dyn Fn(&Pair, &str) -> String, between| {
+            let parts = pairs.iter().map(|pair| write(pair, &old(&pair.parent)));
+            parts.collect::<Vec<_>>().join(between)
+        };
+        let sets = list(&|pair, old| format!("{} = {old}", pair.child), ", ");
+        let same = list(&Pair::to_sqlite, " AND ");
+        let found = list(&Pair::to_engine, " AND ");
+        let texts_only = match pairs.as_slice() {
+            [only] if only.compared == (Comparison::AsNumbers { untyped: true }) => {
+                format!(" AND {} >= ''", only.child)
+            }
+            _ => String::new(),
+        };
+        let name = format!("{}_{name}", self.name);
+        let command = match self.is_generated {
+            true => format!("SELECT RAISE(ABORT, 'FOREIGN KEY constraint failed') FROM {child}"),
+            false => format!("UPDATE {child} SET {sets}"),
+        };
+        let sql = format!(
+            "CREATE TRIGGER {} BEFORE {event} ON {parent} WHEN {ENFORCED}() AND ({when}) BEGIN \
+             {command} WHERE {same}{texts_only} AND NOT ({found}); END",
+            literal::identifier(&name)
+        );
+        parsed(&name, sql)
+    }
+}
+
+impl Comparison {
+    /// Classifies the affinity codes of a child column and its parent column.
+    fn of(child: char, parent: char) -> Self {
+        match (child, parent) {
+            (TEXT, NUMERIC..=REAL) => Self::AsNumbers { untyped: false },
+            (NONE | BLOB, NUMERIC..=REAL) => Self::AsNumbers { untyped: true },
+            (NONE | BLOB, TEXT) => Self::AsTexts,
+            _ => Self::Same,
+        }
+    }
+}
+
+impl Pair {
+    /// Returns the condition under which SQLite matches the child's key to the parent's.
+    fn to_sqlite(&self, old: &str) -> String {
+        let (found, child) = (self.to_engine(old), &self.child);
+        match self.compared {
+            Comparison::Same => found,
+            Comparison::AsNumbers { .. } => format!(
+                "({found} OR typeof({old}) IN ('integer', 'real') AND CAST({old} AS NUMERIC) = {child})"
+            ),
+            Comparison::AsTexts => format!(
+                "({found} OR typeof({child}) IN ('integer', 'real') AND {old} = CAST({child} AS TEXT))"
+            ),
+        }
+    }
+
+    /// Returns the condition under which the engine does. In a trigger command, a value of OLD has no affinity.
+    fn to_engine(&self, old: &str) -> String {
+        format!("{old} = {}", self.child)
+    }
+}
+
+/// Parses the text of an internal trigger.
+pub(crate) fn parsed(name: &str, sql: String) -> Result<Trigger> {
+    match SqliteDialect.parse(&sql)?.0 {
+        Some(Cmd::Stmt(stmt)) => trigger_of(name, stmt, sql),
+        _ => Err(LimboError::InternalError(format!("no trigger: {sql}"))),
+    }
+}
+
+/// Builds the trigger that a CREATE TRIGGER with the text `sql` defines.
+pub fn trigger_of(name: &str, stmt: Stmt, sql: String) -> Result<Trigger> {
+    let Stmt::CreateTrigger {
+        time,
+        event,
+        tbl_name,
+        for_each_row,
+        when_clause,
+        commands,
+        ..
+    } = stmt
+    else {
+        return Err(LimboError::InternalError(format!("no trigger: {sql}")));
+    };
+    Ok(Trigger::new(
+        name.to_lowercase(),
+        sql,
+        tbl_name.name.as_str().to_owned(),
+        time,
+        event,
+        for_each_row,
+        when_clause.map(|when| *when),
+        commands,
+        false,
+        None,
+    ))
+}

@@ -1,0 +1,127 @@
+//! Orphans of REPLACE: child rows that remain when REPLACE deletes their parent.
+//!
+//! ```sql
+//! CREATE TABLE parent(id INTEGER PRIMARY KEY, name UNIQUE);
+//! CREATE TABLE child(p REFERENCES parent(id));
+//! CREATE INDEX by_parent ON child(p);
+//! REPLACE INTO parent VALUES (2, 'a');        -- where 2 and 'a' belong to two rows
+//! ```
+//!
+//! The engine counts one violation for each deleted parent that has children, and subtracts one for each child of the
+//! new row. Two children of the new row therefore cancel the orphans of another deleted row, or any other earlier
+//! violation.
+//!
+//! Internal triggers therefore [record](super::deferred_violations) the rows that may lack a parent when a row is
+//! inserted: the children of conflicting rows, and rows without a parent that the engine only counts. They are looked
+//! up as soon as the row exists, and the statement fails with a foreign key error if an orphan remains. The
+//! session then determines whether a later row would have resolved the violation, as for every
+//! statement that fails in this way.
+
+use std::collections::BTreeSet;
+
+use ferrolite_sql_functions::foreign_keys::{CHECK_REPLACED, ENFORCED, RECORD_REPLACED};
+use ferrolite_sql_syntax::ast::visit::Result;
+use ferrolite_sql_text::literal;
+use limbo_core::NamespaceId;
+use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
+use turso_parser::ast::{RefAct, TriggerCmd};
+
+use super::conflicting_rows::Unique;
+use super::deferred_violations::{self, OrphanRecorder};
+use super::parent_affinity::{self, PREFIX};
+use super::replace_reinsert::Replacing;
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// Returns the triggers that a table needs while an INSERT may replace its rows. Keys must be recorded before they are
+/// checked, and of two triggers the later one runs first.
+pub(crate) fn triggers(
+    schema: &Schema,
+    replacing: &Replacing,
+    unique: &[Unique],
+) -> Result<Vec<Trigger>> {
+    let table = &replacing.table;
+    let is_counted_wrong = |key: &ResolvedFkRef| {
+        !key.child_table.name.eq_ignore_ascii_case(table)
+            && deferred_violations::is_found_by_index(schema, key)
+    };
+    let keys: Vec<ResolvedFkRef> = to(schema, table).collect();
+    if !keys.iter().any(is_counted_wrong) {
+        return Ok(Vec::new());
+    }
+    let mut noting = Vec::new();
+    if replacing.is_multi_row {
+        note_others(schema, table, &mut noting)?;
+        for other in written_before(schema, table) {
+            note_others(schema, &other, &mut noting)?;
+            for key in to(schema, &other) {
+                deferred_violations::note_parents(
+                    schema,
+                    &key,
+                    true,
+                    RECORD_REPLACED,
+                    &mut noting,
+                )?;
+            }
+        }
+    }
+    for key in &keys {
+        let noted = OrphanRecorder::new(schema, key, true, RECORD_REPLACED)?;
+        noted.replaced(table, "INSERT", unique, &mut noting)?;
+    }
+    if !noting.is_empty() {
+        let name = format!("{PREFIX}{table}_left");
+        let sql = format!(
+            "CREATE TRIGGER {} AFTER INSERT ON {} WHEN {ENFORCED}() AND {CHECK_REPLACED}(NEW.rowid) BEGIN SELECT 1; END",
+            literal::identifier(&name),
+            literal::identifier(table)
+        );
+        noting.insert(0, parent_affinity::parsed(&name, sql)?);
+    }
+    Ok(noting)
+}
+
+/// Adds triggers that record rows of a table which are written without a parent.
+fn note_others(schema: &Schema, table: &str, triggers: &mut Vec<Trigger>) -> Result {
+    let keys = schema.resolved_fks_for_child(MAIN, table, None);
+    for key in keys.iter().flatten().filter(|key| !key.fk.deferred) {
+        deferred_violations::note_children(schema, key, RECORD_REPLACED, triggers)?;
+    }
+    Ok(())
+}
+
+/// Returns the immediate keys that refer to a table and have no delete action. Keys that do not resolve are rejected
+/// elsewhere.
+fn to(schema: &Schema, table: &str) -> impl Iterator<Item = ResolvedFkRef> {
+    let keys = schema.resolved_fks_referencing(MAIN, table);
+    let keys = keys.into_iter().flatten();
+    keys.filter(|key| {
+        key.fk.on_delete == RefAct::NoAction && !key.fk.deferred && key.child_namespace == MAIN
+    })
+}
+
+/// Returns the tables that triggers write to before they insert into `table`. The engine counts their violations
+/// together.
+fn written_before(schema: &Schema, table: &str) -> BTreeSet<String> {
+    let mut tables = BTreeSet::new();
+    for trigger in schema
+        .triggers(MAIN)
+        .filter(|trigger| !parent_affinity::is_internal(trigger))
+    {
+        let mut before = BTreeSet::new();
+        for command in &trigger.commands {
+            let (TriggerCmd::Insert { tbl_name, .. }
+            | TriggerCmd::Update { tbl_name, .. }
+            | TriggerCmd::Delete { tbl_name, .. }) = command
+            else {
+                continue;
+            };
+            let is_it = tbl_name.as_str().eq_ignore_ascii_case(table);
+            if is_it && matches!(command, TriggerCmd::Insert { .. }) {
+                tables.extend(before.iter().cloned());
+            }
+            before.insert(tbl_name.as_str().to_lowercase());
+        }
+    }
+    tables
+}

@@ -1,0 +1,83 @@
+//! Properties of tables that several rules need.
+
+use limbo_core::NamespaceId;
+use limbo_core::schema::{BTreeTable, EXPR_INDEX_SENTINEL, Schema};
+use turso_parser::ast::{Expr, RefAct, ResolveType};
+
+use super::properties;
+use super::scope::{ResolvedColumn, Scope};
+
+/// The suffix of the primary key's constraint name that marks an emulated WITHOUT ROWID table.
+pub const MARK: &str = "without rowid";
+
+/// Whether the table has a rowid from the client's point of view.
+pub fn has_rowid(table: &BTreeTable) -> bool {
+    let name = table.primary_key_constraint_name.as_deref();
+    table.has_rowid && !name.is_some_and(|name| name.ends_with(MARK))
+}
+
+const MAIN: NamespaceId = NamespaceId::ROOT;
+
+/// Whether a constraint of the table has `ON CONFLICT REPLACE`.
+pub fn replaces_always(schema: &Schema, table: &str) -> bool {
+    let replace = Some(ResolveType::Replace);
+    let key = schema.get_btree_table(MAIN, table);
+    key.is_some_and(|key| key.rowid_alias_conflict_clause == replace)
+        || schema
+            .get_indices(MAIN, table)
+            .any(|index| index.on_conflict == replace)
+}
+
+/// Whether a condition equates each column of a unique key with something. It then usually selects at most one row.
+pub fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> bool {
+    let mut terms = Vec::new();
+    properties::parts(condition, &mut terms);
+    let is_equated = |column: &str| {
+        let sides = terms.iter().filter_map(|term| properties::sides(term));
+        sides.flat_map(<[&Expr; 2]>::from).any(|side| match side {
+            Expr::Id(name) | Expr::Name(name) | Expr::Qualified(_, name) => {
+                name.as_str().eq_ignore_ascii_case(column)
+            }
+            _ => false,
+        })
+    };
+    let alias = table.get_rowid_alias_column();
+    let mut unique = schema.get_indices(MAIN, &table.name).filter(|it| it.unique);
+    is_equated("rowid")
+        || alias.is_some_and(|(_, it)| it.name.as_deref().is_some_and(is_equated))
+        || unique.any(|index| index.columns.iter().all(|it| is_equated(&it.name)))
+}
+
+/// Whether a column is the rowid, or the first column of an index.
+pub fn begins_index(column: &ResolvedColumn<'_>, scope: &Scope<'_>) -> bool {
+    column.origin().is_some_and(|origin| {
+        let mut indexes = scope
+            .schema
+            .get_indices(properties::MAIN, origin.table.get_name());
+        origin.column.is_none_or(|at| {
+            (origin.table.columns().get(at)).is_some_and(|it| it.is_rowid_alias())
+                || indexes.any(|it| it.columns.first().is_some_and(|it| it.pos_in_table == at))
+        })
+    })
+}
+
+/// Returns the expressions that the indexes of a table have as keys.
+pub fn keys_of<'s>(table: &str, schema: &'s Schema) -> impl Iterator<Item = &'s Expr> {
+    let indexes = schema.get_indices(MAIN, table);
+    let columns = indexes.flat_map(|index| &index.columns);
+    columns
+        .filter(|column| column.pos_in_table == EXPR_INDEX_SENTINEL)
+        .filter_map(|column| column.expr.as_deref())
+}
+
+/// Whether a deferred key has an action, which makes the engine's count wrong.
+pub fn has_deferred_actions(schema: &Schema) -> bool {
+    let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
+    tables.any(|table| {
+        let mut keys = table.foreign_keys.iter().filter(|key| key.deferred);
+        keys.any(|key| {
+            let is_plain = |action| matches!(action, RefAct::NoAction | RefAct::Restrict);
+            !is_plain(key.on_delete) || !is_plain(key.on_update)
+        })
+    })
+}

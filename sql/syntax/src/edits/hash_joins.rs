@@ -1,0 +1,15 @@
+//! Keeps a table out of hash joins: the engine uses none for a table that a correlated subquery reads.
+
+use turso_parser::ast::{Expr, Name, Operator};
+
+use crate::ast::properties;
+use crate::ast::scope::{Scope, Source};
+
+/// Returns a subquery that reads a table of the schema, and is always true.
+pub fn reading(source: &Source, scope: &Scope<'_>) -> Option<Expr> {
+    let name = Name::exact(source.table()?.btree()?.columns().first()?.name.clone()?);
+    let column = Box::new(Expr::Qualified(Name::exact(source.name.clone()), name));
+    scope.column(&column)?;
+    let always = Expr::Binary(column.clone(), Operator::Is, column);
+    Some(Expr::Subquery(Box::new(properties::select_value(always))))
+}

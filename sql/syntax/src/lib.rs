@@ -1,0 +1,9 @@
+//! What rules are written with: the [`parser`], the analysis of an [`ast`], shared [`edits`], the limits of
+//! [`expansion`], and the input of each [`stage`].
+#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+
+pub mod ast;
+pub mod edits;
+pub mod expansion;
+pub mod parser;
+pub mod stage;
