@@ -70,7 +70,7 @@ impl Database {
     /// Opens the database in `file`, with `view` as its write-ahead log.
     ///
     /// `name` is the file's name in the engine's messages. The file must contain everything committed so far, and the
-    /// view must be empty. The database has the functions that the caller [provides](FunctionSet::provide).
+    /// view must be empty. The database has the functions that the caller [provides](crate::Functions::provide).
     ///
     /// # Errors
     /// Returns an error if the file cannot be read or is not a database that the engine supports.

@@ -1,7 +1,7 @@
 //! SQL on replicated pages: the engine on top of the log and the page store.
 //!
 //! [limbo_core](https://docs.rs/turso_core) is an SQL engine in Rust that reads and writes ordinary SQLite files. Only
-//! this crate depends on it. It gives the engine two "files":
+//! this crate and its internal parts, `ferrolite-sql-*`, depend on it. They give the engine two "files":
 //!
 //! - the database file, a [`PageFile`](ferrolite_pager::PageFile) that only a checkpoint writes to;
 //! - the `-wal` file, a [`WalView`](ferrolite_wal::view::WalView), in which each commit of the engine appears as a list

@@ -3,7 +3,11 @@
 //! The engine publishes its virtual machine only under a feature that is meant for fuzzing, and may change it in any
 //! release. No other crate names that module, or reaches into the instruction and cursor lists of a program. They get
 //! the instruction set from here, and change a program through [`programs`], [`instructions`] and [`assembler`].
-#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+#![allow(
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    reason = "only the crates in `sql/` use this interface"
+)]
 
 pub mod assembler;
 pub mod instructions;

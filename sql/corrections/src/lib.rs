@@ -2,7 +2,11 @@
 //!
 //! [`rules`] lists them in order. A rule's module begins with the behavior of SQLite that it preserves, a minimal
 //! statement before and after, and what it must not change. Its golden script is in `tests/rules`.
-#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+#![allow(
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    reason = "only the crates in `sql/` use this interface"
+)]
 
 pub mod checks;
 pub mod compat;

@@ -5,16 +5,19 @@
 //! engine what the statement means to SQLite. The engine itself is unchanged, and stock `sqlite3` can read what is
 //! stored.
 //!
-//! Each check or rewrite is a named [rule](ferrolite_sql_runtime::rule), and the [`pipeline`] lists them in order. A rule's module
-//! begins with the behaviour of SQLite that it preserves, a minimal statement before and after, and what it must not
-//! change. Rules traverse the AST with a [visitor](ferrolite_sql_syntax::ast::visit) and resolve names with a
-//! [`Scope`](ferrolite_sql_syntax::ast::scope::Scope). The statement's [features](ferrolite_sql_syntax::stage::features) determine which rules apply.
+//! Each check or rewrite is a named [rule](ferrolite_sql_runtime::rule). Those of the [`pipeline`] prepare a statement. The
+//! corrections and the optimizer then [rewrite its AST](rewrites) and [edit its program](programs). Schema changes are in
+//! [`ddl`], and PRAGMAs in [`pragma`].
 //!
 //! The [`context`] identifies the session that sent a statement. Statements that the engine parses for itself are not
 //! rewritten, but the ASTs that it keeps for triggers, indexes and tables are; see [`stored_ast`]. The session's
 //! [temporary](ferrolite_sql_runtime::context::temporary) objects hide permanent ones. The
 //! [size of the expansion](ferrolite_sql_syntax::expansion) is checked before anything is expanded.
-#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+#![allow(
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    reason = "only the crates in `sql/` use this interface"
+)]
 
 pub mod attached;
 pub mod changed_objects;

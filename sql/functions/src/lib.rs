@@ -8,7 +8,11 @@
 //!
 //! The added functions are those that rewrites call, which begin with `ferrolite_`, and those that SQLite has and the
 //! engine lacks. A client can call all of them, with any arguments. An [application] can add further functions.
-#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+#![allow(
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    reason = "only the crates in `sql/` use this interface"
+)]
 
 pub mod affinity;
 pub mod application;

@@ -8,8 +8,12 @@
 //! these steps.
 //!
 //! [`prefer_filter_index`], those for [`index_order`], [`subquery_per_group`], [`top_n_sort`] and [`interrupt_points`] need no qualified names,
-//! and are separate rules of the pipeline.
-#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+//! and are separate [`rules`]. Each rule has a golden script in `tests/rules`.
+#![allow(
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    reason = "only the crates in `sql/` use this interface"
+)]
 
 pub mod access_paths;
 pub(crate) mod affinity;

@@ -1,6 +1,10 @@
 //! What a statement runs in: the [`engine`]'s files and caches, its [`budget`], the session's [`context`], and the
 //! [virtual tables](virtual_tables). Nothing here rewrites a statement.
-#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+#![allow(
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    reason = "only the crates in `sql/` use this interface"
+)]
 
 pub mod budget;
 pub mod context;

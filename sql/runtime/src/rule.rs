@@ -1,7 +1,7 @@
 //! The rule interface, and the driver that runs a list of rules.
 //!
-//! A [`Rule`] is a named check or rewrite. The rules and their order are in `dialect/pipeline/`; the optimizer is one
-//! of them and has a list of its own. Through a [`Trace`], tests can switch a rule off, run it regardless of its
+//! A [`Rule`] is a named check or rewrite. The crates for corrections, the optimizer and the dialect each
+//! list their own rules in order. Through a [`Trace`], tests can switch a rule off, run it regardless of its
 //! precondition, and see which rules fired. A session without a trace pays for one atomic load per statement.
 
 use std::fmt;

@@ -1,5 +1,10 @@
-//! Schema support: table features that are emulated, and access to the rows of the schema tables.
-#![allow(missing_docs, reason = "only the crates in `sql/` use this interface")]
+//! Tables and their constraints: the checks of [`definitions`], emulated features such as [`without_rowid`],
+//! [`foreign_keys`], [vector indexes](vector_index), and access to the [rows of the schema tables](schema_rows).
+#![allow(
+    missing_docs,
+    rustdoc::private_intra_doc_links,
+    reason = "only the crates in `sql/` use this interface"
+)]
 
 pub mod autoincrement;
 pub mod composite_key;

@@ -1,8 +1,8 @@
 //! Application-defined SQL functions: their definitions, and which of them the current thread can see.
 //!
-//! FunctionSet belong to a database, so two databases in one process can have different ones. Rules and the engine's
+//! Functions belong to a database, so two databases in one process can have different ones. Rules and the engine's
 //! callbacks have no reference to the database, so a session [enters](FunctionSet::enter) its functions while it compiles or
-//! runs a statement. [`ferrolite_sql_functions::application`] resolves and calls them.
+//! runs a statement. The crate `ferrolite-sql-functions` resolves and calls them.
 
 use std::cell::RefCell;
 use std::fmt;

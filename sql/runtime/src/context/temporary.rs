@@ -3,7 +3,7 @@
 //! The engine does not expose its temporary schema, so each session that creates a temporary object keeps a copy, built
 //! from `sqlite_temp_schema`. Rules receive one *visible* schema: the main schema with the temporary objects laid over
 //! it. An unqualified name is looked up in its root namespace, as in a session without temporary objects; [`locate`]
-//! resolves qualified names. The engine's own temporary schema receives its [corrections](super::corrections) through a
+//! resolves qualified names. The engine's own temporary schema receives its [corrections] through a
 //! reload.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -61,7 +61,7 @@ impl Temporary {
         self.loaded.lock()
     }
 
-    /// The temporary schema as of the last [`refresh`](Self::refresh), unless it is empty.
+    /// The temporary schema as of the last refresh, unless it is empty.
     pub fn schema(&self) -> Option<Arc<Schema>> {
         let is_used = self.is_used.load(Ordering::Relaxed);
         is_used.then(|| self.cache().own.clone()).flatten()

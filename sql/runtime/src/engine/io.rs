@@ -2,7 +2,7 @@
 //! system's.
 //!
 //! The engine opens files by path through an `IO`. Two paths are special and matched exactly: the database file, which
-//! is a [`PageFile`](ferrolite_pager::PageFile), and its `-wal`, which is a [`WalView`]. Temporary tables and sorters
+//! is a [`PageFile`], and its `-wal`, which is a [`WalView`]. Temporary tables and sorters
 //! open their own files, some of which also end in `-wal`; those are passed to the platform and [counted](temp_files).
 //!
 //! All I/O completes before the call returns: a page comes from memory, the log or a file, and a write goes to memory.

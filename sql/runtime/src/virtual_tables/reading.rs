@@ -3,7 +3,7 @@
 //! It has the columns of the hosted table, and further hidden ones:
 //!
 //! - [`REQUEST`] is the first hidden column, so the argument of the table-valued form passes it the
-//!   [request](super::request). The engine may compare the column with the argument again.
+//!   [request]. The engine may compare the column with the argument again.
 //! - [`POSITION`] returns the packed schema, table name, request and rowid, from which [`call_at`] finds the row again.
 //! - Each [result column](result_column) returns a call of an auxiliary function with constant arguments. Its value
 //!   passes through sorters, groups and windows like that of any column.

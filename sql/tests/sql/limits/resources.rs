@@ -1,7 +1,7 @@
 //! Statements that are stopped: by an allowance, an interrupt or a limit.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::support::{open, run};
@@ -483,4 +483,44 @@ fn percentiles() {
         SELECT percentile(x, g) FROM t => !Inconsistent percentile values
         SELECT percentile_cont(x, g) FROM t => !between 0.0 and 1.0",
     );
+}
+
+/// A process that has grown by 1 MiB whenever it is measured.
+#[derive(Debug, Default)]
+struct Growing(AtomicU64);
+
+impl Host for Growing {
+    fn memory(&self) -> Option<Memory> {
+        let resident_bytes = self.0.fetch_add(1 << 20, Ordering::Relaxed);
+        Some(Memory {
+            total_bytes: 1 << 40,
+            available_bytes: 1 << 39,
+            resident_bytes,
+            mapped_bytes: 0,
+        })
+    }
+
+    fn thread_touched_bytes(&self) -> Option<u64> {
+        None
+    }
+
+    fn temporary_free_bytes(&self) -> Option<u64> {
+        None
+    }
+}
+
+/// The statement never ends and has no large value. Only the notice stops it before its memory limit.
+#[test]
+fn a_statement_that_grows_in_small_steps_gives_notice() {
+    let (_directory, _database, mut session) = open();
+    let mut limits = Limits::default();
+    limits.resources = Some(Resources::new(Growing::default()));
+    limits.memory_bytes = 1 << 30;
+    session.set_limits(limits);
+    let is_noticed = Arc::new(AtomicBool::new(false));
+    let seen = Arc::clone(&is_noticed);
+    session.before_large_allocation(move || is_noticed.store(true, Ordering::Relaxed));
+    session.interrupt_when(move || seen.load(Ordering::Relaxed));
+    let endless = format!("{ENDLESS} SELECT count(*) FROM c");
+    assert_eq!(run(&mut session, &endless), Err(Error::Interrupted));
 }
