@@ -82,7 +82,7 @@ pub(crate) fn treatments(program: &PreparedProgram) -> Vec<Option<Treatment>> {
     let uses = Uses::of(program);
     let treatment = |(address, instruction)| match uses.of_result(program, address) {
         used if used.is_bytes() && is_concat(instruction) => Some(Treatment::Binary),
-        Use::OldKey | Use::OldKeyBytes => None,
+        Use::Harmless | Use::HarmlessBytes => None,
         Use::Match if uses::keeps_characters(instruction) => None,
         _ if !may_store => None,
         _ => check(instruction, program).map(|(run, span)| Treatment::Checked(Check(run), span)),

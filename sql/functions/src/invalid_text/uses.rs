@@ -2,7 +2,9 @@
 //!
 //! The analysis ignores the order of instructions: a register has the uses of all that read it. An unknown reader is [`Use::Any`].
 
-use ferrolite_sql_bytecode::instructions::numbered;
+use std::collections::BTreeMap;
+
+use ferrolite_sql_bytecode::instructions::{is_called, numbered};
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::at;
 use ferrolite_sql_bytecode::verifier::Operands;
@@ -14,21 +16,22 @@ use crate::like;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Use {
-    /// At most, it computes the key of an index entry that is removed. Rows that an earlier release stored remain deletable.
-    OldKey,
+    /// At most, it is returned to the client, or is the key of an index entry that is removed. Rows that an earlier release
+    /// stored thus remain deletable.
+    Harmless,
     /// It is compared with an ASCII literal, which gives the same result if its invalid bytes are replaced.
     Match,
     /// Only its bytes are read, by `hex()` or a CAST to BLOB.
     Bytes,
-    /// Both [`Bytes`](Self::Bytes) and [`OldKey`](Self::OldKey).
-    OldKeyBytes,
+    /// Both [`Bytes`](Self::Bytes) and [`Harmless`](Self::Harmless).
+    HarmlessBytes,
     Any,
 }
 
 impl Use {
     fn and(self, other: Self) -> Self {
         match (self, other) {
-            (Self::OldKey, it) | (it, Self::OldKey) => it,
+            (Self::Harmless, it) | (it, Self::Harmless) => it,
             _ if self == other => self,
             _ if self.is_bytes() && other.is_bytes() => Self::Bytes,
             _ => Self::Any,
@@ -38,19 +41,19 @@ impl Use {
     /// The use of a value from whose bytes a result with this use is computed.
     fn of_bytes(self) -> Self {
         match self {
-            Self::OldKey | Self::OldKeyBytes => Self::OldKeyBytes,
+            Self::Harmless | Self::HarmlessBytes => Self::HarmlessBytes,
             _ => Self::Bytes,
         }
     }
 
     pub(super) fn is_bytes(self) -> bool {
-        matches!(self, Self::Bytes | Self::OldKeyBytes)
+        matches!(self, Self::Bytes | Self::HarmlessBytes)
     }
 
     /// The use of an operand from which a result with this use is computed.
     fn of_operand(self, keeps_characters: bool) -> Self {
         match self {
-            Self::OldKey | Self::OldKeyBytes => Self::OldKey,
+            Self::Harmless | Self::HarmlessBytes => Self::Harmless,
             Self::Match if keeps_characters => self,
             _ => Self::Any,
         }
@@ -63,14 +66,14 @@ pub(super) struct Uses(Vec<Use>);
 impl Uses {
     pub(super) fn of(program: &PreparedProgram) -> Self {
         let operands = Operands::of(program);
-        let literals = literals(program, &operands);
-        let mut uses = Self(vec![Use::OldKey; programs::registers(program)]);
+        let (literals, buffers) = (literals(program, &operands), buffers(program));
+        let mut uses = Self(vec![Use::Harmless; programs::registers(program)]);
         // Most values are read after they are written, so few passes are needed.
         let mut has_changed = true;
         while std::mem::take(&mut has_changed) {
             for (address, _) in numbered(program).rev() {
                 for register in operands.read_at(address) {
-                    let added = uses.by_reader(program, address, register, &literals);
+                    let added = uses.by_reader(program, address, register, &literals, &buffers);
                     if let Some(known) = uses.0.get_mut(register) {
                         has_changed |= known.and(added) != *known;
                         *known = known.and(added);
@@ -112,6 +115,7 @@ impl Uses {
         address: usize,
         register: usize,
         literals: &[Option<&str>],
+        buffers: &BTreeMap<usize, Vec<usize>>,
     ) -> Use {
         let Some(instruction) = at(program, address) else {
             return Use::Any;
@@ -125,7 +129,24 @@ impl Uses {
             | Insn::Affinity { .. }
             | Insn::IsNull { .. }
             | Insn::NotNull { .. }
-            | Insn::ZeroOrNull { .. } => Use::OldKey,
+            | Insn::ZeroOrNull { .. } => Use::Harmless,
+            // The rows of a query may be part of a write.
+            Insn::ResultRow { .. } if !program.readonly || is_called(program) => Use::Harmless,
+            Insn::MakeRecord { dest_reg, .. } => {
+                self.of_register(dest_reg as usize).of_operand(false)
+            }
+            Insn::Insert {
+                cursor, record_reg, ..
+            } if register == record_reg => {
+                let is_harmless = |it: &usize| self.of_register(*it) == Use::Harmless;
+                match buffers
+                    .get(&cursor)
+                    .is_some_and(|it| it.iter().all(is_harmless))
+                {
+                    true => Use::Harmless,
+                    false => Use::Any,
+                }
+            }
             Insn::Copy {
                 src_reg, dst_reg, ..
             } => self.of_register(dst_reg + (register - src_reg)),
@@ -152,6 +173,45 @@ impl Uses {
             _ => Use::Any,
         }
     }
+}
+
+/// Returns the cursors of ephemeral tables, such as the one for RETURNING, with the registers that receive their columns.
+fn buffers(program: &PreparedProgram) -> BTreeMap<usize, Vec<usize>> {
+    let opened = programs::instructions(program).filter_map(|it| match *it {
+        Insn::OpenEphemeral {
+            cursor_id,
+            is_table: true,
+        } => Some((cursor_id, Vec::new())),
+        _ => None,
+    });
+    let mut buffers: BTreeMap<_, _> = opened.collect();
+    for instruction in programs::instructions(program) {
+        let (cursor, first, count) = match *instruction {
+            Insn::Column {
+                cursor_id, dest, ..
+            }
+            | Insn::RowData { cursor_id, dest } => (cursor_id, dest, 1),
+            Insn::ColumnRange {
+                cursor_id,
+                dest,
+                ref defaults,
+                ..
+            } => (cursor_id, dest, defaults.len()),
+            Insn::OpenDup {
+                new_cursor_id,
+                original_cursor_id,
+            } => {
+                buffers.remove(&new_cursor_id);
+                buffers.remove(&original_cursor_id);
+                continue;
+            }
+            _ => continue,
+        };
+        if let Some(registers) = buffers.get_mut(&cursor) {
+            registers.extend(first..first + count);
+        }
+    }
+    buffers
 }
 
 /// Returns, for each register, the string if it holds nothing but that.

@@ -93,6 +93,21 @@ fn binary_data_can_be_searched_and_appended_to() {
 }
 
 #[test]
+fn returning_replaces_invalid_text_like_a_query() {
+    play(
+        "CREATE TABLE t(b)
+        CREATE TABLE log(b)
+        CREATE TRIGGER g AFTER UPDATE ON t BEGIN INSERT INTO log VALUES (NEW.b); END
+        INSERT INTO t VALUES (x'61ff') RETURNING CAST(b AS TEXT), upper(b), hex(b) => a\u{fffd}|A\u{fffd}|61FF
+        UPDATE t SET b = x'ff' RETURNING b || '!' => \u{fffd}!
+        UPDATE t SET b = lower(b) RETURNING b => !not valid UTF-8
+        INSERT INTO t SELECT lower(b) FROM t RETURNING b => !not valid UTF-8
+        INSERT INTO log WITH m AS MATERIALIZED (SELECT lower(b) AS b FROM t) SELECT x.b FROM m AS x, m AS y RETURNING 1 => !not valid UTF-8
+        DELETE FROM t RETURNING length(CAST(b AS TEXT)) => 1",
+    );
+}
+
+#[test]
 fn no_index_gets_a_key_that_differs_from_sqlites() {
     play(
         "CREATE TABLE t(b)
