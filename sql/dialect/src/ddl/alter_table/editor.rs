@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use ferrolite_sql_corrections::compat::instead_of_ddl;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::transaction::Nested;
+use ferrolite_sql_runtime::virtual_tables::State;
 use ferrolite_sql_runtime::virtual_tables::{self, Hosted, stand_in};
 use ferrolite_sql_schema::create_table_text::{self, TableText};
 use ferrolite_sql_schema::schema_rows::{self, Row, all_rows, put};
@@ -207,6 +208,10 @@ impl<'a> Editor<'a> {
             .prepared()
             .needs_stmt_subtransactions;
         journal.store(false, Ordering::Relaxed);
+        // The session sees only a placeholder, whose program does not show that a temporary table is written.
+        if let Some(savepoints) = State::of(self.connection())?.savepoints.get() {
+            savepoints.private.writing(statement.get_program(), false)?;
+        }
         let _nested = Nested::part(self.connection());
         let text = statement.get_sql().as_ptr().addr();
         let (rows, _) = crate::with_context(self.client, text, || statement.run_collect_rows());
