@@ -1,7 +1,7 @@
 //! Prints the engine's results for randomly generated SQL as JSON. `tests/workloads/beside-sqlite` compares them with
 //! stock SQLite's.
 //!
-//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --rich | --views | --plans | --schemas] SEEDS STEPS [FIRST-SEED]`. Each seed is one
+//! Usage: `cargo run -p ferrolite-sql --example answers -- [--typed | --rich | --views | --plans | --schemas] [--print] SEEDS STEPS [FIRST-SEED]`. Each seed is one
 //! client with a new database; the option chooses another [generator](ferrolite_workloads::grammar). Each line is an
 //! object with `seed`, the statement in the format of `ferrolite_workloads::grammar::json`, and either `names`,
 //! `types`, `rows` and `instructions`, or `error`. A query also runs with the optimizer off; if that result is not the same, it is in
@@ -11,7 +11,8 @@
 //! With `--plans`, every step also runs with the optimizer off, and without each optimization that has changed it. The
 //! results that are not the same are in `without`, by the name of the rule. `--schemas` is the same with a random schema.
 //!
-//! With `--rich`, the statements are only printed, so that they can be respelled and then replayed.
+//! With `--print` after that option, the statements are only printed, each with the number of its `step`. `--rich` implies it,
+//! so that its statements can be respelled and then replayed.
 //!
 //! With `--replay` as the only argument, the statements come from standard input in the same format, and only their
 //! results are printed. An empty line starts a new database.
@@ -315,7 +316,7 @@ fn main() -> Fallible<()> {
     // The message of a panic is printed as its statement's error.
     std::panic::set_hook(Box::new(|_| {}));
     let mut args = std::env::args().skip(1).peekable();
-    let usage = "usage: answers [--typed | --rich | --views | --plans | --schemas] SEEDS STEPS [FIRST-SEED] | answers --replay";
+    let usage = "usage: answers [--typed | --rich | --views | --plans | --schemas] [--print] SEEDS STEPS [FIRST-SEED] | answers --replay";
     let mode = args.next_if(|arg| arg.starts_with("--"));
     let generate: Generate = match mode.as_deref() {
         None => general,
@@ -327,6 +328,7 @@ fn main() -> Fallible<()> {
         Some("--replay") => return replay(),
         Some(_) => return Err(usage.into()),
     };
+    let only_prints = args.next_if_eq("--print").is_some() || mode.as_deref() == Some("--rich");
     let numbers: Result<Vec<u64>, _> = args.map(|arg| arg.parse()).collect();
     let (seeds, steps, first) = match numbers?[..] {
         [seeds, steps] => (seeds, steps, 0),
@@ -336,9 +338,11 @@ fn main() -> Fallible<()> {
     let steps = usize::try_from(steps)?;
     let mut out = BufWriter::new(stdout().lock());
     for seed in first..first + seeds {
-        if mode.as_deref() == Some("--rich") {
-            for statement in generate(Rng::with_seed(seed), steps).concat() {
-                writeln!(out, "{{\"seed\": {seed}, {}}}", statement.json_members())?;
+        if only_prints {
+            for (nth, step) in generate(Rng::with_seed(seed), steps).iter().enumerate() {
+                for members in step.iter().map(Statement::json_members) {
+                    writeln!(out, "{{\"seed\": {seed}, \"step\": {nth}, {members}}}")?;
+                }
             }
             continue;
         }

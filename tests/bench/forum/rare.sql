@@ -1,0 +1,91 @@
+-- Statements that are less common than those in queries.sql and changes.sql. Each shows what one optimization is for.
+-- @ correlated-join-in-update
+UPDATE person SET active = (SELECT count(*) FROM comment c JOIN post p ON p.id = c.post WHERE p.author = person.id AND c.made > 0) WHERE team = 7
+-- @ correlated-view-in-update
+UPDATE person SET active = (SELECT count(*) FROM (SELECT id, author FROM post WHERE removed IS NULL) v WHERE v.author = person.id) WHERE id < 20
+-- @ expression-in-subquery
+SELECT name FROM person WHERE lower(email) IN (SELECT value FROM json_each('["p5@example.org", "p77@example.org"]'))
+-- @ expression-in-list
+SELECT name FROM person WHERE lower(email) IN ('p5@example.org', 'p77@example.org')
+-- @ group-in-other-order
+SELECT made, author, count(*) FROM post GROUP BY made, author LIMIT 5
+-- @ group-by-key-page
+SELECT p.title, count(*) FROM post p JOIN comment c ON c.post = p.id GROUP BY p.id, p.title ORDER BY p.made DESC LIMIT 5
+-- @ exists-inequality
+SELECT id FROM person a WHERE team = 7 AND EXISTS (SELECT 1 FROM comment c WHERE c.made > a.id)
+-- @ long-list
+SELECT count(*) FROM comment WHERE made % 1500 IN (7, 14, 21, 28, 35, 42, 49, 56, 63, 70, 77, 84, 91, 98, 105, 112, 119, 126, 133, 140, 147, 154, 161, 168, 175, 182, 189, 196, 203, 210, 217, 224, 231, 238, 245, 252, 259, 266, 273, 280, 287, 294, 301, 308, 315, 322, 329, 336, 343, 350, 357, 364, 371, 378, 385, 392, 399, 406, 413, 420, 427, 434, 441, 448, 455, 462, 469, 476, 483, 490, 497, 504, 511, 518, 525, 532, 539, 546, 553, 560, 567, 574, 581, 588, 595, 602, 609, 616, 623, 630, 637, 644, 651, 658, 665, 672, 679, 686, 693, 700, 707, 714, 721, 728, 735, 742, 749, 756, 763, 770, 777, 784, 791, 798, 805, 812, 819, 826, 833, 840, 847, 854, 861, 868, 875, 882, 889, 896, 903, 910, 917, 924, 931, 938, 945, 952, 959, 966, 973, 980, 987, 994, 1001, 1008, 1015, 1022, 1029, 1036, 1043, 1050, 1057, 1064, 1071, 1078, 1085, 1092, 1099, 1106, 1113, 1120, 1127, 1134, 1141, 1148, 1155, 1162, 1169, 1176, 1183, 1190, 1197, 1204, 1211, 1218, 1225, 1232, 1239, 1246, 1253, 1260, 1267, 1274, 1281, 1288, 1295, 1302, 1309, 1316, 1323, 1330, 1337, 1344, 1351, 1358, 1365, 1372, 1379, 1386, 1393, 1400)
+-- @ joins-in-parentheses
+SELECT c.id FROM person a JOIN (post p JOIN comment c ON c.post = p.id) ON p.author = a.id WHERE a.id = 77
+-- @ partial-not-null
+CREATE INDEX person_settings ON person(settings) WHERE settings IS NOT NULL;
+SELECT id FROM person WHERE settings = '{}'
+-- @ right-join
+SELECT a.name, p.id FROM post p RIGHT JOIN person a ON a.id = p.author WHERE a.team = 7
+-- @ first-without-limit
+SELECT (SELECT id FROM post ORDER BY author, score)
+-- @ second-key-column
+SELECT value FROM reading WHERE at = 500
+-- @ second-index-column
+SELECT title FROM post WHERE score BETWEEN 0.5 AND 0.5001
+-- @ or-with-limit
+SELECT title FROM post WHERE state = 'open' OR author = 7 LIMIT 10
+-- @ subquery-per-group
+SELECT (SELECT count(*) FROM comment WHERE author = a.team), count(*) FROM person a GROUP BY team
+-- @ union-in-exists
+SELECT EXISTS (SELECT author FROM post UNION SELECT author FROM comment)
+-- @ subquery-before-offset
+SELECT id, (SELECT count(*) FROM comment WHERE author = a.id) FROM person a ORDER BY id LIMIT 20 OFFSET 10000
+-- @ subquery-after-or
+SELECT count(*) FROM person a WHERE active OR (SELECT sum(made) FROM comment WHERE author = a.id) > 0
+-- @ unused-left-join
+SELECT count(*) FROM (SELECT p.id, a.name FROM post p LEFT JOIN person a ON a.id = p.author)
+-- @ hash-join-without-rows
+SELECT count(*) FROM tag t JOIN comment c ON c.body = t.name || '' WHERE t.id + 0 < 0
+-- @ join-without-rows
+SELECT count(*) FROM person a JOIN comment c ON c.body = a.settings WHERE a.active = 5
+-- @ two-indexes
+CREATE TABLE job AS SELECT id, team, 'new' || active AS state FROM person;
+CREATE INDEX job_team ON job(team);
+CREATE INDEX job_state ON job(state);
+SELECT id FROM job WHERE team = 7 AND state = 'new1'
+-- @ state-and-author
+SELECT title FROM post WHERE author = 77 AND state = 'open'
+-- @ change-not-null
+UPDATE post SET title = '' WHERE removed IS NOT NULL
+-- @ change-few-not-null
+CREATE TABLE job AS SELECT id, nullif(id % 5000 = 0, 0) AS lock FROM person;
+CREATE INDEX job_lock ON job(lock);
+UPDATE job SET lock = NULL WHERE lock IS NOT NULL
+-- @ or-on-first-column
+SELECT value FROM reading WHERE (sensor = 1 OR sensor = 2) AND at > 3990
+-- @ or-on-first-index-column
+SELECT id FROM post WHERE (state = 'open' OR state = 'closed') AND score > 0.9999
+-- @ in-subquery-and-null
+SELECT title FROM post WHERE removed IS NULL AND id IN (SELECT post FROM comment WHERE author = 77)
+-- @ partial-index-and-order
+SELECT title FROM post WHERE state = 'queued' AND made > 0 ORDER BY id
+-- @ range-of-rowids
+SELECT author FROM post WHERE id < 4
+-- @ range-and-order
+SELECT title FROM post WHERE made BETWEEN 1700600000 AND 1700601000 ORDER BY id
+-- @ join-with-union
+SELECT a.name, v.made FROM person a JOIN (SELECT author, made FROM post UNION ALL SELECT author, made FROM comment) v ON v.author = a.id WHERE a.team = 7
+-- @ series
+WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200000) SELECT sum(i) FROM n
+-- @ order-after-unique
+SELECT id FROM post ORDER BY id, title LIMIT 5
+-- @ order-by-constant
+SELECT id FROM post WHERE removed IS NULL AND author = 77 ORDER BY removed, made LIMIT 5
+-- @ order-by-constant-in-view
+SELECT id FROM (SELECT * FROM post WHERE title > '') ORDER BY id, title LIMIT 5
+-- @ large-union
+SELECT count(*) FROM (SELECT post FROM comment UNION SELECT author FROM post)
+-- @ large-except
+SELECT count(*) FROM (SELECT title FROM post EXCEPT SELECT body FROM comment)
+-- @ likely
+SELECT title FROM post WHERE likely(author = 77) AND NOT (made <> 5)
+-- @ keyset-in-join
+SELECT p.id, a.name FROM person a JOIN post p ON p.author = a.id WHERE p.uuid GLOB 'abc*'
+-- @ keyset-or-in-join
+SELECT p.id, a.name FROM person a JOIN post p ON p.author = a.id WHERE p.made > 1711990000 OR (p.made = 1711990000 AND p.id > 5)
