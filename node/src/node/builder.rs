@@ -277,7 +277,7 @@ impl NodeBuilder {
     /// Returns an error if the data directory belongs to another node or cluster, or is corrupt, in use or not
     /// writable; if the port cannot be bound; or if the cluster to join does not respond or rejects the node.
     pub async fn start(self) -> Result<Node, Error> {
-        let node = self.begin(Environment::system)?;
+        let node = self.begin(Box::new(Environment::system))?;
         match node.wait_until_ready(&self).await {
             Ok(()) => Ok(node),
             Err(error) => {
@@ -303,7 +303,7 @@ impl NodeBuilder {
         self,
         open: impl FnOnce(&Path) -> Result<Environment, Error>,
     ) -> Result<Node, Error> {
-        let node = self.begin(open)?;
+        let node = self.begin(Box::new(open))?;
         let (told, decided) = std::sync::mpsc::channel();
         let (handle, posting) = (node.handle.clone(), node.posting.clone());
         node.in_background(async move {

@@ -36,13 +36,16 @@ use crate::sys::listener::Listener;
 use crate::users::Users;
 use crate::web::{self, Web};
 
+/// Creates a node's environment for its data directory.
+pub(super) type OpenEnvironment<'a> = Box<dyn FnOnce(&Path) -> Result<Environment, Error> + 'a>;
+
 impl NodeBuilder {
-    /// Starts the node in the environment that `open` creates for its data directory, and returns once it listens. On
-    /// failure, everything already started is stopped.
-    pub(super) fn begin(
-        &self,
-        open: impl FnOnce(&Path) -> Result<Environment, Error>,
-    ) -> Result<Node, Error> {
+    /// Starts the node in the environment that `open` creates, and returns once it listens. On failure, everything already
+    /// started is stopped.
+    ///
+    /// This function must be neither generic nor `async`. Otherwise every program that starts a node would compile all the
+    /// node's tasks again.
+    pub(super) fn begin(&self, open: OpenEnvironment<'_>) -> Result<Node, Error> {
         self.check()?;
         self.check_address()?;
         let functions = ferrolite_sql::Functions::new(self.functions.clone())

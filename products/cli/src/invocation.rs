@@ -1,5 +1,7 @@
 //! A command together with arguments that the public argument structs cannot hold.
 
+use std::pin::Pin;
+
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Arg, ArgMatches, FromArgMatches, Subcommand, ValueEnum};
 use ferrolite_client::changes::History;
@@ -30,13 +32,21 @@ impl Invocation {
     /// # Errors
     /// Same as [`run`](crate::run).
     pub async fn run(self) -> Result<()> {
-        match self.0 {
-            Action::Import(job) => job.run().await,
-            Action::Export(job) => job.run().await,
-            Action::Changes(args, history) => changes::run_in(args, history).await,
-            Action::Shell(args, variant) => shell::run_with_variant(args.into(), variant).await,
-            Action::Revoke(args) => users::revoke(args).await,
-            Action::Other(command) => crate::run(command).await,
+        self.0.start().await
+    }
+}
+
+impl Action {
+    /// An `async fn` is compiled in each crate that awaits it. A boxed future is compiled once, here.
+    #[inline(never)]
+    fn start(self) -> Pin<Box<dyn Future<Output = Result<()>> + Send>> {
+        match self {
+            Self::Import(job) => Box::pin(job.run()),
+            Self::Export(job) => Box::pin(job.run()),
+            Self::Changes(args, history) => Box::pin(changes::run_in(args, history)),
+            Self::Shell(args, variant) => Box::pin(shell::run_with_variant(args.into(), variant)),
+            Self::Revoke(args) => Box::pin(users::revoke(args)),
+            Self::Other(command) => Box::pin(crate::run(command)),
         }
     }
 }
