@@ -47,3 +47,17 @@ pub const SETTINGS: &[Setting] = &[
     setting("query_only", Some(false), Affects::Statements),
     setting("short_column_names", Some(true), Affects::Statements),
 ];
+
+/// PRAGMAs that only read, with or without an argument.
+pub const INSPECTING_PRAGMAS: [&str; 10] = [
+    "foreign_key_check",
+    "foreign_key_list",
+    "index_info",
+    "index_list",
+    "index_xinfo",
+    "integrity_check",
+    "quick_check",
+    "table_info",
+    "table_list",
+    "table_xinfo",
+];

@@ -14,6 +14,16 @@ use crate::storage::disk_space::Short;
 /// A message may quote a request of any size, and outlives that request's charge.
 const MAX_MESSAGE_BYTES: usize = 256 << 10;
 
+/// Cuts a message that exceeds `max_bytes`, and marks the cut.
+pub(crate) fn truncated(mut message: String, max_bytes: usize) -> String {
+    if message.len() > max_bytes {
+        message.truncate(message.floor_char_boundary(max_bytes));
+        message.push('…');
+        message.shrink_to_fit();
+    }
+    message
+}
+
 /// An error as it is reported to the client.
 #[derive(Debug, Clone)]
 pub(crate) struct Failure {
@@ -25,15 +35,9 @@ pub(crate) struct Failure {
 
 impl Failure {
     pub(crate) fn new(code: ErrorCode, message: impl Into<String>) -> Self {
-        let mut message = message.into();
-        if message.len() > MAX_MESSAGE_BYTES {
-            message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
-            message.push('…');
-            message.shrink_to_fit();
-        }
         Self {
             code,
-            message,
+            message: truncated(message.into(), MAX_MESSAGE_BYTES),
             close: false,
         }
     }

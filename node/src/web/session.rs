@@ -40,12 +40,10 @@ const MAX_MESSAGE_BYTES: usize = 64 << 10;
 
 /// Converts a failure for the HTTP crate.
 pub(super) fn http_failure(failure: failure::Failure) -> Failure {
-    let message = failure.message;
-    if message.len() <= MAX_MESSAGE_BYTES {
-        return Failure::new(failure.code, message);
-    }
-    let (kept, _) = message.split_at(message.floor_char_boundary(MAX_MESSAGE_BYTES));
-    Failure::new(failure.code, format!("{kept}…"))
+    Failure::new(
+        failure.code,
+        failure::truncated(failure.message, MAX_MESSAGE_BYTES),
+    )
 }
 
 /// Rejects an invalid database name as an error of the client. Opening it would report an I/O error, which invites retries.

@@ -19,6 +19,7 @@ pub mod programs;
 pub mod queue;
 pub mod recognition;
 pub mod scans;
+pub mod seeks;
 pub mod session_dependence;
 pub mod verifier;
 

@@ -11,9 +11,9 @@
 
 use std::collections::BTreeSet;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::schema_cache::ChangedObjects;
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_syntax::parser::schema_text;
 use limbo_core::PrepareContext;
 use limbo_core::schema::{Schema, Trigger};
@@ -36,13 +36,13 @@ pub(crate) fn of(stmt: &Stmt, schema: &Schema) -> Option<Vec<String>> {
         } => name.name.as_str(),
         Stmt::CreateIndex { tbl_name, .. } => tbl_name.as_str(),
         Stmt::DropIndex { idx_name, .. } => {
-            let (mut indexes, name) = (schema.indexes(ROOT), idx_name.name.as_str());
+            let (mut indexes, name) = (schema.indexes(MAIN), idx_name.name.as_str());
             &indexes
                 .find(|it| it.name.eq_ignore_ascii_case(name))?
                 .table_name
         }
         Stmt::DropTrigger { trigger_name, .. } => {
-            let (mut triggers, name) = (schema.triggers(ROOT), trigger_name.name.as_str());
+            let (mut triggers, name) = (schema.triggers(MAIN), trigger_name.name.as_str());
             &triggers
                 .find(|it| it.name.eq_ignore_ascii_case(name))?
                 .table_name
@@ -56,7 +56,7 @@ pub(crate) fn of(stmt: &Stmt, schema: &Schema) -> Option<Vec<String>> {
 }
 
 fn parents(schema: &Schema, name: &str) -> Vec<String> {
-    let table = schema.get_btree_table(ROOT, name);
+    let table = schema.get_btree_table(MAIN, name);
     let keys = table.iter().flat_map(|table| &table.foreign_keys);
     keys.map(|key| key.parent_table.clone()).collect()
 }
@@ -108,8 +108,8 @@ impl Affected {
 /// Returns `names` and, recursively, the views that mention one of them, the tables of the triggers that do, and their
 /// parent tables. Returns `None` if they are too many, or if a name may be spelled differently in a definition.
 fn dependents(schema: &Schema, names: BTreeSet<String>) -> Option<BTreeSet<String>> {
-    let views = schema.views(ROOT).map(|(name, view)| (name, &view.sql));
-    let triggers = schema.triggers(ROOT).map(|it| -> (&str, _) {
+    let views = schema.views(MAIN).map(|(name, view)| (name, &view.sql));
+    let triggers = schema.triggers(MAIN).map(|it| -> (&str, _) {
         let Trigger {
             table_name, sql, ..
         } = &**it;

@@ -17,6 +17,7 @@ use std::sync::Arc;
 
 use ferrolite_sql_corrections::compat::double_quoted_strings::DoubleQuotedStrings;
 use ferrolite_sql_corrections::rules::table_stage;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_runtime::virtual_tables::{self, stand_in};
@@ -25,15 +26,13 @@ use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::triggers;
 use ferrolite_sql_syntax::ast::visit::{self, Result};
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
-use limbo_core::{Connection, Dialect, NamespaceId, SqliteDialect};
+use limbo_core::{Connection, Dialect, SqliteDialect};
 use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, Expr, Name, QualifiedName, SortedColumn, Stmt,
 };
 
 use super::changed_objects::Affected;
 use super::{stages, trigger_bodies};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Parses the text of a table. Its expressions can refer only to the table itself.
 pub(crate) fn table(sql: &str, root_page: i64) -> Result<BTreeTable> {

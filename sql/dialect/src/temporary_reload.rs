@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use ferrolite_sql_bytecode::programs::{self, Handle};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::budget;
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_runtime::virtual_tables::{Hosted, module, stand_in};
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -55,7 +55,7 @@ impl Reload {
     pub(crate) fn forget_table(&mut self, name: &str) {
         self.forgotten.push(Insn::DropTable {
             db: TEMP_DB_ID,
-            namespace: ROOT,
+            namespace: MAIN,
             _p2: 0,
             _p3: 0,
             table_name: name.to_ascii_lowercase(),
@@ -92,7 +92,7 @@ impl Reload {
         let row = row("view", &name, &name, 0, Some(sql));
         self.others.push(Insn::DropView {
             db: TEMP_DB_ID,
-            namespace: ROOT,
+            namespace: MAIN,
             view_name: name,
         });
         self.others.push(load(&row, None));

@@ -13,10 +13,11 @@ use std::sync::atomic::Ordering;
 use ferrolite_sql_corrections::compat::{instead_of_ddl, instead_of_triggers, view_columns};
 use ferrolite_sql_corrections::rules::table_stage;
 use ferrolite_sql_corrections::workarounds::triggers::carriers;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::corrections::{Corrections, KeyId, TriggerForm};
 use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::context::temporary::{
-    COPY, Cache, ROOT, Schemas, Temporary, creates, defines,
+    COPY, Cache, Schemas, Temporary, creates, defines,
 };
 use ferrolite_sql_runtime::rule::Trace;
 use ferrolite_sql_runtime::transaction::Nested;
@@ -46,7 +47,7 @@ pub(crate) fn prepare(client: &SessionContext, stmt: &Stmt, schemas: &Schemas) -
     let may_read = || connection.get_auto_commit() || connection.get_pager().holds_read_lock();
     let may_be_permanent = |table: &str| !defines(own, table) || defines(schemas.main(), table);
     let is_reached = || {
-        own.triggers(ROOT)
+        own.triggers(MAIN)
             .any(|it| may_be_permanent(&it.table_name))
     };
     let is_invalidated = || matches!(client.temporary.loaded().last, Some((_, None)));
@@ -103,7 +104,7 @@ pub fn before_emptying(client: &SessionContext, table: &str) -> Result {
     hidden.extend(keys(own, |child, key| {
         child.name.eq_ignore_ascii_case(table) && mismatch::is_dropped_with_table(own, table, key)
     }));
-    let triggers = own.get_triggers_for_table(ROOT, table);
+    let triggers = own.get_triggers_for_table(MAIN, table);
     let corrections = Corrections {
         hidden_triggers: triggers.map(|trigger| trigger.name.clone()).collect(),
         ..for_writes(client, own, None, hidden)?
@@ -118,7 +119,7 @@ pub(crate) fn before_dropping_column(client: &SessionContext) -> Result {
         return Ok(());
     };
     let corrections = Corrections {
-        hidden_triggers: own.triggers(ROOT).map(|it| it.name.clone()).collect(),
+        hidden_triggers: own.triggers(MAIN).map(|it| it.name.clone()).collect(),
         hidden_keys: keys(own, |_, _| true),
         ..Corrections::default()
     };
@@ -162,7 +163,7 @@ pub(crate) fn invalidate_triggers(client: &SessionContext) -> Result {
         &instead_of_ddl::nothing(),
     )?;
     let own = client.temporary.schema();
-    if own.is_some_and(|own| own.triggers(ROOT).next().is_some()) {
+    if own.is_some_and(|own| own.triggers(MAIN).next().is_some()) {
         let mut loaded = client.temporary.loaded();
         loaded.last = Some((Corrections::default(), None));
         loaded.expanded = None;
@@ -172,7 +173,7 @@ pub(crate) fn invalidate_triggers(client: &SessionContext) -> Result {
 
 fn keys(own: &Schema, is_selected: impl Fn(&BTreeTable, &ForeignKey) -> bool) -> Vec<KeyId> {
     let mut selected = Vec::new();
-    for table in own.tables(ROOT).filter_map(|table| table.btree()) {
+    for table in own.tables(MAIN).filter_map(|table| table.btree()) {
         let keys = table.foreign_keys.iter();
         let keys = keys.filter(|key| is_selected(&table, key));
         selected.extend(keys.map(|key| (table.name.clone(), key.decl_order)));
@@ -182,7 +183,7 @@ fn keys(own: &Schema, is_selected: impl Fn(&BTreeTable, &ForeignKey) -> bool) ->
 
 /// Returns the foreign keys that refer to a table but not to one of its unique keys.
 fn mismatched_keys(own: &Schema, table: &str) -> Vec<KeyId> {
-    let Some(parent) = own.get_btree_table(ROOT, table) else {
+    let Some(parent) = own.get_btree_table(MAIN, table) else {
         return Vec::new();
     };
     keys(own, |_, key| {
@@ -205,7 +206,7 @@ fn for_writes(
         corrects_tables: !table_stage::corrected(own, None)?.is_empty(),
         has_carriers: client.is_on(settings::RECURSIVE_TRIGGERS),
         has_stand_ins: own
-            .triggers(ROOT)
+            .triggers(MAIN)
             .any(|it| it.time == TriggerTime::InsteadOf),
         ..Corrections::default()
     };
@@ -254,10 +255,10 @@ fn with_keys(corrections: &Corrections, own: &Schema) -> Result<Schema> {
     if corrections.corrects_tables {
         for table in table_stage::corrected(own, None)? {
             let name = table.name.to_ascii_lowercase();
-            schema.insert_table(ROOT, name, Arc::new(Table::BTree(table)));
+            schema.insert_table(MAIN, name, Arc::new(Table::BTree(table)));
         }
     }
-    for (_, table) in schema.tables_mut(ROOT) {
+    for (_, table) in schema.tables_mut(MAIN) {
         let Some(known) = table.btree().filter(|it| !it.foreign_keys.is_empty()) else {
             continue;
         };
@@ -315,7 +316,7 @@ fn plan_reload(
                 older.push(name);
                 reload.table(
                     schema
-                        .get_btree_table(ROOT, name)
+                        .get_btree_table(MAIN, name)
                         .ok_or_else(|| lost(name))?,
                 );
             }
@@ -339,10 +340,10 @@ fn plan_reload(
                 if is_on_permanent && trigger.time == TriggerTime::InsteadOf {
                     add_to_stand_in(corrections, &mut reload, &trigger, schemas)?;
                 }
-                let mut known = schema.take_triggers(ROOT, table).unwrap_or_default();
+                let mut known = schema.take_triggers(MAIN, table).unwrap_or_default();
                 known.retain(|it| it.name != name);
                 known.push_front(Arc::new(trigger));
-                schema.insert_triggers(ROOT, table.to_ascii_lowercase(), known);
+                schema.insert_triggers(MAIN, table.to_ascii_lowercase(), known);
             }
             _ => {}
         }
@@ -359,10 +360,10 @@ fn plan_reload(
         for name in instead_of_triggers::stand_ins(&view.name) {
             reload.table(
                 schema
-                    .get_btree_table(ROOT, &name)
+                    .get_btree_table(MAIN, &name)
                     .ok_or_else(|| lost(&name))?,
             );
-            let triggers = schema.take_triggers(ROOT, &name).unwrap_or_default();
+            let triggers = schema.take_triggers(MAIN, &name).unwrap_or_default();
             for trigger in triggers.iter().rev() {
                 add_trigger(corrections, &mut reload, trigger, false);
             }
@@ -378,7 +379,7 @@ fn add_to_stand_in(
     trigger: &Trigger,
     schemas: &Schemas,
 ) -> Result {
-    let view = schemas.main().get_view(ROOT, &trigger.table_name);
+    let view = schemas.main().get_view(MAIN, &trigger.table_name);
     if let Some(view) = view.filter(|_| corrections.has_stand_ins) {
         let columns = view_columns::of(schemas.visible(), "main", &view);
         let converted = instead_of_triggers::convert(schemas.visible(), trigger, &view, &columns)?;
@@ -417,7 +418,7 @@ fn corrected_trigger(
         name.clone_into(&mut trigger.name);
     }
     let own = schemas.temporary();
-    let mut declared = own.iter().flat_map(|own| own.triggers(ROOT));
+    let mut declared = own.iter().flat_map(|own| own.triggers(MAIN));
     let declared = declared.find(|it| it.name == name);
     trigger.target_database_id = declared.and_then(|it| it.target_database_id);
     Ok(trigger)
@@ -519,7 +520,7 @@ fn with_rows(mut schema: Schema, rows: &[Vec<Value>]) -> Result<Schema> {
         match (text(0), text(1), text(4)) {
             (Some("table"), ..) => return Err(error),
             (Some("view"), Some(name), Some(sql)) => {
-                schema.add_view(ROOT, unresolved_view(name, sql).ok_or(error)?)?;
+                schema.add_view(MAIN, unresolved_view(name, sql).ok_or(error)?)?;
             }
             _ => log::debug!(error:%; "a temporary index or trigger is unknown to the rewrites"),
         }

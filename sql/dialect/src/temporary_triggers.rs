@@ -9,9 +9,10 @@ use std::sync::Arc;
 
 use ferrolite_sql_corrections::workarounds::triggers::when_tables;
 use ferrolite_sql_functions::INTERRUPT_POINT;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::corrections::ExpandedTriggers;
-use ferrolite_sql_runtime::context::temporary::{ROOT, Schemas};
+use ferrolite_sql_runtime::context::temporary::Schemas;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::work_limit;
 use ferrolite_sql_syntax::parser;
@@ -39,7 +40,7 @@ pub(crate) fn expanded(client: &SessionContext, schemas: &Schemas) -> Result<Exp
     }
     let mut triggers = Vec::new();
     for trigger in own
-        .triggers(ROOT)
+        .triggers(MAIN)
         .filter(|it| depends_on_schema(it, schemas))
     {
         let stmt = expand(client, trigger, schemas)?;
@@ -66,7 +67,7 @@ fn depends_on_schema(trigger: &Trigger, schemas: &Schemas) -> bool {
     Scanner::new(&trigger.sql).any(|word| {
         let name = word.value();
         candidates.iter().any(|schema| {
-            schema.get_view(ROOT, &name).is_some()
+            schema.get_view(MAIN, &name).is_some()
                 || ferrolite_sql_runtime::virtual_tables::named(schema, &name).is_some()
         }) || trigger.when_clause.is_some() && when_tables::is_hidden(schemas, &name)
     })

@@ -7,8 +7,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::from_clause;
-use ferrolite_sql_syntax::ast::properties::{self, MAIN};
+use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
 use limbo_core::schema::{Index, IndexColumn, Schema, Table};

@@ -25,9 +25,10 @@ pub(crate) mod stream_or_branches;
 
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_functions::Case;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::patterns::is_literal_or_parameter;
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, MAIN, bracketed};
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, bracketed};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Origin, ResolvedColumn, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};

@@ -25,8 +25,9 @@ mod uses;
 
 use std::collections::HashSet;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::from_clause;
-use ferrolite_sql_syntax::ast::properties::{self, Clause, ExprProperties, MAIN};
+use ferrolite_sql_syntax::ast::properties::{self, Clause, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
 use limbo_core::schema::{self, Schema};

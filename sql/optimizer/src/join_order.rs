@@ -33,9 +33,10 @@ pub(crate) mod update_from;
 
 use std::collections::HashSet;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::chains;
-use ferrolite_sql_syntax::ast::properties::{self, MAIN};
+use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
@@ -73,9 +74,12 @@ pub(crate) fn may_apply(select: &mut Select, outer: &Scope<'_>) -> bool {
 
 /// Whether a join has two tables, and a unique key finds the row of one. The engine plans that well.
 fn is_pair_by_key(from: &FromClause, condition: Option<&Expr>, outer: &Scope<'_>) -> bool {
-    let (Some(condition), [_]) = (condition, from.joins.as_slice()) else {
+    let (Some(condition), [second]) = (condition, from.joins.as_slice()) else {
         return false;
     };
+    if matches!(*second.table, SelectTable::Sub(..)) {
+        return false;
+    }
     let mut scope = Scope::within(outer);
     scope.add_from(from);
     let is_key = |expr: &Expr| {

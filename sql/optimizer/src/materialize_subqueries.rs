@@ -16,7 +16,8 @@
 
 use std::collections::HashSet;
 
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, MAIN};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
 use ferrolite_sql_syntax::ast::{chains, from_clause};

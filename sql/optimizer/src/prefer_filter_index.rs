@@ -13,8 +13,10 @@
 //!
 //! Before `kind IN (1, 2)`, the `+` makes the engine find the rows by another, more selective condition on the table.
 
-use ferrolite_sql_syntax::ast::properties::{self, MAIN};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, Source};
+use ferrolite_sql_syntax::ast::tables::begins_with;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use limbo_core::schema::Index;
 use turso_parser::ast::{
@@ -179,12 +181,6 @@ struct Compared<'a> {
     scope: &'a Scope<'a>,
 }
 
-/// Whether an index begins with a column.
-fn first(index: &Index, name: &str) -> bool {
-    let first = index.columns.first();
-    first.is_some_and(|first| first.expr.is_none() && first.name.eq_ignore_ascii_case(name))
-}
-
 impl Compared<'_> {
     fn indexes(&self, of: &Source) -> impl Iterator<Item = &Index> {
         let name = of.table().map(|table| table.get_name().to_owned());
@@ -205,7 +201,8 @@ impl Compared<'_> {
     /// Returns the average number of rows per value of a column, if ANALYZE has counted them.
     fn rows_per_value(&self, found: &ResolvedColumn<'_>) -> Option<f64> {
         let mut indexes = self.indexes(found.source);
-        let index = indexes.find(|it| it.where_clause.is_none() && first(it, found.name()))?;
+        let index =
+            indexes.find(|it| it.where_clause.is_none() && begins_with(it, found.name()))?;
         statistics::rows_per_value(index, self.scope.schema).next()
     }
 
@@ -216,9 +213,9 @@ impl Compared<'_> {
         };
         let column = table.get_column_by_name(found.name());
         column.is_none_or(|(_, column)| column.is_rowid_alias())
-            || self
-                .indexes(found.source)
-                .any(|index| index.unique && index.columns.len() == 1 && first(index, found.name()))
+            || self.indexes(found.source).any(|index| {
+                index.unique && index.columns.len() == 1 && begins_with(index, found.name())
+            })
     }
 
     /// Keeps an IN list from being used to find the rows of a table if another condition is more selective.
@@ -328,12 +325,12 @@ impl Compared<'_> {
         let mut finds = false;
         let mut has_order = is_rowid;
         for index in self.scope.schema.get_indices(MAIN, table.get_name()) {
-            let is_found = compared.iter().any(|name| first(index, name));
+            let is_found = compared.iter().any(|name| begins_with(index, name));
             if is_found && goes_on(index) {
                 return false;
             }
             finds |= is_found && index.where_clause.is_none();
-            has_order |= first(index, lead);
+            has_order |= begins_with(index, lead);
         }
         finds && has_order
     }

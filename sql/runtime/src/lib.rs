@@ -18,3 +18,8 @@ pub mod sys;
 pub mod transaction;
 pub mod value;
 pub mod virtual_tables;
+
+use limbo_core::NamespaceId;
+
+/// The namespace of a schema that holds the objects of the database itself.
+pub const MAIN: NamespaceId = NamespaceId::ROOT;

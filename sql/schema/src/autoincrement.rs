@@ -12,16 +12,14 @@
 //! A counter has the name of its table as it was written, by which applications and SQLite look it up; the engine would
 //! write it in lower case. See [`super::sqlite_sequence`].
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{
     AUTOINCREMENT_SEQ_PREFIX, BTreeTable, Schema, autoincrement_sequence_name,
 };
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, Stmt, TableConstraint, Update};
 
 use super::sqlite_sequence::Counter;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Returns the AUTOINCREMENT flag of each PRIMARY KEY clause.
 fn words(body: &mut CreateTableBody) -> impl Iterator<Item = &mut bool> {

@@ -3,15 +3,14 @@
 use std::num::NonZero;
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::schema_text;
 use ferrolite_sql_text::lexer::Scanner;
-use limbo_core::{Connection, NamespaceId, Numeric, Value};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
+use limbo_core::{Connection, Numeric, Value};
 
 /// A row of `sqlite_schema`.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,14 +9,14 @@ use std::num::NonZero;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{Schema, Sequence, autoincrement_sequence_name};
-use limbo_core::{Connection, LimboError, NamespaceId, Value};
+use limbo_core::{Connection, LimboError, Value};
 
 use super::schema_rows::{begun, nested};
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
 /// The name prefix of the engine's own counter tables, which duplicate `sqlite_sequence`.
 const ENGINE_COUNTER_PREFIX: &str = "__turso_internal_seq___turso_internal_autoincrement_";
 

@@ -20,21 +20,20 @@
 pub mod write_order;
 
 use ferrolite_sql_functions::application;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::{self, Scope};
 use ferrolite_sql_syntax::ast::tables::{MARK, has_rowid};
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema, Table};
-use limbo_core::{LimboError, NamespaceId, WalkControl, walk_expr_mut};
+use limbo_core::{LimboError, WalkControl, walk_expr_mut};
 use turso_parser::ast::{
     CreateTableBody, Expr, Indexed, InsertBody, Name, OneSelect, ResultColumn, Select, SelectTable,
     SortOrder, SortedColumn, Stmt, Update,
 };
 
 use super::create_table_text::{Edits, Part, TableText, Word};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Like [`MARK`], for a key that is a single column declared as INTEGER.
 const INTEGER_MARK: &str = "integer without rowid";

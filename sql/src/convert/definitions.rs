@@ -8,9 +8,9 @@ use std::sync::Arc;
 use ferrolite_pager::validate::{self, SchemaEntry};
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::ddl;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::create_table_text;
 use ferrolite_sql_syntax::parser::{bracket_identifiers, definition};
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, Schema};
 
 use super::{Stop, vector_indexes};
@@ -99,7 +99,7 @@ impl Definitions {
             .filter_map(describe)
         {
             // The import check reports a table that cannot be added.
-            let _ = schema.add_btree_table(NamespaceId::ROOT, Arc::new(table));
+            let _ = schema.add_btree_table(MAIN, Arc::new(table));
         }
         schema
     }

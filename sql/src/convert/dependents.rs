@@ -8,8 +8,9 @@
 //! They would otherwise fail only when a client reads the view or changes the table, long after the import.
 
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, NamespaceId};
+use limbo_core::Connection;
 
 use super::Stop;
 use crate::import_check::{plain, unsupported};
@@ -34,7 +35,7 @@ fn statements(user: &SchemaEntry, connection: &Connection) -> Vec<String> {
         return vec![format!("SELECT * FROM {}", literal::identifier(&user.name))];
     }
     let schema = connection.current_schema();
-    let table = schema.get_btree_table(NamespaceId::ROOT, &user.table.to_ascii_lowercase());
+    let table = schema.get_btree_table(MAIN, &user.table.to_ascii_lowercase());
     let Some(table) = table else {
         return Vec::new();
     };

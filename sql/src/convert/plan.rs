@@ -8,9 +8,9 @@ use ferrolite_pager::PageFile;
 use ferrolite_pager::content::{Collation, Column, Content, Encoding, Kind, Value};
 use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_sql_dialect::connections::connect;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_wal::view::{NoPages, WalView};
-use limbo_core::NamespaceId;
 use turso_parser::ast::SortOrder;
 
 use super::definitions::Definitions;
@@ -267,8 +267,8 @@ impl Plan {
         let connection = connect(database.engine()?).map_err(Error::from)?;
         dependents::check(&self.users, &database.connect()?)?;
         let schema = connection.current_schema();
-        for index in schema.indexes(NamespaceId::ROOT) {
-            let table = schema.get_btree_table(NamespaceId::ROOT, &index.table_name);
+        for index in schema.indexes(MAIN) {
+            let table = schema.get_btree_table(MAIN, &index.table_name);
             let is_generated = |position: usize| {
                 let column = table
                     .as_ref()

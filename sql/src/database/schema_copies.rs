@@ -11,8 +11,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Schema;
@@ -29,7 +29,7 @@ pub(crate) struct SchemaCopies(Mutex<VecDeque<Arc<Connection>>>);
 impl SchemaCopies {
     /// Returns whether the schema is large enough for shallow copies.
     pub(crate) fn are_useful(schema: &Schema) -> bool {
-        schema.tables(ROOT).count() >= MIN_TABLES
+        schema.tables(MAIN).count() >= MIN_TABLES
     }
 
     /// Commits a transaction that has changed the schema, whose stored ASTs must be rewritten.
@@ -84,7 +84,7 @@ fn connect(engine: &Arc<Engine>) -> Result<Option<Arc<Connection>>> {
     connection.get_pager().clear_page_cache(false);
     let schema = connection.current_schema();
     let mut names = views.iter().flatten().filter_map(|name| name.to_text());
-    let are_parsed = names.all(|name| schema.get_view(ROOT, name).is_some());
+    let are_parsed = names.all(|name| schema.get_view(MAIN, name).is_some());
     Ok(are_parsed.then_some(connection))
 }
 
@@ -94,17 +94,17 @@ fn update(copy: &mut Schema, original: &Schema) -> Result {
     let mut names: BTreeSet<String> = differing(copy, &wanted).collect();
     names.extend(differing(original, &addresses(copy)));
     for name in &names {
-        copy.remove_table(ROOT, name);
-        copy.take_indices(ROOT, name);
-        copy.take_triggers(ROOT, name);
-        if original.get_view(ROOT, name).is_none() && copy.get_view(ROOT, name).is_some() {
-            copy.remove_view(ROOT, name)?;
+        copy.remove_table(MAIN, name);
+        copy.take_indices(MAIN, name);
+        copy.take_triggers(MAIN, name);
+        if original.get_view(MAIN, name).is_none() && copy.get_view(MAIN, name).is_some() {
+            copy.remove_view(MAIN, name)?;
         }
     }
     for name in names {
         add_objects(copy, original, name)?;
     }
-    copy.set_sequences(ROOT, original.sequences_by_name(ROOT).clone());
+    copy.set_sequences(MAIN, original.sequences_by_name(MAIN).clone());
     copy.analyze_stats.clone_from(&original.analyze_stats);
     copy.schema_version = original.schema_version;
     debug_assert!(addresses(copy) == wanted, "the copy has other objects");
@@ -113,27 +113,27 @@ fn update(copy: &mut Schema, original: &Schema) -> Result {
 
 /// Adds a table or view of `original` to `copy`, with its indexes and triggers.
 fn add_objects(copy: &mut Schema, original: &Schema, name: String) -> Result {
-    if let Some(view) = original.get_view(ROOT, &name) {
-        if copy.get_view(ROOT, &name).is_none() {
-            copy.add_view(ROOT, (*view).clone())?;
+    if let Some(view) = original.get_view(MAIN, &name) {
+        if copy.get_view(MAIN, &name).is_none() {
+            copy.add_view(MAIN, (*view).clone())?;
         }
-        if let Some(copied) = copy.view_mut(ROOT, &name) {
+        if let Some(copied) = copy.view_mut(MAIN, &name) {
             *copied = view;
         }
     }
-    let indexes = original.indices_including_backing(ROOT, &name);
+    let indexes = original.indices_including_backing(MAIN, &name);
     let indexes: VecDeque<_> = indexes.cloned().collect();
     if !indexes.is_empty() {
-        copy.insert_indices(ROOT, name.clone(), indexes);
+        copy.insert_indices(MAIN, name.clone(), indexes);
     }
-    let triggers = original.get_triggers_for_table(ROOT, &name);
+    let triggers = original.get_triggers_for_table(MAIN, &name);
     let triggers: VecDeque<_> = triggers.cloned().collect();
     if !triggers.is_empty() {
-        copy.insert_triggers(ROOT, name.clone(), triggers);
+        copy.insert_triggers(MAIN, name.clone(), triggers);
     }
-    if let Some(table) = original.get_table(ROOT, &name) {
+    if let Some(table) = original.get_table(MAIN, &name) {
         copy.register_table_root_page(&name, &table);
-        copy.insert_table(ROOT, name, table);
+        copy.insert_table(MAIN, name, table);
     }
     Ok(())
 }
@@ -144,10 +144,10 @@ fn address<T>(object: &Arc<T>) -> usize {
 
 /// Returns the sorted addresses of all objects. A shared object is never changed, so its address identifies it.
 fn addresses(schema: &Schema) -> Vec<usize> {
-    let mut addresses: Vec<usize> = schema.tables(ROOT).map(address).collect();
-    addresses.extend(schema.views(ROOT).map(|(_, view)| address(view)));
-    addresses.extend(schema.indexes(ROOT).map(address));
-    addresses.extend(schema.triggers(ROOT).map(address));
+    let mut addresses: Vec<usize> = schema.tables(MAIN).map(address).collect();
+    addresses.extend(schema.views(MAIN).map(|(_, view)| address(view)));
+    addresses.extend(schema.indexes(MAIN).map(address));
+    addresses.extend(schema.triggers(MAIN).map(address));
     addresses.sort_unstable();
     addresses
 }
@@ -155,13 +155,13 @@ fn addresses(schema: &Schema) -> Vec<usize> {
 /// Returns the names of the tables and views to which an object belongs whose address is not `known`, in lowercase.
 fn differing<'a>(schema: &'a Schema, known: &'a [usize]) -> impl Iterator<Item = String> + 'a {
     let is_other = move |address| known.binary_search(&address).is_err();
-    let tables = schema.table_names(ROOT).zip(schema.tables(ROOT));
+    let tables = schema.table_names(MAIN).zip(schema.tables(MAIN));
     let tables = tables.filter_map(move |(name, it)| is_other(address(it)).then_some(name));
-    let views = schema.views(ROOT);
+    let views = schema.views(MAIN);
     let views = views.filter_map(move |(name, it)| is_other(address(it)).then_some(name));
-    let indexes = schema.indexes(ROOT).filter(move |it| is_other(address(it)));
+    let indexes = schema.indexes(MAIN).filter(move |it| is_other(address(it)));
     let triggers = schema
-        .triggers(ROOT)
+        .triggers(MAIN)
         .filter(move |it| is_other(address(it)));
     tables
         .chain(views)

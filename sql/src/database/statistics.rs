@@ -8,9 +8,10 @@ use std::hash::Hasher;
 use std::hash::{DefaultHasher, Hash};
 use std::sync::{Arc, Weak};
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::engine::reader;
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, Database as Engine, LimboError, NamespaceId};
+use limbo_core::{Connection, Database as Engine, LimboError};
 use parking_lot::Mutex;
 
 /// The last shared schema that received statistics, and the hash of their rows.
@@ -51,7 +52,7 @@ impl Statistics {
 fn hash_of_rows(connection: &Arc<Connection>) -> Option<u64> {
     connection
         .current_schema()
-        .get_btree_table(NamespaceId::ROOT, "sqlite_stat1")?;
+        .get_btree_table(MAIN, "sqlite_stat1")?;
     let _reader = reader::enter(connection);
     let mut hasher = DefaultHasher::new();
     let query = connection.prepare("SELECT * FROM sqlite_stat1");

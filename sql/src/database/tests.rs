@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Barrier};
 
 use ferrolite_pager::PageFile;
-use ferrolite_sql_runtime::context::temporary::ROOT;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_wal::view::{NoPages, WalView};
 
@@ -36,7 +36,7 @@ fn sessions_share_the_current_statistics() {
     let mut writer = database.connect().unwrap();
     let rows = |session: &Session| {
         let schema = session.connection().current_schema();
-        schema.analyze_stats.table_stats(ROOT, "t")?.row_count
+        schema.analyze_stats.table_stats(MAIN, "t")?.row_count
     };
     run(
         &mut writer,
@@ -102,7 +102,7 @@ fn a_transaction_copies_the_schema_once() {
     );
     let table = |session: &Session| {
         let schema = session.connection().current_schema();
-        schema.get_btree_table(ROOT, "t").unwrap()
+        schema.get_btree_table(MAIN, "t").unwrap()
     };
     let first = table(&session);
     for sql in [
@@ -131,14 +131,14 @@ fn with_large_schema(database: &Arc<Database>) -> Session {
 
 fn describe(session: &Session) -> BTreeSet<String> {
     let schema = session.connection().current_schema();
-    let tables = schema.table_names(ROOT).map(|name| {
-        let root = schema.get_btree_table(ROOT, name).map(|it| it.root_page);
-        let indexes: Vec<_> = schema.get_indices(ROOT, name).collect();
+    let tables = schema.table_names(MAIN).map(|name| {
+        let root = schema.get_btree_table(MAIN, name).map(|it| it.root_page);
+        let indexes: Vec<_> = schema.get_indices(MAIN, name).collect();
         format!("{name} {root:?} {indexes:?}")
     });
-    let views = schema.views(ROOT).map(|it| format!("{it:?}"));
-    let triggers = schema.triggers(ROOT).map(|it| format!("{it:?}"));
-    let sequences = schema.sequences_by_name(ROOT).keys().cloned();
+    let views = schema.views(MAIN).map(|it| format!("{it:?}"));
+    let triggers = schema.triggers(MAIN).map(|it| format!("{it:?}"));
+    let sequences = schema.sequences_by_name(MAIN).keys().cloned();
     let objects = tables.chain(views).chain(triggers).chain(sequences);
     objects.chain([schema.schema_version.to_string()]).collect()
 }
@@ -150,7 +150,7 @@ fn a_series_of_changes_does_not_copy_a_large_schema() {
     let mut session = with_large_schema(&database);
     let table = |session: &Session| {
         let schema = session.connection().current_schema();
-        schema.get_btree_table(ROOT, "t0").unwrap()
+        schema.get_btree_table(MAIN, "t0").unwrap()
     };
     let first = table(&session);
     for sql in [

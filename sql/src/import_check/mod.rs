@@ -22,11 +22,12 @@ use ferrolite_pager::validate::{self, SchemaEntry};
 use ferrolite_pager::{PageFile, auto_vacuum};
 use ferrolite_sql_dialect::connections::{connect, open_engine};
 use ferrolite_sql_dialect::ddl;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_syntax::ast::scope::EMPTY_SCHEMA;
 use ferrolite_sql_text::literal;
 use ferrolite_wal::view::{NoPages, WalView};
-use limbo_core::{Connection, MemoryIO, NamespaceId, Numeric, Value};
+use limbo_core::{Connection, MemoryIO, Numeric, Value};
 
 use crate::database::Database;
 use crate::session::Session;
@@ -261,7 +262,7 @@ pub(crate) fn plain(error: impl Into<Error>) -> String {
 /// Returns the first object that is in the file but not in the engine's schema.
 fn unknown(entries: &[SchemaEntry], connection: &Connection) -> Option<Unsupported> {
     let schema = connection.current_schema();
-    let root = NamespaceId::ROOT;
+    let root = MAIN;
     let tables = schema.table_names(root).map(|name| ("table", name));
     let indexes = schema.indexes(root);
     let indexes = indexes.map(|index| ("index", index.name.as_str()));

@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use limbo_core::NamespaceId;
+use ferrolite_sql_runtime::MAIN;
 use limbo_core::schema::Schema;
 use turso_parser::ast::RefAct;
 
@@ -18,10 +18,7 @@ pub(super) fn has_cycle(schema: &Schema) -> bool {
         )
     };
     let mut edges = Vec::new();
-    for table in schema
-        .tables(NamespaceId::ROOT)
-        .filter_map(|table| table.btree())
-    {
+    for table in schema.tables(MAIN).filter_map(|table| table.btree()) {
         let keys = table.foreign_keys.iter();
         let acting = keys.filter(|key| acts(key.on_delete) || acts(key.on_update));
         edges.extend(

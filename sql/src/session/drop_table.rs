@@ -11,16 +11,15 @@ use std::sync::Arc;
 use ferrolite_sql_bytecode::{Insn, programs};
 use ferrolite_sql_corrections::virtual_table_writes::flushing;
 use ferrolite_sql_dialect as dialect;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::guard::Kind;
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, LimboError, NamespaceId};
+use limbo_core::{Connection, LimboError};
 
 use super::{Session, Statement, Step};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The rows that SQLite deletes before it drops a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,14 +13,15 @@ use std::sync::Arc;
 
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::ddl::name_case;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::engine::write_lock::WriteLock;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::value::ValueRef;
 use ferrolite_sql_schema::sqlite_sequence;
 use ferrolite_sql_text::literal;
 use ferrolite_wal::view::TakenTransaction;
+use limbo_core::Connection;
 use limbo_core::schema::BTreeTable;
-use limbo_core::{Connection, NamespaceId};
 
 use super::{Session, Step};
 use crate::database::Database;
@@ -112,8 +113,8 @@ impl Database {
 /// Returns the native WITHOUT ROWID tables.
 fn native_without_rowid(connection: &Connection) -> Vec<Arc<BTreeTable>> {
     let schema = connection.current_schema();
-    let names = schema.table_names(NamespaceId::ROOT);
-    let tables = names.filter_map(|name| schema.get_btree_table(NamespaceId::ROOT, name));
+    let names = schema.table_names(MAIN);
+    let tables = names.filter_map(|name| schema.get_btree_table(MAIN, name));
     tables.filter(|table| !table.has_rowid).collect()
 }
 

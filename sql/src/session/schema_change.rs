@@ -6,8 +6,8 @@ use ferrolite_sql_corrections::compat::instead_of_ddl::Change;
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::changed_objects;
 use ferrolite_sql_dialect::ddl::Definition;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::settings;
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::virtual_tables;
 use ferrolite_sql_schema::schema_rows::begun;
@@ -58,7 +58,7 @@ impl Session {
         }
         let schema = self.connection.current_schema();
         // The first is `sqlite_schema`.
-        let mut tables = schema.tables(ROOT).filter_map(|table| table.btree());
+        let mut tables = schema.tables(MAIN).filter_map(|table| table.btree());
         if tables.nth(1).is_some() {
             return;
         }

@@ -8,8 +8,8 @@
 
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::Dialect;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::budget;
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::guard::Kind;
 use ferrolite_sql_runtime::transaction::Nested;
@@ -66,14 +66,14 @@ impl Session {
         let previous = connection.current_schema();
         let mut schema = Schema::with_options(false, &Dialect)?;
         schema.schema_version = connection.read_schema_version()?;
-        for (name, table) in previous.table_names(ROOT).zip(previous.tables(ROOT)) {
+        for (name, table) in previous.table_names(MAIN).zip(previous.tables(MAIN)) {
             // Table-valued functions have no row in the schema table.
             if matches!(**table, Table::Virtual(_)) && table.get_column_by_name(ID_COLUMN).is_none()
             {
-                schema.insert_table(ROOT, name.to_owned(), table.clone());
+                schema.insert_table(MAIN, name.to_owned(), table.clone());
             }
         }
-        schema.set_sequences(ROOT, previous.sequences_by_name(ROOT).clone());
+        schema.set_sequences(MAIN, previous.sequences_by_name(MAIN).clone());
         schema.analyze_stats.clone_from(&previous.analyze_stats);
         drop(previous);
         connection.with_schema_mut(|current| *current = schema)?;

@@ -4,10 +4,11 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::normalize::{Normalized, normalize};
 use limbo_core::schema::{Column, Schema, Table, View};
-use limbo_core::{NamespaceId, QueryMode, StatementStatusCounter};
+use limbo_core::{QueryMode, StatementStatusCounter};
 
 use super::Statement;
 
@@ -66,9 +67,9 @@ impl Names {
     }
 
     fn add_table(&mut self, name: &str, schema: &Schema) {
-        if let Some(table) = schema.get_table(NamespaceId::ROOT, name) {
+        if let Some(table) = schema.get_table(MAIN, name) {
             add_once(&mut self.tables, table);
-        } else if let Some(view) = schema.get_view(NamespaceId::ROOT, name) {
+        } else if let Some(view) = schema.get_view(MAIN, name) {
             add_once(&mut self.views, view);
         } else {
             return;

@@ -18,9 +18,10 @@ mod queries;
 use std::cell::Cell;
 use std::collections::HashMap;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary::{self, Schemas};
+use limbo_core::LimboError;
 use limbo_core::schema::Schema;
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
     AlterTable, AlterTableBody, CommonTableExpr, CreateTableBody, InsertBody, Name, QualifiedName,
     Stmt, Update,
@@ -198,7 +199,7 @@ pub fn check_stored_views<'a>(
         let sql = sql.unwrap_or("CREATE VIEW t AS SELECT 1");
         if let Some(view) = parser::unresolved_view(name, sql) {
             // The engine reports a duplicate name when it loads the file.
-            drop(schema.add_view(NamespaceId::ROOT, view));
+            drop(schema.add_view(MAIN, view));
         }
     }
     let mut measure = Measure::new(&schema);

@@ -3,7 +3,7 @@
 //! This is an allow-list, so an unknown statement is assumed to leave state.
 
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
-use ferrolite_sql_text::settings::SETTINGS;
+use ferrolite_sql_text::settings::{INSPECTING_PRAGMAS, SETTINGS};
 use ferrolite_sql_text::statements;
 
 use super::pragma::Assignment;
@@ -31,21 +31,8 @@ const STATELESS: [&str; 19] = [
     ";",
 ];
 
-/// The PRAGMAs whose argument selects an object, or whose value is stored in the database.
-const STATELESS_PRAGMAS: [&str; 12] = [
-    "application_id",
-    "foreign_key_check",
-    "foreign_key_list",
-    "index_info",
-    "index_list",
-    "index_xinfo",
-    "integrity_check",
-    "quick_check",
-    "table_info",
-    "table_list",
-    "table_xinfo",
-    "user_version",
-];
+/// PRAGMAs whose value belongs to the database, not to the session.
+const STORED_PRAGMAS: [&str; 2] = ["application_id", "user_version"];
 
 /// The state that SQL leaves on its connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -98,7 +85,13 @@ impl SessionState {
             Some(setting) if setting.default.is_none() || setting.default != pragma.boolean() => {
                 Self::Essential
             }
-            _ if STATELESS_PRAGMAS.iter().any(|name| pragma.is(name)) => Self::None,
+            _ if INSPECTING_PRAGMAS
+                .iter()
+                .chain(&STORED_PRAGMAS)
+                .any(|name| pragma.is(name)) =>
+            {
+                Self::None
+            }
             _ => Self::Incidental,
         }
     }

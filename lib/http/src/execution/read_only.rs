@@ -5,20 +5,8 @@
 
 use ferrolite_sql_text::classify;
 use ferrolite_sql_text::lexer::{TokenKind, tokens};
+use ferrolite_sql_text::settings::INSPECTING_PRAGMAS;
 
-/// PRAGMAs that only read, with or without an argument.
-const INSPECTING: [&str; 10] = [
-    "foreign_key_check",
-    "foreign_key_list",
-    "index_info",
-    "index_list",
-    "index_xinfo",
-    "integrity_check",
-    "quick_check",
-    "table_info",
-    "table_list",
-    "table_xinfo",
-];
 /// PRAGMAs that only read if they have no argument.
 const REPORTING: [&str; 14] = [
     "application_id",
@@ -122,7 +110,7 @@ fn pragma_only_reads(sql: &str) -> bool {
         return false;
     };
     let is_named = |known: &&str| name.is_keyword(sql, known);
-    INSPECTING.iter().any(is_named) || argument.is_empty() && REPORTING.iter().any(is_named)
+    INSPECTING_PRAGMAS.iter().any(is_named) || argument.is_empty() && REPORTING.iter().any(is_named)
 }
 
 #[cfg(test)]

@@ -7,13 +7,12 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::from_clause;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
-use limbo_core::{Connection, LimboError, NamespaceId};
+use limbo_core::{Connection, LimboError};
 use turso_parser::ast::{FromClause, Name, Select, SelectTable, Stmt, TriggerCmd, Update};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Rejects CREATE INDEX and CREATE TRIGGER on a missing table, even with IF NOT EXISTS and an existing object of that
 /// name.

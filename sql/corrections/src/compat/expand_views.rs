@@ -12,6 +12,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::from_clause::{froms, tables};
 use ferrolite_sql_syntax::ast::scope::{self, Output, Relation, Scope};
@@ -22,7 +23,7 @@ use ferrolite_sql_syntax::expansion;
 use ferrolite_sql_syntax::parser::empty_in_sort_term;
 use limbo_core::Dialect;
 use limbo_core::schema::{Schema, View};
-use limbo_core::{Connection, LimboError, NamespaceId, SqliteDialect};
+use limbo_core::{Connection, LimboError, SqliteDialect};
 use turso_parser::ast::{
     As, Cmd, Expr, FromClause, Indexed, Name, OneSelect, QualifiedName, ResultColumn, Select,
     SelectTable, Stmt, Update,
@@ -42,8 +43,7 @@ struct ExpandViews {
 
 /// Whether a table in FROM refers to a view.
 pub(crate) fn is_view(table: &SelectTable, schema: &Schema) -> bool {
-    let has_views =
-        || schema.views(NamespaceId::ROOT).next().is_some() || temporary::has_any(schema);
+    let has_views = || schema.views(MAIN).next().is_some() || temporary::has_any(schema);
     matches!(table, SelectTable::Table(name, ..) | SelectTable::TableCall(name, ..) if has_views() && temporary::view(schema, name, false).is_some())
 }
 
@@ -219,7 +219,7 @@ pub fn remember(
     let schema = connection.current_schema();
     let mut queries = Vec::new();
     for (name, text) in texts {
-        let known = schema.get_view(NamespaceId::ROOT, &name);
+        let known = schema.get_view(MAIN, &name);
         let parsed = SqliteDialect.parse(&text).map(|(cmd, _)| cmd);
         if let Some(known) = known
             && let Ok(Some(Cmd::Stmt(Stmt::CreateView { select, .. }))) = parsed
@@ -235,7 +235,7 @@ pub fn remember(
     }
     connection.with_schema_mut(|schema| {
         for (name, select) in queries {
-            if let Some(view) = schema.view_mut(NamespaceId::ROOT, &name) {
+            if let Some(view) = schema.view_mut(MAIN, &name) {
                 let view = Arc::make_mut(view);
                 name_unnamed(view, &select);
                 view.select_stmt = select;

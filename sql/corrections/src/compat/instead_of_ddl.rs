@@ -5,14 +5,13 @@
 //! `sqlite_schema`, with the text that SQLite would store, and makes the engine reload the schema. For DROP VIEW it
 //! drops the triggers first. [`instead_of_triggers`](super::instead_of_triggers) describes how the triggers run.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary::{self, Schemas};
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::schema_text;
+use limbo_core::LimboError;
 use limbo_core::schema::Schema;
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{QualifiedName, Stmt, TransactionType, TriggerTime};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// A change of a view's triggers.
 #[derive(Debug, Clone)]

@@ -20,22 +20,21 @@ use std::sync::Arc;
 
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_functions as functions;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::{SessionContext, temporary};
 use ferrolite_sql_syntax::ast::properties::{self, bracketed};
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::triggers::as_statement;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use ferrolite_sql_text::literal;
+use limbo_core::LimboError;
 use limbo_core::schema::{BTreeTable, Schema, Table, Trigger, View};
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
     Expr, Literal, Name, OneSelect, Operator, ResolveType, ResultColumn, Select, SelectBody, Stmt,
     TriggerCmd, TriggerEvent, TriggerTime,
 };
 
 use super::view_columns::{self, ViewColumn};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The infix in the name of a stand-in table.
 const INSTEAD: &str = " instead of ";

@@ -4,12 +4,13 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::properties::ExprProperties;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
+use limbo_core::LimboError;
 use limbo_core::schema::{Schema, Trigger, View};
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
     As, Expr, FromClause, InsertBody, JoinOperator, JoinedSelectTable, Name, OneSelect,
     QualifiedName, ResultColumn, Select, SelectTable, Set, Stmt, TriggerEvent, Update,
@@ -17,8 +18,6 @@ use turso_parser::ast::{
 
 use super::instead_of_triggers::{self, Event, select};
 use super::view_columns::{self, ViewColumn, position};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The view that a statement changes, with its alias in the statement.
 struct Target {

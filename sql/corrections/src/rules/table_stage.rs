@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::rule::{self, Snapshot, Stage, Trace};
 use ferrolite_sql_schema::foreign_keys::parent_keys;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, Schema, Table};
 
 use crate::rules::tables::TABLES;
@@ -31,7 +31,7 @@ impl Stage for Described<'static> {
 /// Returns the tables that lack a correction or have an outdated one, in their corrected form.
 pub fn corrected(schema: &Schema, trace: Option<&Trace>) -> Result<Vec<Arc<BTreeTable>>> {
     let mut changed = Vec::new();
-    for kept in schema.tables(NamespaceId::ROOT) {
+    for kept in schema.tables(MAIN) {
         let Table::BTree(kept) = &**kept else {
             continue;
         };

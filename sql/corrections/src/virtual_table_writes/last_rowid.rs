@@ -9,8 +9,8 @@ use std::sync::{Arc, OnceLock};
 use ferrolite_sql_bytecode::instructions::add_cursor;
 use ferrolite_sql_bytecode::programs::allocate;
 use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::Result;
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_runtime::virtual_tables::reading;
 use limbo_core::native_ext::{self, TableUpdate, VTabKind, VirtualTableModule};
 use limbo_core::types::IOResultOr;
@@ -49,7 +49,7 @@ fn create_table() -> Result<Arc<VirtualTable>> {
     let database = Database::do_open(Arc::new(MemoryIO::new()), ":memory:", options)?;
     let schema = database.connect(ConnectOpts::new())?.current_schema();
     let table = schema
-        .get_table(ROOT, NAME)
+        .get_table(MAIN, NAME)
         .and_then(|it| it.virtual_table());
     table.ok_or_else(|| LimboError::InternalError("a module has no table".to_owned()))
 }

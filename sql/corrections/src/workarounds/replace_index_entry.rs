@@ -12,13 +12,13 @@
 //! columns with defaults, or triggers that write. Those cases need
 //! [`upsert_resolution`](super::conflicts::upsert_resolution), and are rejected where it does not apply.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity;
 use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::LimboError;
 use limbo_core::schema::{BTreeTable, Index, Schema, Trigger};
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{InsertBody, ResolveType, Stmt, TriggerCmd, TriggerEvent};
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
 const REPLACE: Option<ResolveType> = Some(ResolveType::Replace);
 
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {

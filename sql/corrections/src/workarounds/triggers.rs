@@ -30,8 +30,9 @@ use ferrolite_sql_bytecode::verifier::Baseline;
 use ferrolite_sql_bytecode::verifier::stages::Stage;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, Subprogram};
 use ferrolite_sql_functions::last_edits::{self, Columns};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
-use ferrolite_sql_runtime::context::temporary::{ROOT, Schemas};
+use ferrolite_sql_runtime::context::temporary::Schemas;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::Schema;
 use limbo_core::{Connection, PrepareContext, QueryMode, Statement};
@@ -60,7 +61,7 @@ pub struct Edits {
 
 /// Whether a statement changes rows while the session has any trigger.
 pub fn may_fire(stmt: &Stmt, schemas: &Schemas) -> bool {
-    let has_triggers = |schema: &Schema| schema.triggers(ROOT).next().is_some();
+    let has_triggers = |schema: &Schema| schema.triggers(MAIN).next().is_some();
     changes_rows(stmt)
         && (has_triggers(schemas.main()) || schemas.temporary().is_some_and(has_triggers))
 }

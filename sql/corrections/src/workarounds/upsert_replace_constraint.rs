@@ -10,17 +10,16 @@
 //! OR ABORT it ignores the clauses of all constraints. [`upsert_resolution`](super::conflicts::upsert_resolution) restores
 //! those of the other keys in a client's statement. If any other clause would be lost, the statement is rejected.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity;
 use ferrolite_sql_syntax::ast::scope::is_rowid;
 use ferrolite_sql_syntax::ast::upserts;
 use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::LimboError;
 use limbo_core::schema::{Index, Schema, Trigger};
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{
     Expr, InsertBody, ResolveType, SortedColumn, Stmt, TriggerCmd, TriggerEvent, Upsert,
 };
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 pub(crate) fn rewrite(stmt: &mut Stmt, schema: &Schema) -> Result {
     let Stmt::Insert {

@@ -12,8 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ferrolite_sql_corrections::compat::expand_in_table::ExpandInTable;
 use ferrolite_sql_functions as functions;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::attached::{Ids, SEPARATOR, has_relation};
-use ferrolite_sql_runtime::context::temporary::{self, ROOT};
+use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_runtime::engine::packed;
 use ferrolite_sql_runtime::virtual_tables::{self, request};
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
@@ -80,7 +81,7 @@ impl Catalog<'_> {
     /// Whether a name refers to a table-valued function, which is the same in every database.
     fn is_function(&self, database: &str, name: &str) -> bool {
         let is_function = |schema: &Schema| {
-            let table = schema.get_table(ROOT, name);
+            let table = schema.get_table(MAIN, name);
             table.is_some_and(|table| is_function(&table))
         };
         let attached = self.attachment(database);

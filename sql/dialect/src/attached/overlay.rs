@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::attached::{Attachment, Overlay};
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::empty_in_sort_term;
 use limbo_core::LimboError;
@@ -49,7 +49,7 @@ impl Catalog<'_> {
                 continue;
             }
             let within = (database != "temp").then_some(&*database);
-            for (name, view) in schema.views(ROOT) {
+            for (name, view) in schema.views(MAIN) {
                 let mut query = Stmt::Select(empty_in_sort_term::query_of(view));
                 match names::flatten(&mut query, self, within, &overlay) {
                     // An invalid view must not fail other statements. The engine reports it when it is used.
@@ -66,8 +66,8 @@ impl Catalog<'_> {
                 };
                 if !is_home {
                     view.name = flat(&database, &view.name);
-                    overlay.add_view(ROOT, view)?;
-                } else if let Some(known) = overlay.view_mut(ROOT, name) {
+                    overlay.add_view(MAIN, view)?;
+                } else if let Some(known) = overlay.view_mut(MAIN, name) {
                     *known = Arc::new(view);
                 }
             }
@@ -77,13 +77,13 @@ impl Catalog<'_> {
 }
 
 fn add_tables(overlay: &mut Schema, database: &str, schema: &Schema) {
-    for name in schema.table_names(ROOT).chain(["sqlite_master"]) {
-        let Some(table) = schema.get_table(ROOT, name) else {
+    for name in schema.table_names(MAIN).chain(["sqlite_master"]) {
+        let Some(table) = schema.get_table(MAIN, name) else {
             continue;
         };
         if names::is_function(&table) {
-            if overlay.get_table(ROOT, name).is_none() {
-                overlay.insert_table(ROOT, name.to_owned(), table);
+            if overlay.get_table(MAIN, name).is_none() {
+                overlay.insert_table(MAIN, name.to_owned(), table);
             }
             continue;
         }
@@ -95,15 +95,15 @@ fn add_tables(overlay: &mut Schema, database: &str, schema: &Schema) {
             table.foreign_keys.clear();
             Arc::new(Table::BTree(Arc::new(table)))
         });
-        let indexes = schema.get_indices(ROOT, name).map(|index| {
+        let indexes = schema.get_indices(MAIN, name).map(|index| {
             let mut index = Index::clone(index);
             index.table_name.clone_from(&key);
             Arc::new(index)
         });
-        overlay.insert_indices(ROOT, key.clone(), indexes.collect());
-        if let Some(statistics) = schema.analyze_stats.table_stats(ROOT, name) {
-            *overlay.analyze_stats.table_stats_mut(ROOT, &key) = statistics.clone();
+        overlay.insert_indices(MAIN, key.clone(), indexes.collect());
+        if let Some(statistics) = schema.analyze_stats.table_stats(MAIN, name) {
+            *overlay.analyze_stats.table_stats_mut(MAIN, &key) = statistics.clone();
         }
-        overlay.insert_table(ROOT, key, renamed.unwrap_or(table));
+        overlay.insert_table(MAIN, key, renamed.unwrap_or(table));
     }
 }

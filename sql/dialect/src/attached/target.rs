@@ -3,9 +3,10 @@
 //! A database of the cluster is read-only. A private one lacks the features that depend on corrections to the engine's
 //! in-memory schema, which the engine does not expose for an attached database.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::attached::{Attachment, has_index, has_relation};
-use ferrolite_sql_runtime::context::temporary::{self, ROOT};
+use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::LimboError;
 use limbo_core::schema::Schema;
@@ -110,7 +111,7 @@ fn find(session: &SessionContext, stmt: &mut Stmt) -> Option<Attachment> {
         Stmt::CreateIndex { tbl_name, .. } => has_relation(schema, tbl_name.as_str()),
         Stmt::DropIndex { .. } => has_index(schema, name),
         Stmt::DropTrigger { .. } => {
-            let mut triggers = schema.triggers(ROOT);
+            let mut triggers = schema.triggers(MAIN);
             triggers.any(|it| it.name.eq_ignore_ascii_case(name))
         }
         Stmt::Analyze { .. } | Stmt::Reindex { .. } if has_index(schema, name) => true,
@@ -138,7 +139,7 @@ fn has_generated_not_null(body: &CreateTableBody) -> bool {
 /// Refuses a write to a child or a parent table, and a statement that `drops` a parent.
 fn check_foreign_keys(schema: &Schema, table: &str, drops: bool) -> Result {
     let is_it = |name: &str| name.eq_ignore_ascii_case(table);
-    for child in schema.tables(ROOT).filter_map(|it| it.btree()) {
+    for child in schema.tables(MAIN).filter_map(|it| it.btree()) {
         let mut keys = child.foreign_keys.iter();
         if keys.any(|key| !drops && is_it(&child.name) || is_it(&key.parent_table)) {
             return Err(LimboError::ParseError(format!(

@@ -19,6 +19,7 @@ pub mod virtual_tables;
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::context::{SessionContext, temporary};
 use ferrolite_sql_runtime::error::Error;
@@ -266,7 +267,7 @@ impl Definition {
 /// Gives a new trigger its stored text. The engine's own text would name the columns of its subqueries differently.
 fn remember_trigger(connection: &Arc<Connection>, name: &str, text: &str) -> Result {
     connection.with_schema_mut(|schema| {
-        let mut triggers = schema.triggers_mut(temporary::ROOT);
+        let mut triggers = schema.triggers_mut(MAIN);
         if let Some(trigger) = triggers.find(|it| it.name.eq_ignore_ascii_case(name)) {
             text.clone_into(&mut Arc::make_mut(trigger).sql);
         }

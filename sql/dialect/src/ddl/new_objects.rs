@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use ferrolite_sql_bytecode::instructions::numbered;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, programs};
-use ferrolite_sql_runtime::context::temporary::ROOT;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::virtual_tables::module;
 use ferrolite_sql_schema::schema_rows::{self, Row};
 use limbo_core::schema::Schema;
@@ -87,13 +87,13 @@ fn load_rows(connection: &Arc<Connection>, new: &[Row]) -> Result {
 fn is_missing(schema: &Schema, row: &Row) -> bool {
     let is_it = |name: &str| name.eq_ignore_ascii_case(&row.name);
     match row.kind.as_str() {
-        "table" => schema.get_table(ROOT, &row.name).is_none(),
-        "view" => schema.get_view(ROOT, &row.name).is_none(),
+        "table" => schema.get_table(MAIN, &row.name).is_none(),
+        "view" => schema.get_view(MAIN, &row.name).is_none(),
         "index" => !schema
-            .get_indices(ROOT, &row.table)
+            .get_indices(MAIN, &row.table)
             .any(|it| is_it(&it.name)),
         "trigger" => {
-            let mut triggers = schema.get_triggers_for_table(ROOT, &row.table);
+            let mut triggers = schema.get_triggers_for_table(MAIN, &row.table);
             !triggers.any(|it| is_it(&it.name))
         }
         _ => false,

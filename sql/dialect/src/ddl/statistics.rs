@@ -9,7 +9,8 @@ use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use ferrolite_sql_runtime::context::temporary::{self, ROOT};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_schema::schema_rows::{all_rows, begun, nested, text_value};
@@ -117,11 +118,11 @@ impl Dropped {
         let (column, name, exists) = match stmt {
             Stmt::DropTable { tbl_name, .. } => {
                 let name = tbl_name.name.as_str();
-                ("tbl", name, schema.get_btree_table(ROOT, name).is_some())
+                ("tbl", name, schema.get_btree_table(MAIN, name).is_some())
             }
             Stmt::DropIndex { idx_name, .. } => {
                 let name = idx_name.name.as_str();
-                let mut indexes = schema.indexes(ROOT);
+                let mut indexes = schema.indexes(MAIN);
                 (
                     "idx",
                     name,
@@ -131,7 +132,7 @@ impl Dropped {
             _ => return None,
         };
         let has_statistics =
-            schema.has_table(ROOT, STATISTICS) && !name.eq_ignore_ascii_case(STATISTICS);
+            schema.has_table(MAIN, STATISTICS) && !name.eq_ignore_ascii_case(STATISTICS);
         (exists && has_statistics).then(|| Self {
             database: temporary::database_of(schema),
             column,

@@ -8,10 +8,11 @@ use std::sync::Arc;
 
 use ferrolite_search::Definition;
 use ferrolite_sql_corrections::compat::instead_of_ddl;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::budget;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::settings::WRITABLE_SCHEMA;
-use ferrolite_sql_runtime::context::temporary::{self, ROOT};
+use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::step::Step;
 use ferrolite_sql_runtime::virtual_tables::store::{SessionStore, engine_error};
@@ -169,7 +170,7 @@ impl Change {
         if_not_exists: bool,
     ) -> Result<bool> {
         let name = &self.definition().name;
-        let known = client.connection.current_schema().get_table(ROOT, name);
+        let known = client.connection.current_schema().get_table(MAIN, name);
         let is_built_in =
             known.is_some_and(|it| it.btree().is_none() && virtual_tables::of(&it).is_none());
         let row = rows.iter().find(|row| row.name.eq_ignore_ascii_case(name));

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_runtime::error_messages::fit;
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
-use limbo_core::{Connection, Dialect as _, NamespaceId, SqliteDialect};
+use limbo_core::{Connection, Dialect as _, SqliteDialect};
 
 use super::illegal_tokens::illegal;
 use super::unique::written;
 use crate::pragma::References;
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
 /// More arguments than any function with a fixed number of arguments takes.
 const MANY_ARGUMENTS: usize = 8;
 

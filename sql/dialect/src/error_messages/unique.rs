@@ -7,12 +7,12 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::{Error, code};
 use ferrolite_sql_syntax::parser::schema_text;
 use ferrolite_sql_text::literal;
-use limbo_core::{Connection, NamespaceId, Numeric, Value};
+use limbo_core::{Connection, Numeric, Value};
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
 const START: &str = "UNIQUE constraint failed: ";
 
 /// Returns the error as SQLite reports it.

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::attached::{Attachment, has_index, has_relation};
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_runtime::context::{self, Result, SessionContext};
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::error::{Error, code};
@@ -117,7 +117,7 @@ fn rows_of(
     }
     let connection = &link.companion.connection;
     let _reader = reader::enter(connection);
-    if attachment.is_private() && attachment.schema.views(ROOT).next().is_some() {
+    if attachment.is_private() && attachment.schema.views(MAIN).next().is_some() {
         // The engine has loaded the views from its own text.
         connection.force_reparse_schema_without_publish()?;
     }

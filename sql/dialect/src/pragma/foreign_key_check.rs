@@ -8,18 +8,17 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_schema::foreign_keys::orphan_queries::{orphans_of, temporary_orphans};
 use ferrolite_sql_schema::temporary_tables::temporary_tables;
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use limbo_core::schema::{BTreeTable, ForeignKey};
-use limbo_core::{Connection, LimboError, NamespaceId, Statement, StepResult, Value};
+use limbo_core::{Connection, LimboError, Statement, StepResult, Value};
 
 use super::names::{Kind, Names, References};
 use super::schema_functions::{Arguments, Rows};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 type Result<T> = std::result::Result<T, LimboError>;
 

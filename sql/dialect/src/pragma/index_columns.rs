@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary::database_of;
 use ferrolite_sql_schema::stored_columns;
 use ferrolite_sql_schema::without_rowid::{is_automatic, is_primary_key, primary_key_columns};
@@ -12,7 +13,7 @@ use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_text::lexer::Scanner;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
-use limbo_core::{Connection, LimboError, NamespaceId, Value};
+use limbo_core::{Connection, LimboError, Value};
 use turso_parser::ast::SortOrder;
 
 use super::names::schema_of;
@@ -20,7 +21,6 @@ use super::schema_functions::Arguments;
 
 type Result<T = ()> = std::result::Result<T, LimboError>;
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
 /// The number of columns of `index_info`. `index_xinfo` has further ones.
 const INFO_COLUMNS: usize = 3;
 /// The position of the collation in a row of `index_xinfo`.

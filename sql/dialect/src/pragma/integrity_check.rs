@@ -11,12 +11,13 @@ use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram, programs};
 use ferrolite_sql_corrections::compat::instead_of_triggers::is_stand_in;
 use ferrolite_sql_functions::guard_functions;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::{self, temporary};
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::BTreeTable;
-use limbo_core::{Connection, LimboError, NamespaceId, Value};
+use limbo_core::{Connection, LimboError, Value};
 
 use super::{Pragma, ignored_checks, virtual_tables};
 
@@ -79,8 +80,7 @@ pub(super) fn run(
                 is_temporary
             } else {
                 let main = connection.current_schema();
-                main.get_table(NamespaceId::ROOT, about).is_some()
-                    || main.get_view(NamespaceId::ROOT, about).is_some()
+                main.get_table(MAIN, about).is_some() || main.get_view(MAIN, about).is_some()
             };
             if is([SCHEMA_TABLE, "sqlite_master"]) || exists && is_temporary_schema {
                 check(database, Some(SCHEMA_TABLE))?

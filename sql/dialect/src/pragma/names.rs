@@ -5,21 +5,20 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::current;
 use ferrolite_sql_runtime::context::temporary::database_of;
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_syntax::parser::{definition, schema_text};
 use ferrolite_sql_text::literal;
 use limbo_core::schema::Schema;
-use limbo_core::{Connection, LimboError, NamespaceId, Value};
+use limbo_core::{Connection, LimboError, Value};
 use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, ForeignKeyClause, Name, RefAct, RefArg, Stmt,
     TableConstraint,
 };
 
 type Result<T> = std::result::Result<T, LimboError>;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use ferrolite_search::{Definition, Error, MODULES};
-use ferrolite_sql_runtime::context::temporary::ROOT;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::{Result, current};
 use ferrolite_sql_runtime::virtual_tables::store::{SessionStore, engine_error};
 use ferrolite_sql_runtime::virtual_tables::{self, Hosted, State, stand_in};
@@ -74,7 +74,7 @@ pub(super) fn show_tables(
         rows.retain_mut(|row| match row.as_mut_slice() {
             [owner, name, kind, ..] if owner.to_text() == Some(database) => {
                 let name = name.to_string().to_ascii_lowercase();
-                let Some(table) = schema.get_btree_table(ROOT, &name) else {
+                let Some(table) = schema.get_btree_table(MAIN, &name) else {
                     return virtual_tables::named(&schema, &name).is_none();
                 };
                 if shadows.contains(&name) {

@@ -11,9 +11,10 @@
 //! The rule applies to a single table. An index remains in use if it is unique or partial, or if the statement filters
 //! or sorts by its second column.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::patterns::{self, is_literal_or_parameter};
-use ferrolite_sql_syntax::ast::properties::{self, MAIN};
+use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};

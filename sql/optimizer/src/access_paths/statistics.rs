@@ -7,7 +7,7 @@
 //! A table may have grown since ANALYZE. Its statistics must not make a scan, or a search by some columns of an index,
 //! seem as cheap as the lookup of a unique key. The stored statistics do not change.
 
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use limbo_core::schema::{Index, Schema};
 
 /// The number of rows from which the engine prefers a seek, also for each value of an IN list.

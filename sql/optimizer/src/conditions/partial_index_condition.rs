@@ -8,9 +8,9 @@
 //!
 //! The engine uses a partial index only if the statement repeats its condition, so that is added in the index's spelling.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::patterns::is_column;
-use ferrolite_sql_syntax::ast::properties::MAIN;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::Result;

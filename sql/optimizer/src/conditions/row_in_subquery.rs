@@ -19,7 +19,8 @@
 
 mod lookup;
 
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, MAIN};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::{unwrapped, values, written_width};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::tables::finds_one_row;

@@ -21,6 +21,7 @@ mod rejections;
 
 use ferrolite_sql_bytecode::instructions::{at_mut, integer};
 use ferrolite_sql_bytecode::programs::{self, allocate, append, goto, target};
+use ferrolite_sql_bytecode::seeks::{self, Bound};
 use ferrolite_sql_bytecode::{Affinity, CmpInsFlags, Insn, PreparedProgram};
 use limbo_core::schema::Schema;
 
@@ -206,7 +207,12 @@ impl Skip<'_> {
                 affinity
             }
             Boundary::Set { cursor_id } => {
-                let seek = seek(cursor_id, self.current, 1, is_ascending, true, 0);
+                let current = Bound {
+                    register: self.current,
+                    count: 1,
+                    is_inclusive: true,
+                };
+                let seek = current.seek(cursor_id, true, is_ascending, 0);
                 ignore.push(forward(program, seek));
                 let read = Insn::Column {
                     cursor_id,
@@ -255,49 +261,15 @@ impl Skip<'_> {
             end,
             ..
         } = *self.index_loop;
-        let (start_reg, step) = (self.key, programs::len(program) + 2);
-        let (test, is_far, is_near) = (target(step + 2), step + 6, step + 8);
-        let next = match is_forward {
-            true => Insn::Next {
-                cursor_id,
-                pc_if_next: test,
-                fullscan: false,
-                is_index: false,
-            },
-            false => Insn::Prev {
-                cursor_id,
-                pc_if_prev: test,
-                fullscan: false,
-                is_index: false,
-            },
+        let step = programs::len(program) + 2;
+        let (is_far, is_near) = (step + 6, step + 8);
+        let bound = Bound {
+            register: self.key,
+            count: num_regs,
+            is_inclusive,
         };
-        let target_pc = target(is_near);
-        let if_reached = match (is_forward, is_inclusive) {
-            (true, true) => Insn::IdxGE {
-                cursor_id,
-                start_reg,
-                num_regs,
-                target_pc,
-            },
-            (true, false) => Insn::IdxGT {
-                cursor_id,
-                start_reg,
-                num_regs,
-                target_pc,
-            },
-            (false, true) => Insn::IdxLE {
-                cursor_id,
-                start_reg,
-                num_regs,
-                target_pc,
-            },
-            (false, false) => Insn::IdxLT {
-                cursor_id,
-                start_reg,
-                num_regs,
-                target_pc,
-            },
-        };
+        let next = seeks::advance(cursor_id, false, is_forward, false, step + 2);
+        let if_reached = bound.if_reached(cursor_id, is_forward, is_near);
         let repeat = Insn::IfPos {
             reg: self.scratch,
             target_pc: target(step),
@@ -325,65 +297,11 @@ impl Skip<'_> {
                 integer(DIRECT_SEEKS, self.direct_seeks),
             ],
         );
-        let seek = seek(
-            cursor_id,
-            start_reg,
-            num_regs,
-            is_forward,
-            is_inclusive,
-            end + 1,
-        );
+        let seek = bound.seek(cursor_id, true, is_forward, end + 1);
         append(program, [seek, goto(start)]);
         append(
             program,
             [copy(self.next_pause, self.pause), double, goto(start)],
         );
-    }
-}
-
-/// Builds a seek in an index that jumps to `if_none` if it finds no row.
-fn seek(
-    cursor_id: usize,
-    start_reg: usize,
-    num_regs: usize,
-    is_forward: bool,
-    is_inclusive: bool,
-    if_none: usize,
-) -> Insn {
-    let (is_index, eq_only, target_pc) = (true, false, target(if_none));
-    let null_matching_mask = Default::default();
-    match (is_forward, is_inclusive) {
-        (true, true) => Insn::SeekGE {
-            is_index,
-            cursor_id,
-            start_reg,
-            num_regs,
-            target_pc,
-            eq_only,
-            null_matching_mask,
-        },
-        (true, false) => Insn::SeekGT {
-            is_index,
-            cursor_id,
-            start_reg,
-            num_regs,
-            target_pc,
-        },
-        (false, true) => Insn::SeekLE {
-            is_index,
-            cursor_id,
-            start_reg,
-            num_regs,
-            target_pc,
-            eq_only,
-            null_matching_mask,
-        },
-        (false, false) => Insn::SeekLT {
-            is_index,
-            cursor_id,
-            start_reg,
-            num_regs,
-            target_pc,
-        },
     }
 }

@@ -2,9 +2,10 @@
 
 use std::collections::HashSet;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
 use ferrolite_sql_syntax::ast::patterns;
-use ferrolite_sql_syntax::ast::properties::{self, MAIN};
+use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Scope, aliased_in};
 use ferrolite_sql_syntax::ast::tables::keys_of;

@@ -4,8 +4,9 @@
 //! index has ten rows, and a bound leaves a quarter of the rows.
 
 use ferrolite_sql_bytecode::CollationSeq;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::properties::{self, MAIN};
+use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::row_values::core;
 use limbo_core::schema::{Column, EXPR_INDEX_SENTINEL, Index, Schema, Table};
 use turso_parser::ast::{Expr, Indexed, Literal, Name, Operator, SortOrder};

@@ -16,7 +16,8 @@
 //! The rule applies where the order of the tables is fixed. A command of a trigger cannot have INDEXED BY, so a subquery
 //! finds its rowids.
 
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, MAIN};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::{self, unwrapped};
 use ferrolite_sql_syntax::ast::scope::{self, Scope};
 use ferrolite_sql_syntax::ast::tables::has_rowid;

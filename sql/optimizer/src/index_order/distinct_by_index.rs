@@ -11,10 +11,11 @@
 
 use ferrolite_sql_bytecode::instructions::{copy, integer};
 use ferrolite_sql_bytecode::programs::{self, address, at, goto, instructions, target};
+use ferrolite_sql_bytecode::seeks::Bound;
 use ferrolite_sql_bytecode::{Affinity, CmpInsFlags, HashDistinctData, Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::visit::Result;
 
-use super::scan::{self, Bound, Scan};
+use super::scan::{self, Scan};
 
 /// The number of consecutive duplicates after which the scan seeks.
 const MAX_DUPLICATES: i64 = 4;

@@ -21,7 +21,7 @@ use ferrolite_sql_bytecode::instructions::key_info;
 use ferrolite_sql_bytecode::programs::{self, address, at, goto, instructions, target};
 use ferrolite_sql_bytecode::{Insn, PreparedProgram, SorterOpenData};
 use ferrolite_sql_functions::{ORDERED_KEYS, SORT_KEYS};
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::Func;
 use limbo_core::schema::{Column, Index, Schema};

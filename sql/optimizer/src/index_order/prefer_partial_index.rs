@@ -9,7 +9,7 @@
 //! The engine overrates the cost of sorting. INDEXED BY would fail if it could not prove that the partial index has all
 //! rows, so a unary `+` keeps the other index from providing the order. The rule applies to a single table.
 
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{Scope, aliased_in};
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
 use turso_parser::ast::{Expr, OneSelect, Select, SelectTable, UnaryOperator};

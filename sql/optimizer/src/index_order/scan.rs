@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ferrolite_sql_bytecode::operands::jump_targets;
 use ferrolite_sql_bytecode::programs::{self, address, at};
+use ferrolite_sql_bytecode::seeks::Bound;
 use ferrolite_sql_bytecode::{CursorType, Insn, PreparedProgram};
 use limbo_core::schema::Index;
 
@@ -31,14 +32,6 @@ pub(crate) struct Scan {
     end: Option<Bound>,
     /// The end key is a NULL, which the loop loads for each row.
     ends_at_null: bool,
-}
-
-/// One end of a range of keys.
-#[derive(Clone, Copy)]
-pub(crate) struct Bound {
-    pub(crate) register: usize,
-    pub(crate) count: usize,
-    pub(crate) is_inclusive: bool,
 }
 
 impl Scan {

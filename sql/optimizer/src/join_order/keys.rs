@@ -1,8 +1,9 @@
 //! The keys by which the rows of a table can be found, and their statistics.
 
 use ferrolite_sql_bytecode::CollationSeq;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::properties::{self, MAIN};
+use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::scope::is_rowid;
 use ferrolite_sql_syntax::ast::tables::keys_of;
 use limbo_core::schema::{EXPR_INDEX_SENTINEL, IndexColumn, Schema, Table};

@@ -2,7 +2,8 @@
 
 use std::cell::{Cell, OnceCell};
 
-use ferrolite_sql_syntax::ast::properties::{self, MAIN};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::properties::{self};
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::visit::Result;
 use turso_parser::ast::{CommonTableExpr, Materialized, Name, Select, With};

@@ -5,7 +5,7 @@
 //! a join starts with a MATCH or a spatial window, unless a unique key selects a single row of another table.
 
 use ferrolite_search::{Operator, Support};
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{ResolvedColumn, Source};
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::work_limit;

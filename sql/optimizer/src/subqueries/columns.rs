@@ -1,7 +1,7 @@
 //! The columns that an expression refers to, and their indexes. Names need not be qualified.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::patterns::is_column;
-use ferrolite_sql_syntax::ast::properties::MAIN;
 use ferrolite_sql_syntax::ast::scope::{Origin, ResolvedColumn, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use limbo_core::schema::{Index, IndexColumn, Schema};

@@ -20,7 +20,7 @@ use ferrolite_sql_bytecode::programs::{self, at, goto, target};
 use ferrolite_sql_bytecode::{
     Affinity, CmpInsFlags, CursorType, Insn, PreparedProgram, RegisterOrLiteral, Subprogram,
 };
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::{BTreeTable, Column, Index, IndexColumn, Schema};
 use turso_parser::ast::SortOrder;

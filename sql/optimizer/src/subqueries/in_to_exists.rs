@@ -16,7 +16,8 @@
 //!
 //! Names must be [qualified](crate::qualify_names).
 
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, MAIN, bracketed};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, bracketed};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
 use limbo_core::schema::Schema;

@@ -21,10 +21,11 @@
 
 use ferrolite_sql_functions as functions;
 use ferrolite_sql_functions::Extreme;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::json::{may_have_subtype, reads_subtype};
 use ferrolite_sql_syntax::ast::patterns::{extreme, is_column, is_literal_or_parameter};
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, MAIN};
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties};
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Origin, Scope, aliased_in};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};

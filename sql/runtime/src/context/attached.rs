@@ -9,8 +9,8 @@ use limbo_core::LimboError;
 use limbo_core::schema::Schema;
 use parking_lot::Mutex;
 
-use super::temporary::ROOT;
 use super::{Result, SessionContext};
+use crate::MAIN;
 use crate::error::{Error, code};
 
 /// Separates the database from the table in a *flat name*, under which the rules know a table of another database.
@@ -197,10 +197,10 @@ impl SessionContext {
 
 /// Whether a schema has a table or a view of this name.
 pub fn has_relation(schema: &Schema, name: &str) -> bool {
-    schema.get_table(ROOT, name).is_some() || schema.get_view(ROOT, name).is_some()
+    schema.get_table(MAIN, name).is_some() || schema.get_view(MAIN, name).is_some()
 }
 
 pub fn has_index(schema: &Schema, name: &str) -> bool {
-    let mut indexes = schema.indexes(ROOT);
+    let mut indexes = schema.indexes(MAIN);
     indexes.any(|it| it.name.eq_ignore_ascii_case(name))
 }

@@ -16,8 +16,8 @@ use parking_lot::{Mutex, MutexGuard};
 use turso_parser::ast::{AlterTable, Name, QualifiedName, Stmt, Update};
 
 use super::{Result, corrections};
+use crate::MAIN;
 
-pub const ROOT: NamespaceId = NamespaceId::ROOT;
 /// The namespace of a visible schema that lists the temporary tables and views.
 const TEMPORARY: &str = "temp";
 /// The namespace of a visible schema that holds the permanent objects which temporary ones hide.
@@ -197,13 +197,13 @@ pub fn is_target(own: &Schema, stmt: &Stmt) -> bool {
             let qualifier = trigger_name.namespace.as_ref();
             let is_named = |name: &str| name.eq_ignore_ascii_case(trigger_name.name.as_str());
             return (qualifier.is_none() || is(qualifier, "temp"))
-                && own.triggers(ROOT).any(|trigger| is_named(&trigger.name));
+                && own.triggers(MAIN).any(|trigger| is_named(&trigger.name));
         }
         Stmt::DropIndex { idx_name, .. } => {
             let qualifier = idx_name.namespace.as_ref();
             let is_named = |name: &str| name.eq_ignore_ascii_case(idx_name.name.as_str());
             return (qualifier.is_none() || is(qualifier, "temp"))
-                && own.indexes(ROOT).any(|index| is_named(&index.name));
+                && own.indexes(MAIN).any(|index| is_named(&index.name));
         }
         _ => return false,
     };
@@ -212,9 +212,9 @@ pub fn is_target(own: &Schema, stmt: &Stmt) -> bool {
 
 /// Whether the temporary schema has a table or view of this name, other than those that the engine adds to every schema.
 pub fn defines(own: &Schema, name: &str) -> bool {
-    let table = own.get_btree_table(ROOT, name);
+    let table = own.get_btree_table(MAIN, name);
     table.is_some_and(|table| table.root_page != 1)
-        || own.get_view(ROOT, name).is_some()
+        || own.get_view(MAIN, name).is_some()
         || crate::virtual_tables::named(own, name).is_some()
 }
 
@@ -224,34 +224,34 @@ fn overlay(main: &Schema, own: &Schema) -> Result<Schema> {
     let (temporary, hidden) = (NamespaceId::new(1), NamespaceId::new(2));
     visible.add_namespace(temporary, TEMPORARY);
     visible.add_namespace(hidden, HIDDEN);
-    let views = own.views(ROOT).map(|(name, _)| name);
-    let names = own.table_names(ROOT).chain(views);
+    let views = own.views(MAIN).map(|(name, _)| name);
+    let names = own.table_names(MAIN).chain(views);
     for name in names.filter(|name| defines(own, name)) {
-        if let Some(table) = visible.take_table(ROOT, name) {
+        if let Some(table) = visible.take_table(MAIN, name) {
             visible.insert_table(hidden, name.to_owned(), table);
         }
-        if let Some(view) = visible.get_view(ROOT, name) {
-            visible.remove_view(ROOT, name)?;
+        if let Some(view) = visible.get_view(MAIN, name) {
+            visible.remove_view(MAIN, name)?;
             visible.add_view(hidden, View::clone(&view))?;
         }
-        visible.take_triggers(ROOT, name);
-        let indexes = own.get_indices(ROOT, name).cloned().collect();
-        visible.insert_indices(ROOT, name.to_owned(), indexes);
-        if let Some(table) = own.get_table(ROOT, name) {
+        visible.take_triggers(MAIN, name);
+        let indexes = own.get_indices(MAIN, name).cloned().collect();
+        visible.insert_indices(MAIN, name.to_owned(), indexes);
+        if let Some(table) = own.get_table(MAIN, name) {
             visible.insert_table(temporary, name.to_owned(), Arc::clone(&table));
-            visible.insert_table(ROOT, name.to_owned(), table);
+            visible.insert_table(MAIN, name.to_owned(), table);
         }
     }
-    for (name, view) in own.views(ROOT) {
+    for (name, view) in own.views(MAIN) {
         // Within one schema a view cannot share its name with an index.
         let index = visible
-            .indexes(ROOT)
+            .indexes(MAIN)
             .find(|index| index.name.eq_ignore_ascii_case(name));
         if let Some(index) = index.cloned() {
-            visible.remove_index(ROOT, &index);
+            visible.remove_index(MAIN, &index);
         }
         visible.add_view(temporary, View::clone(view))?;
-        visible.add_view(ROOT, View::clone(view))?;
+        visible.add_view(MAIN, View::clone(view))?;
     }
     Ok(visible)
 }
@@ -288,21 +288,21 @@ pub fn hides_tables(schema: &Schema) -> bool {
 fn locate(schema: &Schema, name: &QualifiedName, main_only: bool) -> Option<NamespaceId> {
     let (qualifier, name) = (name.namespace.as_ref(), name.name.as_str());
     if qualifier.is_none() && !main_only {
-        Some(ROOT)
+        Some(MAIN)
     } else if qualifier.is_none() || is(qualifier, "main") {
         match is_temporary(schema, name) {
             true => schema.namespace_named(HIDDEN),
-            false => Some(ROOT),
+            false => Some(MAIN),
         }
     } else {
         // Both schema tables have the same columns.
         let is_schema_table = || {
             schema
-                .get_btree_table(ROOT, name)
+                .get_btree_table(MAIN, name)
                 .is_some_and(|it| it.root_page == 1)
         };
         let is_there = is(qualifier, "temp") && (is_temporary(schema, name) || is_schema_table());
-        is_there.then_some(ROOT)
+        is_there.then_some(MAIN)
     }
 }
 
@@ -315,7 +315,7 @@ pub fn view_names(schema: &Schema) -> Vec<QualifiedName> {
         )
     };
     let visible = schema
-        .views(ROOT)
+        .views(MAIN)
         .map(|(name, _)| match is_temporary(schema, name) {
             true => qualified("temp", name),
             false => qualified("main", name),
@@ -336,6 +336,6 @@ pub fn table(schema: &Schema, name: &QualifiedName, main_only: bool) -> Option<A
 pub fn view(schema: &Schema, name: &QualifiedName, main_only: bool) -> Option<(Arc<View>, bool)> {
     let namespace = locate(schema, name, main_only)?;
     let view = schema.get_view(namespace, name.name.as_str())?;
-    let is_permanent = namespace != ROOT || !is_temporary(schema, name.name.as_str());
+    let is_permanent = namespace != MAIN || !is_temporary(schema, name.name.as_str());
     Some((view, is_permanent))
 }

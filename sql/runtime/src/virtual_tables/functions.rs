@@ -1,13 +1,11 @@
-//! The functions of virtual tables, and those that
-//! their queries call.
+//! The functions of virtual tables, and those that their queries call.
 
 use std::any::Any;
 use std::sync::Arc;
 
 use ferrolite_search::{RTree, ValueRef};
-use limbo_core::native_ext::{FunctionArity, ScalarCall, ScalarFunction};
-use limbo_core::types::IOResultOr;
-use limbo_core::{Connection, ExternalFunc, Func, IOResult, LimboError, Register, Value};
+use ferrolite_sql_bytecode::native;
+use limbo_core::{Connection, Func, LimboError, Value};
 
 use super::store::{SessionStore, borrowed, engine_error};
 use super::{reading, request};
@@ -34,20 +32,21 @@ pub const OVERLOADED: [&str; 8] = [
 ];
 
 pub fn resolve(name: &str) -> Result<Option<Func>> {
-    let native = match name {
-        CALL_AT => Native::CallAt,
-        CHECK_IN_SNAPSHOT => Native::Check,
+    let run = match name {
+        CALL_AT => call_at,
+        CHECK_IN_SNAPSHOT => check_in_snapshot,
         _ => {
-            let found = OVERLOADED
-                .into_iter()
-                .chain([ROWID])
-                .find(|it| it.eq_ignore_ascii_case(name));
+            let mut known = OVERLOADED.into_iter().chain([ROWID]);
+            let found = known.find(|it| it.eq_ignore_ascii_case(name));
             return Ok(found.map(|name| Func::Dialect(name.to_owned())));
         }
     };
-    let function =
-        ExternalFunc::new_native_scalar(name.to_owned(), FunctionArity::Variadic, false, native)?;
-    Ok(Some(Func::External(Arc::new(function))))
+    // These run nested statements, for which they need the shared connection.
+    let function = native::function(name, move |connection, registers| {
+        let arguments = registers.iter().map(|it| borrowed(it.get_value()));
+        run(connection, &arguments.collect::<Vec<_>>())
+    });
+    function.map(Some)
 }
 
 pub fn execute(name: &str, arguments: &[Value]) -> Option<Result<Value>> {
@@ -60,38 +59,22 @@ pub fn execute(name: &str, arguments: &[Value]) -> Option<Result<Value>> {
         .then(|| Err(reading::misuse(name)))
 }
 
-/// The functions that run nested statements, for which they need the shared connection.
-#[derive(Debug, Clone, Copy)]
-enum Native {
-    CallAt,
-    Check,
-}
-
-impl ScalarFunction for Native {
-    type Call = Self;
-
-    fn create_call(&self) -> Result<Self> {
-        Ok(*self)
+fn call_at(connection: &Arc<Connection>, arguments: &[ValueRef<'_>]) -> Result<Value> {
+    match arguments {
+        [position, ValueRef::Text(name), rest @ ..] => {
+            reading::call_at(connection, *position, name, rest)
+        }
+        _ => Err(reading::misuse(CALL_AT)),
     }
 }
 
-impl ScalarCall for Native {
-    fn step(&mut self, connection: &Arc<Connection>, registers: &[Register]) -> IOResultOr<Value> {
-        let arguments: Vec<_> = registers
-            .iter()
-            .map(|it| borrowed(it.get_value()))
-            .collect();
-        Ok(IOResult::Done(match (self, arguments.as_slice()) {
-            (Self::CallAt, [position, ValueRef::Text(name), rest @ ..]) => {
-                reading::call_at(connection, *position, name, rest)
-            }
-            (Self::Check, [schema, table, _]) if connection.get_pager().holds_read_lock() => {
-                let [schema, table] = [schema, table].map(|it| it.to_text().unwrap_or_default());
-                check(connection, &schema, &table)
-            }
-            (Self::CallAt, _) => Err(reading::misuse(CALL_AT)),
-            (Self::Check, _) => Err(reading::misuse(CHECK)),
-        }?))
+fn check_in_snapshot(connection: &Arc<Connection>, arguments: &[ValueRef<'_>]) -> Result<Value> {
+    match arguments {
+        [schema, table, _] if connection.get_pager().holds_read_lock() => {
+            let [schema, table] = [schema, table].map(|it| it.to_text().unwrap_or_default());
+            check(connection, &schema, &table)
+        }
+        _ => Err(reading::misuse(CHECK)),
     }
 }
 

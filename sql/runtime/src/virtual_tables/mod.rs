@@ -30,8 +30,9 @@ use limbo_core::schema::{Schema, Table};
 use parking_lot::RwLock;
 use turso_parser::ast::{Expr, Literal};
 
-use crate::context::temporary::ROOT;
 use unusable::Unusable;
+
+use crate::MAIN;
 
 pub use state::State;
 pub use text::as_written;
@@ -108,12 +109,12 @@ fn with_id(id: &str) -> Option<Arc<Hosted>> {
 
 /// Returns the virtual table with this unqualified name.
 pub fn named(schema: &Schema, name: &str) -> Option<Arc<Hosted>> {
-    of(&*schema.get_table(ROOT, name)?)
+    of(&*schema.get_table(MAIN, name)?)
 }
 
 /// Returns the virtual tables of a schema, in no particular order.
 pub fn all(schema: &Schema) -> impl Iterator<Item = Arc<Hosted>> {
-    schema.tables(ROOT).filter_map(|table| of(table))
+    schema.tables(MAIN).filter_map(|table| of(table))
 }
 
 /// Returns whether the main or the temporary schema of a connection has a virtual table.

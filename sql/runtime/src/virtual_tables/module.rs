@@ -21,8 +21,9 @@ use turso_ext::{ConstraintInfo, IndexInfo, OrderByInfo, ResultCode};
 
 use super::reading::{self, Reader};
 use super::{Hosted, ID_COLUMN, stand_in};
+use crate::MAIN;
 use crate::context::Result;
-use crate::context::temporary::{ROOT, database_of};
+use crate::context::temporary::database_of;
 
 const MODULE: &str = "ferrolite_hosted";
 
@@ -65,16 +66,16 @@ pub fn reference(table: &Hosted) -> String {
 
 /// Returns whether a schema has a table of one of these modules.
 pub fn is_used(schema: &Schema) -> bool {
-    schema.tables(ROOT).any(|table| {
+    schema.tables(MAIN).any(|table| {
         matches!(**table, Table::Virtual(_)) && table.get_column_by_name(ID_COLUMN).is_some()
     })
 }
 
 /// Returns the names of the columns of `SELECT *` from a table or view.
 pub fn column_names(schema: &Schema, name: &str) -> Option<Vec<String>> {
-    let columns = match schema.get_table(ROOT, name) {
+    let columns = match schema.get_table(MAIN, name) {
         Some(table) => table.columns().to_vec(),
-        None => schema.get_view(ROOT, name)?.columns.to_vec(),
+        None => schema.get_view(MAIN, name)?.columns.to_vec(),
     };
     let visible = columns.into_iter().filter(|column| !column.hidden());
     visible.map(|column| column.name).collect()
@@ -91,7 +92,7 @@ pub fn add_to_copy(schema: &mut Schema, name: &str, sql: &str) -> Result {
     let (name, sql) = (table.name(), table.sql());
     let table = Arc::new(RwLock::new(table));
     let table = VirtualTable::new_internal(name, sql, VTabKind::VirtualTable, table)?;
-    schema.add_virtual_table(ROOT, Arc::new(table))
+    schema.add_virtual_table(MAIN, Arc::new(table))
 }
 
 fn declaration(table: &Hosted) -> String {

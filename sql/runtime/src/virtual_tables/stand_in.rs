@@ -19,8 +19,8 @@ use limbo_core::schema::{BTreeTable, Schema, Table};
 use limbo_core::{Connection, LimboError};
 
 use super::Hosted;
+use crate::MAIN;
 use crate::context::Result;
-use crate::context::temporary::ROOT;
 
 pub const PREFIX: &str = "sqlite_stand_in_";
 pub(crate) const ROOT_PAGE: i64 = -1;
@@ -59,14 +59,14 @@ pub fn table(hosted: &Hosted) -> Result<Arc<BTreeTable>> {
 
 pub(super) fn add(schema: &mut Schema, hosted: &Hosted) -> Result {
     let table = Arc::new(Table::BTree(table(hosted)?));
-    schema.insert_table(ROOT, name(&hosted.definition.name), table);
+    schema.insert_table(MAIN, name(&hosted.definition.name), table);
     Ok(())
 }
 
 /// Adds the stand-ins to a main schema that the engine has loaded.
 pub fn install(connection: &Connection) -> Result {
     let schema = connection.current_schema();
-    let is_missing = |it: &Arc<Hosted>| !schema.has_table(ROOT, &name(&it.definition.name));
+    let is_missing = |it: &Arc<Hosted>| !schema.has_table(MAIN, &name(&it.definition.name));
     let missing: Vec<_> = super::all(&schema).filter(is_missing).collect();
     // With a second reference, the change would copy the schema.
     drop(schema);

@@ -22,9 +22,10 @@ use ferrolite_sql_bytecode::programs::{
     address, allocate, append, at, goto, insert_before, replace, target,
 };
 use ferrolite_sql_bytecode::{CursorType, Insn, NullMatchingMask, PreparedProgram};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::MAIN_DB_ID;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
-use limbo_core::{MAIN_DB_ID, NamespaceId};
 
 /// The engine's loop over all rows of a child table.
 struct Scan {
@@ -64,7 +65,7 @@ pub fn edit(program: &mut PreparedProgram, schema: &Schema) -> Result {
             replace(program, scan.next, Insn::Noop)?;
             continue;
         }
-        let indexes = schema.get_indices(NamespaceId::ROOT, &scan.table.name);
+        let indexes = schema.get_indices(MAIN, &scan.table.name);
         let best = indexes
             .filter(|index| index.where_clause.is_none() && index.has_rowid)
             .filter(|index| scan.agrees_with_table(program, index))

@@ -10,14 +10,12 @@
 //! … FROM t WHERE lower(name) = lower(ifnull(NEW.name, 'a')) AND id > 9 …
 //! ```
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use ferrolite_sql_text::literal;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
 use turso_parser::ast::{Expr, InsertBody, Name, Stmt, TriggerCmd};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// A unique key of a table.
 pub(crate) struct Unique {

@@ -6,14 +6,13 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::settings::DEFER_FOREIGN_KEYS;
 use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::Connection;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table};
-use limbo_core::{Connection, NamespaceId};
 use turso_parser::ast::RefAct;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The value of the setting while the session retries a statement with deferred keys. RESTRICT then remains in force.
 pub const FOR_RETRY: i64 = 2;

@@ -20,19 +20,17 @@
 //! its rowid.
 
 use ferrolite_sql_functions::foreign_keys::{ENFORCED, RECORD_DEFERRED};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::RefAct;
 
 use super::conflicting_rows::Unique;
 use super::orphan_queries;
 use super::parent_affinity::{self, PREFIX};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The triggers that the schema needs.
 pub(crate) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {

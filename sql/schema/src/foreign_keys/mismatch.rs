@@ -12,16 +12,16 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::{SessionContext, settings};
 use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::LimboError;
 use limbo_core::schema::{BTreeTable, ForeignKey, Index, Schema};
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{InsertBody, OneSelect, RefAct, ResolveType, Stmt, TriggerEvent};
 
 use super::replace_reinsert::{self, Reached};
 use super::{defer_pragma, hazards, parent_affinity, parent_keys};
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
 /// Precedes the name of a parent table to hide it from the engine.
 const HIDDEN: char = '\0';
 

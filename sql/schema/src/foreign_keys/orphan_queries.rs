@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary::database_of;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema};
-use limbo_core::{Connection, LimboError, NamespaceId, Statement};
+use limbo_core::{Connection, LimboError, Statement};
 
 use super::mismatch::leads_to_key;
 use crate::temporary_tables::temporary_tables;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Counts the orphans of the foreign keys that the predicate selects. Keys that do not refer to a valid parent key are
 /// ignored.

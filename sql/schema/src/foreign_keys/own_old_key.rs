@@ -9,15 +9,13 @@
 //! therefore assigns the child key to itself in this case, so that the engine looks again.
 
 use ferrolite_sql_functions::foreign_keys::ENFORCED;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::RefAct;
 
 use super::parent_affinity::{self, PREFIX};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The triggers that the schema needs. An update action changes the row, so its key needs none.
 pub(super) fn triggers(schema: &Schema) -> Result<Vec<Trigger>> {

@@ -19,18 +19,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ferrolite_sql_functions::foreign_keys::ENFORCED;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{Column, ForeignKey, ResolvedFkRef, Schema, Table, Trigger};
-use limbo_core::{Connection, Dialect as _, LimboError, NamespaceId, SqliteDialect};
+use limbo_core::{Connection, Dialect as _, LimboError, SqliteDialect};
 use turso_parser::ast::{Cmd, RefAct, Stmt};
 
 use super::conflicting_rows::{self, Unique};
 use super::replace_reinsert::{self, Replacing};
 use super::{deferred_violations, own_old_key, quoted_names, replace_orphans};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The engine's affinity codes, from no affinity to the numeric ones.
 const NONE: char = '@';

@@ -15,14 +15,12 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::is_rowid;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey, Index, Schema};
 use turso_parser::ast::RefAct;
 
 use super::mismatch;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Precedes each field of the recorded form. No name contains it.
 const SEPARATOR: &str = "\0";

@@ -16,17 +16,17 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::ast::{chains, properties};
+use limbo_core::Connection;
 use limbo_core::schema::{BTreeTable, EXPR_INDEX_SENTINEL, ForeignKey, Index, IndexColumn, Schema};
-use limbo_core::{Connection, NamespaceId};
 use turso_parser::ast::{Expr, Literal, Name, Operator, Stmt, UnaryOperator};
 
 use super::hazards::Parent;
 use crate::temporary_tables;
 
-const MAIN: NamespaceId = NamespaceId::ROOT;
 /// Precedes the name of the first column of a hidden index.
 const HIDDEN: char = '\0';
 

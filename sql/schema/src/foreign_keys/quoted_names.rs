@@ -13,18 +13,16 @@
 use std::sync::Arc;
 
 use ferrolite_sql_functions::foreign_keys::ENFORCED;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser::schema_text::begins_with_quote;
 use ferrolite_sql_text::literal;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::RefAct;
 
 use super::conflicting_rows::Unique;
 use super::parent_affinity::{self, PREFIX};
 use super::parent_keys;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 fn acts(action: RefAct) -> bool {
     !matches!(action, RefAct::NoAction | RefAct::Restrict)

@@ -20,9 +20,9 @@
 use std::collections::BTreeSet;
 
 use ferrolite_sql_functions::foreign_keys::{CHECK_REPLACED, ENFORCED, RECORD_REPLACED};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_text::literal;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::{RefAct, TriggerCmd};
 
@@ -30,8 +30,6 @@ use super::conflicting_rows::Unique;
 use super::deferred_violations::{self, OrphanRecorder};
 use super::parent_affinity::{self, PREFIX};
 use super::replace_reinsert::Replacing;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Returns the triggers that a table needs while an INSERT may replace its rows. Keys must be recorded before they are
 /// checked, and of two triggers the later one runs first.

@@ -8,10 +8,10 @@
 //! edited so that it cannot happen. The analysis follows triggers from table to table and ignores their
 //! conditions. It is repeated whenever the statement is compiled again after a schema change.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::{self, settings};
 use ferrolite_sql_syntax::ast::tables::has_deferred_actions;
 use ferrolite_sql_syntax::ast::tables::{finds_one_row, replaces_always};
-use limbo_core::NamespaceId;
 use limbo_core::schema::{ResolvedFkRef, Schema, Trigger};
 use turso_parser::ast::{
     InsertBody, Name, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
@@ -19,8 +19,6 @@ use turso_parser::ast::{
 
 use super::parent_affinity::is_internal;
 use super::{defer_pragma, mismatch};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operation {

@@ -14,16 +14,14 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_syntax::ast::tables::finds_one_row;
 use ferrolite_sql_syntax::ast::visit::Result;
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey, ResolvedFkRef, Schema};
 use turso_parser::ast::{Name, Stmt};
 
 use super::{defer_pragma, deferred_violations, orphan_queries, parent_affinity, replace_reinsert};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// A self-referencing table whose rows a statement deletes or gives new keys, without writing to it in any other way.
 #[derive(Debug)]

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use ferrolite_search::Store;
 use ferrolite_search::vector::Nearest;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::Result;
-use ferrolite_sql_runtime::context::temporary::ROOT;
 use ferrolite_sql_runtime::virtual_tables::State;
 use ferrolite_sql_runtime::virtual_tables::store::{SessionStore, borrowed, engine_error, owned};
 use limbo_core::schema::Schema;
@@ -178,9 +178,9 @@ fn find(connection: &Connection, name: &Value) -> Result<(VectorIndex, RowQuery)
         let name = qualified.map_or(name, |it| it.1);
         if let Some(schema) = schema
             && let Some(index) = schema
-                .indexes(ROOT)
+                .indexes(MAIN)
                 .find(|it| it.name.eq_ignore_ascii_case(name))
-            && let Some(table) = schema.get_btree_table(ROOT, &index.table_name)
+            && let Some(table) = schema.get_btree_table(MAIN, &index.table_name)
             && let Some(index) = VectorIndex::of(index, &table, database == "temp")?
         {
             return index.query(false).map(|query| (index, query));

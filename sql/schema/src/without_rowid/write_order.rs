@@ -20,16 +20,15 @@ use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::{allocate, append, at, goto, replace, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{BranchOffset, CursorType, Insn, PreparedProgram, SorterOpenData};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::tables::{finds_one_row, has_rowid};
 use ferrolite_sql_syntax::ast::visit::Result;
+use limbo_core::LimboError;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, PseudoCursorType, Schema};
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::{Expr, Literal, OneSelect, ResultColumn, Stmt};
 
 use super::{is_primary_key, primary_key_columns};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The engine's name for the ephemeral table in which an UPDATE collects its rows.
 const COLLECTED: &str = "ephemeral_scratch";

@@ -8,11 +8,12 @@
 //! | `\|\|` of two blobs was a blob | Those with a blob in an operand |
 //! | A string with an [extreme exponent](ferrolite_sql_functions::last_edits::exact_reals) was misread | Those of a small database. Such keys are common, and a scan would delay each failover |
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_schema::exact_numbers;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Column, Index};
-use limbo_core::{NamespaceId, WalkControl, walk_expr_mut};
+use limbo_core::{WalkControl, walk_expr_mut};
 use turso_parser::ast::{Expr, Literal, Operator, UnaryOperator};
 
 use super::super::Session;
@@ -30,8 +31,8 @@ pub(super) fn tables(session: &Session) -> Vec<String> {
         ))
     });
     let schema = session.connection().current_schema();
-    let indexes = schema.indexes(NamespaceId::ROOT).filter(|index| {
-        let table = schema.get_btree_table(NamespaceId::ROOT, &index.table_name);
+    let indexes = schema.indexes(MAIN).filter(|index| {
+        let table = schema.get_btree_table(MAIN, &index.table_name);
         table.is_some_and(|table| {
             let keys = Computation::of(index, &table);
             has_misread_default(index, &table)

@@ -3,8 +3,8 @@
 use std::collections::HashSet;
 
 use ferrolite_sql_functions as functions;
+use limbo_core::Func;
 use limbo_core::schema::Schema;
-use limbo_core::{Func, NamespaceId};
 use turso_parser::ast::{
     As, Expr, FromClause, FunctionTail, GroupBy, JoinConstraint, JoinOperator, JoinType,
     JoinedSelectTable, Literal, Name, OneSelect, Operator, ResultColumn, Select, SelectBody,
@@ -14,8 +14,6 @@ use turso_parser::ast::{
 use super::scope::Scope;
 use super::visit::{self, Descend, Result, Visitor};
 use super::{chains, from_clause};
-
-pub const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// The join operator that fixes the join order.
 pub const CROSS: JoinOperator =

@@ -1,6 +1,7 @@
 //! Properties of tables that several rules need.
 
-use limbo_core::NamespaceId;
+use ferrolite_sql_runtime::MAIN;
+use limbo_core::schema::Index;
 use limbo_core::schema::{BTreeTable, EXPR_INDEX_SENTINEL, Schema};
 use turso_parser::ast::{Expr, RefAct, ResolveType};
 
@@ -15,8 +16,6 @@ pub fn has_rowid(table: &BTreeTable) -> bool {
     let name = table.primary_key_constraint_name.as_deref();
     table.has_rowid && !name.is_some_and(|name| name.ends_with(MARK))
 }
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Whether a constraint of the table has `ON CONFLICT REPLACE`.
 pub fn replaces_always(schema: &Schema, table: &str) -> bool {
@@ -51,9 +50,7 @@ pub fn finds_one_row(condition: &Expr, schema: &Schema, table: &BTreeTable) -> b
 /// Whether a column is the rowid, or the first column of an index.
 pub fn begins_index(column: &ResolvedColumn<'_>, scope: &Scope<'_>) -> bool {
     column.origin().is_some_and(|origin| {
-        let mut indexes = scope
-            .schema
-            .get_indices(properties::MAIN, origin.table.get_name());
+        let mut indexes = scope.schema.get_indices(MAIN, origin.table.get_name());
         origin.column.is_none_or(|at| {
             (origin.table.columns().get(at)).is_some_and(|it| it.is_rowid_alias())
                 || indexes.any(|it| it.columns.first().is_some_and(|it| it.pos_in_table == at))
@@ -80,4 +77,10 @@ pub fn has_deferred_actions(schema: &Schema) -> bool {
             !is_plain(key.on_delete) || !is_plain(key.on_update)
         })
     })
+}
+
+/// Whether the first key of an index is the column of that name.
+pub fn begins_with(index: &Index, column: &str) -> bool {
+    let first = index.columns.first();
+    first.is_some_and(|it| it.expr.is_none() && it.name.eq_ignore_ascii_case(column))
 }

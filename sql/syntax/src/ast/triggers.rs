@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use limbo_core::NamespaceId;
+use ferrolite_sql_runtime::MAIN;
 use limbo_core::schema::Schema;
 use turso_parser::ast::{
     Expr, InsertBody, Literal, OneSelect, QualifiedName, ResultColumn, Select, Stmt, TriggerCmd,
@@ -12,8 +12,6 @@ use turso_parser::ast::{
 use super::properties;
 use super::scope::Scope;
 use super::visit::Result;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// Returns the scope of a trigger on `table`: OLD and NEW, as far as the event has them.
 pub fn scope<'a>(schema: &'a Schema, table: &str, event: &TriggerEvent) -> Scope<'a> {

@@ -6,8 +6,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary::{self, Schemas};
-use limbo_core::NamespaceId;
 use limbo_core::schema::{BTreeTable, ForeignKey, Schema, Table, Trigger};
 use turso_parser::ast::{
     InsertBody, RefAct, ResolveType, Set, Stmt, TriggerCmd, TriggerEvent, Upsert, UpsertDo,
@@ -19,7 +19,6 @@ use crate::ast::tables::replaces_always;
 use crate::ast::visit::Result;
 use crate::ast::work_limit;
 
-const ROOT: NamespaceId = NamespaceId::ROOT;
 /// How deep triggers and actions may be nested: SQLite's own limit.
 const MAX_DEPTH: usize = 1_000;
 
@@ -170,7 +169,7 @@ impl<'a> Search<'a> {
             .temporary()
             .filter(|_| !self.is_temporary(schema));
         for owner in std::iter::once(schema).chain(temporary) {
-            for trigger in owner.get_triggers_for_table(ROOT, table) {
+            for trigger in owner.get_triggers_for_table(MAIN, table) {
                 if change.fires(trigger) {
                     self.trigger(owner, trigger)?;
                 }
@@ -268,7 +267,7 @@ impl<'a> Search<'a> {
             let temporary = schemas.temporary().map(|schema| (true, schema));
             for (is_temporary, schema) in std::iter::once((false, schemas.main())).chain(temporary)
             {
-                for table in schema.tables(ROOT).filter_map(|table| table.btree()) {
+                for table in schema.tables(MAIN).filter_map(|table| table.btree()) {
                     let keys = table.foreign_keys.iter();
                     for key in keys.filter(|key| acts(key.on_delete) || acts(key.on_update)) {
                         let parent = (is_temporary, key.parent_table.to_ascii_lowercase());
@@ -299,7 +298,7 @@ impl<'a> Search<'a> {
             }),
             _ => false,
         };
-        if self.children.is_none() && !schema.tables(ROOT).any(has_action) {
+        if self.children.is_none() && !schema.tables(MAIN).any(has_action) {
             return Ok(());
         }
         for (child, key) in self.children(schema, table) {
@@ -329,14 +328,14 @@ impl<'a> Search<'a> {
 
 /// Whether an update sets a column that foreign keys can refer to.
 fn sets_key(schema: &Schema, table: &str, change: &Change<'_>) -> bool {
-    let Some(known) = schema.get_btree_table(ROOT, table) else {
+    let Some(known) = schema.get_btree_table(MAIN, table) else {
         return false;
     };
     let primary = known
         .primary_key_columns
         .iter()
         .map(|(name, _)| name.as_str());
-    let unique = schema.get_indices(ROOT, table).filter(|index| index.unique);
+    let unique = schema.get_indices(MAIN, table).filter(|index| index.unique);
     let unique = unique
         .flat_map(|index| &index.columns)
         .map(|it| it.name.as_str());

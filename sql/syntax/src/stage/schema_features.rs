@@ -3,13 +3,13 @@
 //! Each lookup in the engine's schema allocates and hashes a name, and some rules scan all tables. These features spare
 //! a statement the rules for objects that its database does not have.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::context::temporary::Schemas;
 use limbo_core::schema::{BTreeTable, Schema, Table};
 use turso_parser::ast::{RefAct, ResolveType, Stmt};
 
 use crate::ast::patterns;
-use crate::ast::properties::MAIN;
 use crate::ast::tables::{has_deferred_actions, has_rowid};
 
 /// The objects that a schema may contain. Only `false` is conclusive.

@@ -1,6 +1,6 @@
 //! The tables that a statement changes, and those that a query reads.
 
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Result, Visitor};
 use ferrolite_sql_syntax::ast::{from_clause, upserts};

@@ -10,10 +10,10 @@
 //! like SQLite, neither checks that value nor updates the indexes on it, unless it is assigned. With the assignment the
 //! statement fails on the foreign key, or succeeds if the row has become its own parent.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity::is_internal;
 use ferrolite_sql_schema::foreign_keys::parent_keys::declared_actions;
 use ferrolite_sql_schema::foreign_keys::replace_reinsert::assigns_key;
-use ferrolite_sql_syntax::ast::properties::MAIN;
 use ferrolite_sql_syntax::ast::tables::replaces_always;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::LimboError;

@@ -8,7 +8,7 @@
 //! The order decides which rows conflict, and which of them IGNORE and REPLACE keep. The engine scans any index that
 //! has the columns which the statement reads. It is told to use none, unless the condition may allow a search.
 
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};

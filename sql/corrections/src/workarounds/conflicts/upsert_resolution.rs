@@ -22,7 +22,7 @@
 //! Only a client's own statement has a plan. The placeholder runs no foreign key actions and fires no triggers, so it
 //! does not replace rows of a parent table, or under `recursive_triggers`. Such a conflict still fails the statement.
 
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::scope::ROWID;
 use ferrolite_sql_syntax::ast::upserts;
 use ferrolite_sql_syntax::ast::visit::Result;

@@ -11,7 +11,7 @@
 
 use std::sync::Arc;
 
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope, is_rowid};
 use ferrolite_sql_syntax::ast::tables::has_rowid;

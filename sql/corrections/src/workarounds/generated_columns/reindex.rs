@@ -13,14 +13,13 @@
 use std::sync::Arc;
 
 use ferrolite_sql_functions::Collation;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_syntax::ast::visit::Result;
 use ferrolite_sql_syntax::parser;
+use limbo_core::LimboError;
 use limbo_core::schema::{Index, Schema};
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::Stmt;
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 pub fn prepare(client: &SessionContext, stmt: &mut Stmt) -> Result {
     let Stmt::Reindex { name } = stmt else {

@@ -11,7 +11,8 @@
 
 use std::collections::HashSet;
 
-use ferrolite_sql_syntax::ast::properties::{MAIN, bracketed};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::properties::bracketed;
 use ferrolite_sql_syntax::ast::row_values::unwrapped;
 use ferrolite_sql_syntax::ast::scope::{Scope, collation};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};

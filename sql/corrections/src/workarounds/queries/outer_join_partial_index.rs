@@ -9,7 +9,8 @@
 //! For any inner table but the first, the engine takes every ON for a filter, and then misses the rows that the index
 //! lacks. It recognizes the condition of an index only in the same spelling.
 
-use ferrolite_sql_syntax::ast::properties::{self, MAIN, is_left, is_right};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_syntax::ast::properties::{self, is_left, is_right};
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
 use ferrolite_sql_syntax::ast::{chains, from_clause};

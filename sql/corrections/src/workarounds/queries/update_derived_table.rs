@@ -14,9 +14,10 @@
 
 use std::collections::HashMap;
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_schema::foreign_keys::parent_affinity::is_internal;
 use ferrolite_sql_syntax::ast::patterns::is_column;
-use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, MAIN, all_of};
+use ferrolite_sql_syntax::ast::properties::{self, ExprProperties, all_of};
 use ferrolite_sql_syntax::ast::scope::{Relation, Scope};
 use ferrolite_sql_syntax::ast::table_references::TableReferences;
 use ferrolite_sql_syntax::ast::tables::has_rowid;

@@ -19,9 +19,10 @@ use std::sync::Arc;
 use ferrolite_sql_bytecode::instructions::numbered;
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::budget::compilation;
 use ferrolite_sql_runtime::context::SessionContext;
-use ferrolite_sql_runtime::context::temporary::{self, ROOT};
+use ferrolite_sql_runtime::context::temporary::{self};
 use ferrolite_sql_schema::foreign_keys::parent_affinity::{PREFIX, is_internal};
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::visit::Result;
@@ -100,9 +101,9 @@ pub fn install(client: &SessionContext, stmt: &Stmt) -> Result {
         return Ok(());
     }
     let schema = client.connection.current_schema();
-    let present: HashSet<&str> = schema.triggers(ROOT).map(|it| it.name.as_str()).collect();
+    let present: HashSet<&str> = schema.triggers(MAIN).map(|it| it.name.as_str()).collect();
     let mut missing = Vec::new();
-    for trigger in schema.triggers(ROOT) {
+    for trigger in schema.triggers(MAIN) {
         let contents = contents(trigger).filter(|it| !present.contains(&*name(it, trigger)));
         missing.extend(contents.map(|content| build(content, trigger)));
     }
@@ -114,7 +115,7 @@ pub fn install(client: &SessionContext, stmt: &Stmt) -> Result {
     client.connection.with_schema_mut(|schema| {
         missing.into_iter().try_for_each(|carrier| {
             let table = carrier.table_name.clone();
-            schema.add_trigger(ROOT, carrier, &table)
+            schema.add_trigger(MAIN, carrier, &table)
         })
     })??;
     if is_rewritten {
@@ -173,10 +174,10 @@ impl<'a> Carriers<'a> {
         let main = self.client.connection.current_schema();
         let temporary = self.client.temporary.schema();
         let is_deletion = |it: &Trigger| contents(it).any(|content| content == DELETION);
-        let permanent = main.get_triggers_for_table(ROOT, table);
+        let permanent = main.get_triggers_for_table(MAIN, table);
         let mut permanent = permanent.filter(|_| database == MAIN_DB_ID);
         let temporary = temporary.iter();
-        let mut temporary = temporary.flat_map(|it| it.get_triggers_for_table(ROOT, table));
+        let mut temporary = temporary.flat_map(|it| it.get_triggers_for_table(MAIN, table));
         let (trigger, is_temporary) = match permanent.find(|it| is_deletion(it)) {
             Some(trigger) => (trigger, false),
             None => match temporary.find(|it| is_deletion(it)) {
@@ -185,8 +186,8 @@ impl<'a> Carriers<'a> {
             },
         };
         let known = match database {
-            MAIN_DB_ID => main.get_btree_table(ROOT, table),
-            _ => (self.client.temporary.schema()).and_then(|it| it.get_btree_table(ROOT, table)),
+            MAIN_DB_ID => main.get_btree_table(MAIN, table),
+            _ => (self.client.temporary.schema()).and_then(|it| it.get_btree_table(MAIN, table)),
         };
         let is_hidden = is_temporary && database == MAIN_DB_ID && self.client.temporary.has(table);
         if is_hidden || known.is_none_or(|known| known.get_column(ROWID).is_some()) {

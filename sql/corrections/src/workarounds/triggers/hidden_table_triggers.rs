@@ -13,7 +13,8 @@ use ferrolite_sql_bytecode::instructions::numbered;
 use ferrolite_sql_bytecode::programs::{self, target};
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
-use ferrolite_sql_runtime::context::temporary::{ROOT, Temporary};
+use ferrolite_sql_runtime::MAIN;
+use ferrolite_sql_runtime::context::temporary::Temporary;
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::MAIN_DB_ID;
 use turso_parser::ast::Stmt;
@@ -33,7 +34,7 @@ pub fn find(stmt: &Stmt, temporary: &Temporary) -> Vec<String> {
                 && (values.next()).is_some_and(|it| it.eq_ignore_ascii_case(name))
         })
     };
-    own.get_triggers_for_table(ROOT, table)
+    own.get_triggers_for_table(MAIN, table)
         .filter(|trigger| match trigger.target_database_id {
             Some(database) => database == MAIN_DB_ID,
             None => position("trigger", &trigger.name) < position("table", table),

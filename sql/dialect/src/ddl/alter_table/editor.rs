@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ferrolite_sql_corrections::compat::instead_of_ddl;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::SessionContext;
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_runtime::virtual_tables::State;
@@ -14,7 +15,7 @@ use ferrolite_sql_schema::schema_rows::{self, Row, all_rows, put};
 use ferrolite_sql_schema::temporary_tables::find_table;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Schema};
-use limbo_core::{Connection, Dialect as _, LimboError, NamespaceId, Statement};
+use limbo_core::{Connection, Dialect as _, LimboError, Statement};
 use turso_parser::ast::{Name, QualifiedName};
 
 use super::{Alteration, Result};
@@ -145,7 +146,6 @@ impl<'a> Editor<'a> {
     }
 
     fn check_creation(&self, text: &str) -> Result {
-        const MAIN: NamespaceId = NamespaceId::ROOT;
         crate::check_stored(text, self.target.is_temporary)?;
         let (connection, name) = (self.connection(), &self.table.name);
         // The statement is only compiled, which needs its name to be free.

@@ -3,14 +3,15 @@
 //! With `legacy_alter_table`, views and trigger bodies keep the old name of a table, and so do foreign keys unless they
 //! are enforced.
 
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::virtual_tables::{self, Hosted, loadable_text};
 use ferrolite_sql_schema::schema_rows::{Row, has_counters, nested, text_value};
 use ferrolite_sql_schema::sqlite_sequence;
 use ferrolite_sql_text::lexer::{Lexeme, Scanner};
 use ferrolite_sql_text::literal;
+use limbo_core::LimboError;
 use limbo_core::schema::is_system_table;
-use limbo_core::{LimboError, NamespaceId};
 use turso_parser::ast::Name;
 
 use super::dependents::{self, Dependents, RENAME};
@@ -88,7 +89,7 @@ fn check_free(editor: &Editor<'_>, name: &str) -> Result {
             && row.name.eq_ignore_ascii_case(name)
     });
     let schema = editor.connection().current_schema();
-    let built_in = schema.get_table(NamespaceId::ROOT, name);
+    let built_in = schema.get_table(MAIN, name);
     if is_taken
         || built_in
             .is_some_and(|table| table.btree().is_none() && virtual_tables::of(&table).is_none())

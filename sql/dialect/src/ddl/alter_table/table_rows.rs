@@ -6,16 +6,15 @@ use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::recognition::Recognition;
 use ferrolite_sql_bytecode::{InsertFlags, Insn};
 use ferrolite_sql_functions::last_edits;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_syntax::parser::definition;
 use ferrolite_sql_syntax::parser::schema_text::Columns;
 use ferrolite_sql_text::literal;
-use limbo_core::{NamespaceId, Value};
+use limbo_core::Value;
 use turso_parser::ast::{ColumnConstraint, CreateTableBody, Expr, Stmt, TableConstraint};
 
 use super::Result;
 use super::editor::{Editor, quoted};
-
-const MAIN: NamespaceId = NamespaceId::ROOT;
 
 /// A constraint that each row must satisfy by itself.
 #[derive(Debug, PartialEq, Eq)]

@@ -8,8 +8,9 @@ use ferrolite_sql_bytecode::operands::expression_output;
 use ferrolite_sql_bytecode::programs;
 use ferrolite_sql_bytecode::programs::instructions;
 use ferrolite_sql_bytecode::{Affinity, CursorType, Insn, PreparedProgram};
+use ferrolite_sql_runtime::MAIN;
 use limbo_core::schema::{BTreeTable, Column, Index};
-use limbo_core::{Connection, Func, NamespaceId};
+use limbo_core::{Connection, Func};
 
 use super::{Columns, Extent, MODERATE, extreme};
 
@@ -190,9 +191,9 @@ impl<'a> Origins<'a> {
             column.is_some_and(|column| is_numeric(table, column))
         };
         let schema = self.connection.current_schema();
-        let mut of_main = schema.get_indices(NamespaceId::ROOT, &index.table_name);
+        let mut of_main = schema.get_indices(MAIN, &index.table_name);
         if of_main.any(|it| std::ptr::eq(&**it, index)) {
-            let table = schema.get_btree_table(NamespaceId::ROOT, &index.table_name);
+            let table = schema.get_btree_table(MAIN, &index.table_name);
             return table.is_some_and(|table| has_numbers(&table));
         }
         programs::cursors(self.program).any(|cursor| {

@@ -3,12 +3,13 @@
 use ferrolite_sql_bytecode::instructions::{copy, numbered};
 use ferrolite_sql_bytecode::operands::expression_output;
 use ferrolite_sql_bytecode::programs::{self, allocate, at, goto, target};
+use ferrolite_sql_bytecode::seeks::Bound;
 use ferrolite_sql_bytecode::{Insn, PreparedProgram};
 use limbo_core::types::ValueType;
 use turso_parser::ast::SortOrder;
 
 use super::layout::{Arm, Key};
-use crate::index_order::scan::{self, Bound, Scan};
+use crate::index_order::scan::{self, Scan};
 
 /// Another entry into the coroutine of an arm. It continues with the first row that does not sort before a value.
 pub(super) struct Seek {

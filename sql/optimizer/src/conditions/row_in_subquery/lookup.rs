@@ -4,10 +4,11 @@
 //! subquery groups by them, or they are all of its columns and duplicates are removed.
 
 use ferrolite_sql_bytecode::Affinity;
+use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::temporary;
 use ferrolite_sql_syntax::ast::chains::chain;
 use ferrolite_sql_syntax::ast::equivalence::is_same;
-use ferrolite_sql_syntax::ast::properties::{self, CROSS, ExprProperties, MAIN, alone, plain};
+use ferrolite_sql_syntax::ast::properties::{self, CROSS, ExprProperties, alone, plain};
 use ferrolite_sql_syntax::ast::scope::{ROWID, ResolvedColumn, Scope, Source, aliased_in};
 use ferrolite_sql_syntax::ast::visit::Result;
 use limbo_core::schema::{Index, IndexColumn};

@@ -11,7 +11,7 @@ use ferrolite_sql_bytecode::instructions::{index_of, numbered};
 use ferrolite_sql_bytecode::programs::{self, address};
 use ferrolite_sql_bytecode::{Affinity, BranchOffset, Insn, PreparedProgram, probes};
 use ferrolite_sql_functions as functions;
-use ferrolite_sql_syntax::ast::properties::MAIN;
+use ferrolite_sql_runtime::MAIN;
 use limbo_core::Func;
 use limbo_core::schema::{IndexColumn, Schema, Table};
 use turso_parser::ast::SortOrder;

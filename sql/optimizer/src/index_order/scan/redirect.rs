@@ -2,10 +2,11 @@
 
 use ferrolite_sql_bytecode::instructions::copy;
 use ferrolite_sql_bytecode::programs::{self, goto, target};
-use ferrolite_sql_bytecode::{CmpInsFlags, CollationSeq, Insn, NullMatchingMask, PreparedProgram};
+use ferrolite_sql_bytecode::seeks::{self, Bound};
+use ferrolite_sql_bytecode::{CmpInsFlags, CollationSeq, Insn, PreparedProgram};
 use ferrolite_sql_syntax::ast::visit::Result;
 
-use super::{Bound, Scan};
+use super::Scan;
 
 impl Scan {
     /// Makes the loop run in a direction. With `split`, it begins at the NULLs of the first column that is not fixed, or
@@ -119,54 +120,22 @@ impl Scan {
     ) -> usize {
         programs::append(program, [self.seek(is_forward, from, exit)]);
         let test = programs::len(program);
-        let (cursor_id, target_pc) = (self.cursor, target(exit));
-        if let Some(Bound {
-            register,
-            count: num_regs,
-            is_inclusive,
-        }) = to
-        {
-            let start_reg = register;
+        if let Some(bound) = to {
             let instruction = if self.index.is_some() {
-                match (is_forward, is_inclusive) {
-                    (true, true) => Insn::IdxGT {
-                        cursor_id,
-                        start_reg,
-                        num_regs,
-                        target_pc,
-                    },
-                    (true, false) => Insn::IdxGE {
-                        cursor_id,
-                        start_reg,
-                        num_regs,
-                        target_pc,
-                    },
-                    (false, true) => Insn::IdxLT {
-                        cursor_id,
-                        start_reg,
-                        num_regs,
-                        target_pc,
-                    },
-                    (false, false) => Insn::IdxLE {
-                        cursor_id,
-                        start_reg,
-                        num_regs,
-                        target_pc,
-                    },
-                }
+                bound.if_passed(self.cursor, is_forward, exit)
             } else {
                 // A loop over a table is only ever reversed, so it ends at a saved rowid.
                 let rowid = programs::allocate(program, 1);
                 programs::append(program, [self.rowid(rowid)]);
                 let (lhs, rhs) = if is_forward {
-                    (register, rowid)
+                    (bound.register, rowid)
                 } else {
-                    (rowid, register)
+                    (rowid, bound.register)
                 };
                 Insn::Lt {
                     lhs,
                     rhs,
-                    target_pc,
+                    target_pc: target(exit),
                     flags: CmpInsFlags::default(),
                     collation: CollationSeq::Binary,
                 }
@@ -179,79 +148,23 @@ impl Scan {
 
     /// Returns the instruction that finds the first row from a bound, and jumps to `exit` if there is none.
     pub(crate) fn seek(&self, is_forward: bool, from: Option<Bound>, exit: usize) -> Insn {
-        let (cursor_id, target_pc, is_index) = (self.cursor, target(exit), self.index.is_some());
-        let Some(Bound {
-            register: start_reg,
-            count: num_regs,
-            is_inclusive,
-        }) = from
-        else {
-            let pc_if_empty = target_pc;
-            return match is_forward {
-                true => Insn::Rewind {
-                    cursor_id,
-                    pc_if_empty,
-                },
-                false => Insn::Last {
-                    cursor_id,
-                    pc_if_empty,
-                },
-            };
-        };
-        let (eq_only, null_matching_mask) = (false, NullMatchingMask::default());
-        match (is_forward, is_inclusive) {
-            (true, true) => Insn::SeekGE {
-                is_index,
+        let (cursor_id, pc_if_empty) = (self.cursor, target(exit));
+        match from {
+            Some(bound) => bound.seek(cursor_id, self.index.is_some(), is_forward, exit),
+            None if is_forward => Insn::Rewind {
                 cursor_id,
-                start_reg,
-                num_regs,
-                target_pc,
-                eq_only,
-                null_matching_mask,
+                pc_if_empty,
             },
-            (true, false) => Insn::SeekGT {
-                is_index,
+            None => Insn::Last {
                 cursor_id,
-                start_reg,
-                num_regs,
-                target_pc,
-            },
-            (false, true) => Insn::SeekLE {
-                is_index,
-                cursor_id,
-                start_reg,
-                num_regs,
-                target_pc,
-                eq_only,
-                null_matching_mask,
-            },
-            (false, false) => Insn::SeekLT {
-                is_index,
-                cursor_id,
-                start_reg,
-                num_regs,
-                target_pc,
+                pc_if_empty,
             },
         }
     }
 
     fn advance(&self, is_forward: bool, top: usize) -> Insn {
-        let (cursor_id, is_index) = (self.cursor, self.index.is_some());
         let fullscan = self.start.is_none() && self.end.is_none();
-        match is_forward {
-            true => Insn::Next {
-                cursor_id,
-                pc_if_next: target(top),
-                fullscan,
-                is_index,
-            },
-            false => Insn::Prev {
-                cursor_id,
-                pc_if_prev: target(top),
-                fullscan,
-                is_index,
-            },
-        }
+        seeks::advance(self.cursor, self.index.is_some(), is_forward, fullscan, top)
     }
 
     fn rowid(&self, dest: usize) -> Insn {

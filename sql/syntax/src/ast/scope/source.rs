@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use ferrolite_sql_bytecode::Affinity;
 use ferrolite_sql_functions::Collation;
+use ferrolite_sql_runtime::MAIN;
 use limbo_core::schema::{Schema, Table};
 use turso_parser::ast::Name;
 
 use super::affinity::ValueType;
 use super::is_rowid;
 use crate::ast::json::Subtype;
-use crate::ast::properties::MAIN;
+use crate::ast::tables::begins_with;
 use crate::ast::{naming, tables};
 
 /// A table of a query.
@@ -327,12 +328,7 @@ impl ResolvedColumn<'_> {
         };
         let mut indexes = schema.get_indices(MAIN, table.get_name());
         self.is_rowid()
-            || indexes.any(|index| {
-                index.where_clause.is_none()
-                    && index.columns.first().is_some_and(|it| {
-                        it.expr.is_none() && it.name.eq_ignore_ascii_case(self.name())
-                    })
-            })
+            || indexes.any(|it| it.where_clause.is_none() && begins_with(it, self.name()))
     }
 
     /// Returns the column's name as its table spells it.

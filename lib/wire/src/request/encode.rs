@@ -1,0 +1,236 @@
+//! Encoding of requests.
+
+use bytes::BytesMut;
+
+use super::{
+    CHANGES_FROM_FIRST, CHANGES_FROM_POSITION, CHANGES_UNTIL_NOW, CHANGES_WITH_USERS, ChangesFrom,
+    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, Request, kind,
+};
+use crate::WireError;
+use crate::changes::{History, Position};
+use crate::field::{put_blob, put_message, put_text, put_u32, put_u64};
+use crate::tuple::{ParamsSchema, encode_params};
+
+impl Request {
+    /// The message type of INTERRUPT, which a server detects ahead of queued requests.
+    pub const INTERRUPT: u8 = kind::INTERRUPT;
+    /// The message type of CONNECT, the first message from a peer.
+    pub const CONNECT: u8 = kind::CONNECT;
+    /// The type of [`Request::Login`], the only large request that a server accepts before authentication.
+    pub const LOGIN: u8 = kind::LOGIN;
+
+    /// Appends the request's header and body to `out`. Statements with more than 255 parameters use schema 1.
+    ///
+    /// # Errors
+    /// Returns [`WireError::NulInText`] if a string contains a NUL, and [`WireError::TooLarge`] if the message is too
+    /// large. `out` is then unchanged.
+    pub fn encode(&self, out: &mut BytesMut) -> Result<(), WireError> {
+        let schema = self.schema();
+        put_message(out, self.kind(), schema.code(), |out| {
+            self.encode_body(schema, out)
+        })
+    }
+
+    /// Returns the request's message type.
+    pub fn kind(&self) -> u8 {
+        match self {
+            Self::Leader => kind::LEADER,
+            Self::Client { .. } => kind::CLIENT,
+            Self::Open { .. } => kind::OPEN,
+            Self::Prepare { .. } => kind::PREPARE,
+            Self::Exec { .. } => kind::EXEC,
+            Self::Query { .. } => kind::QUERY,
+            Self::Finalize { .. } => kind::FINALIZE,
+            Self::ExecSql { .. } => kind::EXEC_SQL,
+            Self::QuerySql { .. } => kind::QUERY_SQL,
+            Self::Interrupt { .. } => kind::INTERRUPT,
+            Self::Connect { .. } => kind::CONNECT,
+            Self::Add { .. } => kind::ADD,
+            Self::Assign { .. } => kind::ASSIGN,
+            Self::Remove { .. } => kind::REMOVE,
+            Self::Dump { .. } => kind::DUMP,
+            Self::Cluster { .. } => kind::CLUSTER,
+            Self::Transfer { .. } => kind::TRANSFER,
+            Self::Describe { .. } => kind::DESCRIBE,
+            Self::Weight { .. } => kind::WEIGHT,
+            Self::Import { .. } => kind::IMPORT,
+            Self::ImportPages { .. } => kind::IMPORT_PAGES,
+            Self::ImportCommit => kind::IMPORT_COMMIT,
+            Self::Export { .. } => kind::EXPORT,
+            Self::Databases | Self::StaleDatabases => kind::DATABASES,
+            Self::Status => kind::STATUS,
+            Self::DropDatabase { .. } => kind::DROP,
+            Self::PrepareImport { .. } => kind::PREPARE_IMPORT,
+            Self::Login { .. } => kind::LOGIN,
+            Self::Changes { .. } => kind::CHANGES,
+            Self::EndChanges { .. } => kind::END_CHANGES,
+            Self::History { .. } => kind::HISTORY,
+            Self::ExportPosition => kind::EXPORT_POSITION,
+            Self::ConvertImport { .. } => kind::CONVERT_IMPORT,
+        }
+    }
+
+    /// Returns the request's name in the protocol documentation.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Leader => "LEADER",
+            Self::Client { .. } => "CLIENT",
+            Self::Open { .. } => "OPEN",
+            Self::Prepare { .. } => "PREPARE",
+            Self::Exec { .. } => "EXEC",
+            Self::Query { .. } => "QUERY",
+            Self::Finalize { .. } => "FINALIZE",
+            Self::ExecSql { .. } => "EXEC_SQL",
+            Self::QuerySql { .. } => "QUERY_SQL",
+            Self::Interrupt { .. } => "INTERRUPT",
+            Self::Connect { .. } => "CONNECT",
+            Self::Add { .. } => "ADD",
+            Self::Assign { .. } => "ASSIGN",
+            Self::Remove { .. } => "REMOVE",
+            Self::Dump { .. } => "DUMP",
+            Self::Cluster { .. } => "CLUSTER",
+            Self::Transfer { .. } => "TRANSFER",
+            Self::Describe { .. } => "DESCRIBE",
+            Self::Weight { .. } => "WEIGHT",
+            Self::Import { .. } => "IMPORT",
+            Self::ImportPages { .. } => "IMPORT_PAGES",
+            Self::ImportCommit => "IMPORT_COMMIT",
+            Self::Export { .. } => "EXPORT",
+            Self::Databases | Self::StaleDatabases => "DATABASES",
+            Self::Status => "STATUS",
+            Self::DropDatabase { .. } => "DROP",
+            Self::PrepareImport { .. } => "PREPARE_IMPORT",
+            Self::Login { .. } => "LOGIN",
+            Self::Changes { .. } => "CHANGES",
+            Self::EndChanges { .. } => "END_CHANGES",
+            Self::History { .. } => "HISTORY",
+            Self::ExportPosition => "EXPORT_POSITION",
+            Self::ConvertImport { .. } => "CONVERT_IMPORT",
+        }
+    }
+
+    fn schema(&self) -> ParamsSchema {
+        match self {
+            Self::Exec { params, .. }
+            | Self::Query { params, .. }
+            | Self::ExecSql { params, .. }
+            | Self::QuerySql { params, .. } => ParamsSchema::for_count(params.len()),
+            Self::Prepare {
+                with_tail: true, ..
+            } => ParamsSchema::Long,
+            _ => ParamsSchema::Byte,
+        }
+    }
+
+    fn encode_body(&self, schema: ParamsSchema, out: &mut BytesMut) -> Result<(), WireError> {
+        match self {
+            Self::Leader
+            | Self::ImportCommit
+            | Self::Databases
+            | Self::Status
+            | Self::ExportPosition => put_u64(out, 0),
+            Self::History { from } => put_u64(out, History::to_word(*from)),
+            Self::StaleDatabases => put_u64(out, DATABASES_STALE),
+            Self::Client { id } | Self::Remove { id } | Self::Transfer { id } => put_u64(out, *id),
+            Self::Open { name, flags, vfs } => {
+                put_text(out, name)?;
+                put_u64(out, *flags);
+                put_text(out, vfs)?;
+            }
+            Self::Prepare { db, sql, .. } => {
+                put_u64(out, *db);
+                put_text(out, sql)?;
+            }
+            Self::Exec { db, stmt, params } | Self::Query { db, stmt, params } => {
+                put_u32(out, *db);
+                put_u32(out, *stmt);
+                encode_params(schema, params, out)?;
+            }
+            Self::Finalize { db, stmt } => {
+                put_u32(out, *db);
+                put_u32(out, *stmt);
+            }
+            Self::ExecSql { db, sql, params } | Self::QuerySql { db, sql, params } => {
+                put_u64(out, *db);
+                put_text(out, sql)?;
+                encode_params(schema, params, out)?;
+            }
+            Self::Interrupt { db } => put_u64(out, *db),
+            Self::Connect { id, address } | Self::Add { id, address } => {
+                put_u64(out, *id);
+                put_text(out, address)?;
+            }
+            Self::Assign { id, role } => {
+                put_u64(out, *id);
+                put_u64(out, role.code());
+            }
+            Self::Dump { name }
+            | Self::Export { name }
+            | Self::DropDatabase { name }
+            | Self::EndChanges { name } => put_text(out, name)?,
+            Self::Changes {
+                name,
+                from,
+                until_now,
+                with_users,
+                tables,
+                columns,
+            } => {
+                put_text(out, name)?;
+                let (from, position) = match from {
+                    ChangesFrom::Now => (0, Position::after(0)),
+                    ChangesFrom::First => (CHANGES_FROM_FIRST, Position::after(0)),
+                    ChangesFrom::After(position) => (CHANGES_FROM_POSITION, *position),
+                };
+                let until_now = if *until_now { CHANGES_UNTIL_NOW } else { 0 };
+                let with_users = if *with_users { CHANGES_WITH_USERS } else { 0 };
+                put_u64(out, from | until_now | with_users);
+                put_u64(out, position.index);
+                put_u64(out, position.change);
+                put_names(out, tables)?;
+                put_names(out, columns)?;
+            }
+            Self::Cluster { format } => put_u64(out, format.code()),
+            Self::Describe { format } => put_u64(out, *format),
+            Self::Weight { weight } => put_u64(out, *weight),
+            Self::Import {
+                name,
+                page_size,
+                pages,
+                replace,
+            } => {
+                put_text(out, name)?;
+                put_u64(out, *page_size);
+                put_u64(out, *pages);
+                put_u64(out, if *replace { IMPORT_REPLACE } else { 0 });
+            }
+            Self::ImportPages { first_page, pages } => {
+                put_u64(out, *first_page);
+                put_blob(out, pages);
+            }
+            Self::Login { name, secret } => {
+                put_text(out, name)?;
+                put_text(out, &secret.0)?;
+            }
+            Self::ConvertImport {
+                lossy,
+                skip_unsupported,
+                without,
+            } => {
+                let skip = if *skip_unsupported { IMPORT_SKIP } else { 0 };
+                put_u64(out, skip | if *lossy { IMPORT_LOSSY } else { 0 });
+                put_names(out, without)?;
+            }
+            Self::PrepareImport { lossy, without } => {
+                put_u64(out, if *lossy { IMPORT_LOSSY } else { 0 });
+                put_names(out, without)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn put_names(out: &mut BytesMut, names: &[String]) -> Result<(), WireError> {
+    put_u64(out, names.len() as u64);
+    names.iter().try_for_each(|name| put_text(out, name))
+}
