@@ -10,7 +10,6 @@ pub(crate) mod merge_compound;
 mod nesting;
 pub(crate) mod push_down_limit;
 pub(crate) mod sort_compound_arms;
-pub(crate) mod union_in_exists;
 
 use turso_parser::ast::{CompoundOperator, Select};
 

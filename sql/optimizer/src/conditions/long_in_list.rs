@@ -30,9 +30,10 @@ fn subquery(condition: &Expr, scope: &Scope<'_>) -> Option<Expr> {
     let Expr::InList { lhs, not, rhs } = condition else {
         return None;
     };
-    let column = own_column(lhs, scope)?;
-    let is_filter =
-        column.source.table()?.btree().is_some() && (*not || !column.leads_index(scope.schema));
+    let is_filter = matches!(**lhs, Expr::Binary(..) | Expr::FunctionCall { .. }) || {
+        let column = own_column(lhs, scope)?;
+        column.source.table()?.btree().is_some() && (*not || !column.leads_index(scope.schema))
+    };
     (is_filter && rhs.len() >= MIN_VALUES && rhs.iter().all(|it| is_value(it))).then(|| {
         let rows = rhs.iter().map(|value| vec![value.clone()]);
         Expr::InSelect {

@@ -9,7 +9,6 @@ use ferrolite_sql_syntax::stage::rewrite::Owner;
 
 use super::Rewrite;
 use crate::access_paths::{in_search, narrow_index};
-use crate::compounds::union_in_exists;
 use crate::conditions::{
     expression_in_subquery, keyset_bound, long_in_list, normalize_conditions, not_null_range,
     or_to_in, partial_index_condition, pattern_range, prefer_range_index, row_in_subquery,
@@ -84,16 +83,6 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
         kind: Optimization,
         applies: |it| it.own.conditions.spelling && it.optimizes(),
         apply: |it| normalize_conditions::rewrite(it.stmt, it.scope),
-    },
-    // Before the optimizer, which would sort the arms.
-    Rule {
-        name: "union_in_exists",
-        kind: Optimization,
-        applies: |it| it.features.compound && it.features.has_queries && it.optimizes(),
-        apply: |it| {
-            it.visit(union_in_exists::UnionInExists)?;
-            it.refresh()
-        },
     },
     // Before the rules for queries with LIMIT.
     Rule {

@@ -44,7 +44,7 @@ fn a_reader_that_stops_early_stops_the_arms() {
     check(
         "CREATE VIEW activity AS SELECT 'post' AS kind, id, author FROM post UNION ALL SELECT 'person', id, id FROM person",
         "SELECT EXISTS (SELECT id FROM post INTERSECT SELECT post FROM vote)
-        SELECT EXISTS (SELECT title FROM post UNION SELECT name FROM person)
+        SELECT EXISTS (SELECT id FROM post UNION SELECT post FROM vote)
         SELECT (SELECT id FROM post UNION SELECT made FROM post ORDER BY 1 DESC)
         SELECT * FROM (SELECT id FROM post UNION SELECT post FROM vote) WHERE id IN (SELECT 2 UNION SELECT 3) LIMIT 2
         SELECT kind, f.id, name FROM activity AS f LEFT JOIN person AS a ON a.id = author ORDER BY f.id, kind LIMIT ?
