@@ -38,6 +38,7 @@ use super::affinity::{self, Kind, Tables, Values};
 use super::compounds::push_down_limit;
 use super::subquery_to_lateral;
 use super::value_ranges::Ranges;
+use crate::flatten_subqueries::make_inner;
 
 /// The maximum number of operators, names and values by which a condition may grow when it moves down one level.
 const MAX_GROWTH: usize = 2_000;
@@ -129,6 +130,8 @@ impl PushDown<'_> {
         if properties::has_right(from) {
             return Ok(false);
         }
+        // A condition that was pushed into this query may reject the unmatched rows of a LEFT JOIN.
+        make_inner(from, where_clause.as_deref());
         let known = properties::known(from, where_clause.as_deref());
         if known.contains(&nothing())
             || Ranges::of(&known, self.tables, self.schema)?.is_contradictory(self.tables)
