@@ -31,13 +31,15 @@ LISTED = [
     ),
 ]
 
-# Seeds that reach an error of SQLite for which there is no narrow pattern, each with its symptom.
+# Seeds that reach a known difference for which there is no narrow pattern, each with its symptom.
 LISTED_SEEDS = {
     # RENAME COLUMN misses a column in a window of a trigger's common table expression.
     ("typed", 166): "accepted, where SQLite says: error in trigger _ after rename: no such column: _",
     # docs/sql.md lists a rename while SQLite finds a view or trigger invalid.
-    ("respelled", 10052): "accepted, where SQLite says: error in view _ after rename: no such column: _",
-    ("respelled", 10300): "accepted, where SQLite says: error in trigger _: no such column: _",
+    ("respelled", 10050): "accepted, where SQLite says: error in trigger _ after rename: no such column: _",
+    ("respelled", 10361): "accepted, where SQLite says: error in trigger _: no such column: _",
+    # Without its aliases, a query with LIMIT sorts twice by one column, and the order of its rows is no longer total.
+    ("respelled", 10063): "other rows",
 }
 
 

@@ -9,6 +9,7 @@
 
 use ferrolite_sql_syntax::ast::scope::{Scope, is_rowid};
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
+use limbo_core::LimboError;
 use turso_parser::ast::{Expr, Name};
 
 pub(crate) struct RowidScope;
@@ -21,11 +22,18 @@ impl Visitor for RowidScope {
             && let Some(found) = scope.find(None, name.as_str())
             && found.column.is_none()
             && (found.depth > 0 || scope.sources.len() > 1)
-            && !scope.is_ambiguous(name.as_str())
-            && let Some(qualified) = scope.find(Some(&found.source.name), name.as_str())
-            && std::ptr::eq(qualified.source, found.source)
         {
-            *expr = Expr::Qualified(Name::exact(found.source.name.clone()), name.clone());
+            if scope.is_ambiguous(name.as_str()) {
+                // The engine notices that only in the tables' own query.
+                if found.depth > 0 {
+                    let message = format!("ambiguous column name: {}", name.as_str());
+                    return Err(LimboError::ParseError(message));
+                }
+            } else if let Some(qualified) = scope.find(Some(&found.source.name), name.as_str())
+                && std::ptr::eq(qualified.source, found.source)
+            {
+                *expr = Expr::Qualified(Name::exact(found.source.name.clone()), name.clone());
+            }
         }
         Ok(Descend::Yes)
     }
