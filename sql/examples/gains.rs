@@ -4,6 +4,8 @@
 //! throughout. Each input line is a step that leaves the database unchanged: a JSON array of objects with `sql` and `params`,
 //! one of which has `"measured": true`. Each output line has the `seconds` that this statement runs, excluding its
 //! compilation, and the same for each rule in `without`; or it has an `error`.
+//!
+//! Without arguments, it lists the optimizations.
 
 use std::io::{Write, stdin, stdout};
 use std::path::Path;
@@ -25,6 +27,11 @@ const MAX_TIME: Duration = Duration::from_secs(10);
 const MAX_GAIN: u32 = 100;
 /// A step is repeated up to five times while its runs have taken less than this. The fastest run counts.
 const REPEAT_FOR: Duration = Duration::from_millis(100);
+
+fn optimizations() -> impl Iterator<Item = &'static str> {
+    let rules = Rewriter::rules().into_iter();
+    rules.filter_map(|rule| (rule.kind == RuleKind::Optimization).then_some(rule.name))
+}
 
 fn parameter(value: &Value) -> ValueRef<'_> {
     let number = value.as_i64().map(ValueRef::Integer);
@@ -97,12 +104,10 @@ impl Timer {
 
     fn fastest(&mut self, step: &[Value], off: &[&str], limit: Duration) -> Fallible<Duration> {
         self.session.trace_rules(off)?;
-        let (mut fastest, mut total) = (Duration::MAX, Duration::ZERO);
+        let (mut fastest, start) = (Duration::MAX, Instant::now());
         for _ in 0..5 {
-            let took = self.run_step(step, limit)?;
-            fastest = fastest.min(took);
-            total += took;
-            if total > REPEAT_FOR {
+            fastest = fastest.min(self.run_step(step, limit)?);
+            if start.elapsed() > REPEAT_FOR {
                 break;
             }
         }
@@ -114,11 +119,9 @@ impl Timer {
         let fired = self.session.take_fired_rules();
         let limit = (with_all * MAX_GAIN).clamp(REPEAT_FOR, MAX_TIME);
         let mut without = Map::new();
-        for rule in Rewriter::rules() {
-            if rule.kind == RuleKind::Optimization && fired.contains(&rule.name) {
-                let took = self.fastest(step, &[off, &[rule.name]].concat(), limit)?;
-                without.insert(rule.name.to_owned(), took.as_secs_f64().into());
-            }
+        for rule in optimizations().filter(|rule| fired.contains(rule)) {
+            let took = self.fastest(step, &[off, &[rule]].concat(), limit)?;
+            without.insert(rule.to_owned(), took.as_secs_f64().into());
         }
         // The first run may have found the cache cold.
         let with_all = with_all.min(self.fastest(step, off, MAX_TIME)?);
@@ -128,7 +131,9 @@ impl Timer {
 
 fn main() -> Fallible<()> {
     let args: Vec<String> = std::env::args().skip(1).collect();
-    let (source, off) = args.split_first().ok_or("usage: gains FILE [RULE…]")?;
+    let Some((source, off)) = args.split_first() else {
+        return Ok(optimizations().try_for_each(|name| writeln!(stdout(), "{name}"))?);
+    };
     let off: Vec<&str> = off.iter().map(String::as_str).collect();
     let directory = tempfile::tempdir()?;
     let copy = directory.path().join("copy");

@@ -218,6 +218,10 @@ fn every_rule_has_a_complete_script() {
         };
         assert!(has_case(&script, needed), "{name} has no [{needed}] case");
         assert!(has_case(&script, "skips"), "{name} has no [skips] case");
+        assert!(
+            rule.kind != RuleKind::Optimization || script.contains("\n# Gain: "),
+            "{name} has no gain; run `tests/bench/optimizations --record`"
+        );
     }
     let mut names: BTreeSet<&str> = rules.iter().map(|rule| rule.name).collect();
     assert_eq!(names.len(), rules.len(), "two rules have the same name");

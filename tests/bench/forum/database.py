@@ -13,6 +13,7 @@ TABLES = """
     CREATE TABLE tag(id INTEGER PRIMARY KEY, name TEXT UNIQUE);
     CREATE TABLE post_tag(post INT, tag INT, PRIMARY KEY(post, tag)) WITHOUT ROWID;
     CREATE TABLE reading(sensor INT, at INT, value REAL, PRIMARY KEY(sensor, at)) WITHOUT ROWID;
+    CREATE TABLE task(tenant INT, id INT, state TEXT, made INT, PRIMARY KEY(tenant, id)) WITHOUT ROWID;
 """
 INDEXES = """
     CREATE INDEX person_name ON person(name);
@@ -28,6 +29,7 @@ INDEXES = """
     CREATE INDEX comment_author ON comment(author);
     CREATE INDEX comment_parent ON comment(parent);
     CREATE INDEX post_tag_tag ON post_tag(tag);
+    CREATE INDEX task_waiting ON task(tenant, made) WHERE state = 'new';
 """
 START = 1_700_000_000
 
@@ -57,6 +59,7 @@ def create(path):
             ("tag", 2, ((i, f"tag{i}") for i in range(1, 1001))),
             ("post_tag", 2, ((i // 2 + 1, rng.randint(1, 1000)) for i in range(399_998))),
             ("reading", 3, ((sensor, at, rng.random()) for at in range(4000) for sensor in range(50))),
+            ("task", 4, ((i % 3, i, "done" if i % 200 else "new", i) for i in range(20_000))),
         ):
             database.executemany(f"INSERT OR IGNORE INTO {table} VALUES ({', '.join('?' * columns)})", rows)
         database.executescript(INDEXES)

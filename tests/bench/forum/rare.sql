@@ -1,6 +1,5 @@
 -- Statements that are less common than those in queries.sql and changes.sql. Each shows what one optimization is for.
--- @ correlated-join-in-update
-UPDATE person SET active = (SELECT count(*) FROM comment c JOIN post p ON p.id = c.post WHERE p.author = person.id AND c.made > 0) WHERE team = 7
+-- `{{N text}}` stands for N copies of the text, in which # is the number of the copy.
 -- @ correlated-view-in-update
 UPDATE person SET active = (SELECT count(*) FROM (SELECT id, author FROM post WHERE removed IS NULL) v WHERE v.author = person.id) WHERE id < 20
 -- @ expression-in-subquery
@@ -24,68 +23,58 @@ SELECT id FROM person WHERE settings = '{}'
 SELECT a.name, p.id FROM post p RIGHT JOIN person a ON a.id = p.author WHERE a.team = 7
 -- @ first-without-limit
 SELECT (SELECT id FROM post ORDER BY author, score)
--- @ second-key-column
-SELECT value FROM reading WHERE at = 500
 -- @ second-index-column
 SELECT title FROM post WHERE score BETWEEN 0.5 AND 0.5001
 -- @ or-with-limit
 SELECT title FROM post WHERE state = 'open' OR author = 7 LIMIT 10
 -- @ subquery-per-group
 SELECT (SELECT count(*) FROM comment WHERE author = a.team), count(*) FROM person a GROUP BY team
--- @ union-in-exists
-SELECT EXISTS (SELECT author FROM post UNION SELECT author FROM comment)
 -- @ subquery-before-offset
 SELECT id, (SELECT count(*) FROM comment WHERE author = a.id) FROM person a ORDER BY id LIMIT 20 OFFSET 10000
 -- @ subquery-after-or
 SELECT count(*) FROM person a WHERE active OR (SELECT sum(made) FROM comment WHERE author = a.id) > 0
 -- @ unused-left-join
-SELECT count(*) FROM (SELECT p.id, a.name FROM post p LEFT JOIN person a ON a.id = p.author)
+SELECT sum(made) FROM (SELECT c.made, p.title, a.name, b.email, up.body FROM comment c LEFT JOIN post p ON p.id = c.post
+    LEFT JOIN person a ON a.id = c.author LEFT JOIN person b ON b.id = p.author LEFT JOIN comment up ON up.id = c.parent)
 -- @ hash-join-without-rows
 SELECT count(*) FROM tag t JOIN comment c ON c.body = t.name || '' WHERE t.id + 0 < 0
 -- @ join-without-rows
 SELECT count(*) FROM person a JOIN comment c ON c.body = a.settings WHERE a.active = 5
--- @ two-indexes
-CREATE TABLE job AS SELECT id, team, 'new' || active AS state FROM person;
-CREATE INDEX job_team ON job(team);
-CREATE INDEX job_state ON job(state);
-SELECT id FROM job WHERE team = 7 AND state = 'new1'
 -- @ state-and-author
 SELECT title FROM post WHERE author = 77 AND state = 'open'
--- @ change-not-null
-UPDATE post SET title = '' WHERE removed IS NOT NULL
 -- @ change-few-not-null
-CREATE TABLE job AS SELECT id, nullif(id % 5000 = 0, 0) AS lock FROM person;
+CREATE TABLE job AS SELECT id, nullif(id % 5000 = 0, 0) AS lock, 0 AS tries FROM person;
 CREATE INDEX job_lock ON job(lock);
-UPDATE job SET lock = NULL WHERE lock IS NOT NULL
--- @ or-on-first-column
-SELECT value FROM reading WHERE (sensor = 1 OR sensor = 2) AND at > 3990
--- @ or-on-first-index-column
-SELECT id FROM post WHERE (state = 'open' OR state = 'closed') AND score > 0.9999
--- @ in-subquery-and-null
-SELECT title FROM post WHERE removed IS NULL AND id IN (SELECT post FROM comment WHERE author = 77)
--- @ partial-index-and-order
-SELECT title FROM post WHERE state = 'queued' AND made > 0 ORDER BY id
--- @ range-of-rowids
-SELECT author FROM post WHERE id < 4
+UPDATE job SET tries = tries + 1 WHERE lock IS NOT NULL
 -- @ range-and-order
 SELECT title FROM post WHERE made BETWEEN 1700600000 AND 1700601000 ORDER BY id
--- @ join-with-union
-SELECT a.name, v.made FROM person a JOIN (SELECT author, made FROM post UNION ALL SELECT author, made FROM comment) v ON v.author = a.id WHERE a.team = 7
 -- @ series
 WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 200000) SELECT sum(i) FROM n
--- @ order-after-unique
-SELECT id FROM post ORDER BY id, title LIMIT 5
--- @ order-by-constant
-SELECT id FROM post WHERE removed IS NULL AND author = 77 ORDER BY removed, made LIMIT 5
--- @ order-by-constant-in-view
-SELECT id FROM (SELECT * FROM post WHERE title > '') ORDER BY id, title LIMIT 5
 -- @ large-union
 SELECT count(*) FROM (SELECT post FROM comment UNION SELECT author FROM post)
--- @ large-except
-SELECT count(*) FROM (SELECT title FROM post EXCEPT SELECT body FROM comment)
 -- @ likely
 SELECT title FROM post WHERE likely(author = 77) AND NOT (made <> 5)
--- @ keyset-in-join
-SELECT p.id, a.name FROM person a JOIN post p ON p.author = a.id WHERE p.uuid GLOB 'abc*'
 -- @ keyset-or-in-join
 SELECT p.id, a.name FROM person a JOIN post p ON p.author = a.id WHERE p.made > 1711990000 OR (p.made = 1711990000 AND p.id > 5)
+-- @ in-subquery-and-state
+SELECT title FROM post WHERE state = 'open' AND id IN (SELECT post FROM comment WHERE author = 77)
+-- @ feed-with-authors
+SELECT v.id FROM (SELECT id, author FROM post UNION ALL SELECT id, author FROM comment) v JOIN person a ON a.id = v.author WHERE a.active ORDER BY v.id DESC LIMIT 10
+-- @ or-in-index-order
+SELECT title FROM post WHERE state = 'open' OR state = 'closed' ORDER BY state, score LIMIT 5
+-- @ index-few-values
+CREATE INDEX post_by_state ON post(state)
+-- @ order-by-constant
+SELECT id FROM person WHERE active = 1 ORDER BY active DESC, name LIMIT 5
+-- @ order-by-constant-in-view
+SELECT id FROM (SELECT * FROM person WHERE active = 1) ORDER BY active DESC, name LIMIT 5
+-- @ small-partial-index
+SELECT * FROM task WHERE tenant = 0 AND state = 'new' AND made <> 5 ORDER BY id DESC
+-- @ delete-from-tree
+CREATE TABLE node(id INTEGER PRIMARY KEY, up INT REFERENCES node);
+INSERT INTO node SELECT id, nullif(id / 2, 0) FROM person ORDER BY id;
+DELETE FROM node WHERE id > 19900
+-- @ table-in-large-schema
+{{500 CREATE TABLE t#(a INTEGER PRIMARY KEY, b UNIQUE);
+CREATE TRIGGER g# AFTER INSERT ON t# BEGIN UPDATE t# SET b = a WHERE a = NEW.a; END;
+}}CREATE TABLE last(a)
