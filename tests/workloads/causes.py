@@ -40,6 +40,8 @@ LISTED_SEEDS = {
     ("respelled", 10361): "accepted, where SQLite says: error in trigger _: no such column: _",
     # Without its aliases, a query with LIMIT sorts twice by one column, and the order of its rows is no longer total.
     ("respelled", 10063): "other rows",
+    # A write reads `rowid` in a view. That is NULL in SQLite 3.40, and the rowid of the changed row in 3.55 and here.
+    ("respelled", 10304): "other rows",
 }
 
 
