@@ -22,6 +22,8 @@ pub(crate) struct Thresholds {
     pub(crate) group_writes: usize,
     /// A query moves to a shared read session after this many runs in its own.
     pub(crate) runs_before_sharing: u32,
+    /// Literals become parameters at once, and not only when they have varied.
+    pub(crate) eager_shapes: bool,
     /// Rows are handed to the HTTP APIs in batches of this size.
     pub(crate) batch_bytes: usize,
     /// Memory for each database's pages that are not in the log yet. More are spilled to a file.
@@ -48,12 +50,13 @@ impl Thresholds {
         inline_instructions: 32_768,
         light_instructions: 16_384,
         inline_result_bytes: 64 << 10,
-        inline_frames: 32,
+        inline_frames: 96,
         group_writes: 128,
         runs_before_sharing: 8,
+        eager_shapes: false,
         batch_bytes: 16 << 10,
         spill_bytes: 4 << 20,
-        small_transaction_pages: 32,
+        small_transaction_pages: 120,
         part_bytes: PART_BYTES,
         unsynced_bytes: 8 << 20,
         tick_instructions: None,
@@ -69,6 +72,7 @@ impl Thresholds {
         inline_frames: 1,
         group_writes: 2,
         runs_before_sharing: 1,
+        eager_shapes: true,
         batch_bytes: 1,
         spill_bytes: 8 << 10,
         small_transaction_pages: 1,

@@ -9,6 +9,7 @@
 //! - [`Parameters`] lists the parameters of a statement.
 //! - [`literal`] writes values so that they read back unchanged.
 //! - [`normalize`] removes the values from a statement, for statistics and logs.
+//! - [`shape`] replaces literals by parameters, so that similar statements can share a program.
 //! - [`settings`] lists the PRAGMAs that must not leak from one caller of a shared connection to the next.
 //! - [`dump`] lays out an SQL dump.
 //! - [`virtual_table`] names the shadow tables of a virtual table.
@@ -22,6 +23,7 @@ pub mod literal;
 pub mod normalize;
 pub mod parameters;
 pub mod settings;
+pub mod shape;
 pub mod splitter;
 pub mod transaction;
 pub mod virtual_table;

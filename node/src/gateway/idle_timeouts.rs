@@ -50,20 +50,36 @@ impl Connection {
         if !self.blocks_others() {
             return self.next_of_idle(inbox).await;
         }
+        if self
+            .databases
+            .iter()
+            .any(ClientDatabase::has_waiting_writers)
+        {
+            inbox.busy_poll();
+        }
+        let (limit, for_writers) = (self.context.idle_transaction, self.context.idle_writer);
+        let limits = [limit, for_writers].into_iter().filter(|it| !it.is_zero());
+        let (since, first_wait) = (Instant::now(), limits.fold(RELEASE_AFTER, Duration::min));
+        self.idle_timer.as_mut().reset(since + first_wait);
+        tokio::select! {
+            biased;
+            () = self.interrupts.ended() => return None,
+            message = inbox.next() => return message,
+            () = &mut self.idle_timer => {}
+        }
         tokio::select! {
             biased;
             () = self.interrupts.ended() => None,
-            message = inbox.next_soon() => message,
-            () = self.idle_timeout_expires() => None,
+            message = inbox.next() => message,
+            () = Box::pin(self.idle_timeout_expires(since)) => None,
         }
     }
 
     /// Completes when the client has been idle for too long in a transaction or import.
-    async fn idle_timeout_expires(&self) {
+    async fn idle_timeout_expires(&self, since: Instant) {
         let (limit, for_writers) = (self.context.idle_transaction, self.context.idle_writer);
         if !for_writers.is_zero() && (limit.is_zero() || for_writers < limit) {
-            // Sleep first: the client usually continues at once, and the rest is then never set up.
-            tokio::time::sleep(for_writers).await;
+            sleep_unless_zero(since, for_writers).await;
             tokio::select! {
                 name = self.keeps_writers_waiting() => {
                     log::warn!(
@@ -74,10 +90,10 @@ impl Connection {
                     );
                     return;
                 }
-                () = sleep_unless_zero(limit.saturating_sub(for_writers)) => {}
+                () = sleep_unless_zero(since, limit) => {}
             }
         } else {
-            sleep_unless_zero(limit).await;
+            sleep_unless_zero(since, limit).await;
         }
         log::warn!(
             limit_ms = limit.as_millis();
@@ -192,11 +208,10 @@ impl Connection {
     }
 }
 
-/// Sleeps for `limit`, or forever if it is zero.
-async fn sleep_unless_zero(limit: Duration) {
-    if limit.is_zero() {
-        pending().await
-    } else {
-        tokio::time::sleep(limit).await;
+/// Sleeps until `limit` has passed `since`, or forever if it is zero.
+async fn sleep_unless_zero(since: Instant, limit: Duration) {
+    match since.checked_add(limit).filter(|_| !limit.is_zero()) {
+        Some(deadline) => tokio::time::sleep_until(deadline).await,
+        None => pending().await,
     }
 }

@@ -5,7 +5,7 @@
 //! concurrently with the request to detect them, and queues any other messages.
 //!
 //! Waking a thread for a request costs more than running a small statement. When other clients wait for this one, in
-//! the middle of a write transaction, [`Inbox::next_soon`] busy-polls the [`Transport`] for the next request before it
+//! the middle of a write transaction, it therefore [polls](Inbox::busy_poll) the [`Transport`] for the next request before it
 //! sleeps.
 //!
 //! Until the client is [admitted](Inbox::admit), its messages must be small, and only one is read ahead.
@@ -119,12 +119,6 @@ impl Inbox {
                 return Some(Err(failure));
             }
         }
-    }
-
-    /// Like [`next`](Self::next), but busy-polls first. For a client that others wait for.
-    pub(super) async fn next_soon(&mut self) -> Option<Received> {
-        self.busy_poll();
-        self.next().await
     }
 
     /// Polls briefly for the next message, unless it has arrived or this is the client's own thread.

@@ -30,6 +30,7 @@ mod retry;
 mod reuse;
 mod run;
 mod script;
+mod substitution;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -175,6 +176,12 @@ impl ClientDatabase {
             }
             _ => None,
         }
+    }
+
+    /// Whether other clients wait for a write lock that this one holds.
+    pub(crate) fn has_waiting_writers(&self) -> bool {
+        matches!(&self.state, SessionState::Open(session)
+            if session.sql.has_write_lock() && session.database.sql.write_queue().waiting() > 0)
     }
 
     /// The client's `PRAGMA busy_timeout` if it has set one, otherwise the default.

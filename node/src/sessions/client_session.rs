@@ -8,8 +8,7 @@
 //!
 //! [Permits](crate::scheduling::permits) limit how many statements run on blocking threads at once.
 //!
-//! Inside a transaction, only statements whose last run was light run inline. A write there gets a statement journal,
-//! so that it can be undone alone.
+//! Inside a transaction, an inline write gets a statement journal, so that it can be undone alone.
 //!
 //! Every statement goes through [`with_statement`](ClientSession::with_statement), which admits it, runs it, records
 //! its cost and concludes it.
@@ -44,7 +43,7 @@ use super::params::{self, Params};
 use super::result_set::ResultHeader;
 use super::snapshots::{HeldSnapshot, WRITES, is_too_old};
 use super::statements::{CachedStatement, Cost, Statements};
-use super::text::{Text, has_tail};
+use super::text::Text;
 use crate::databases::follower_reads::Attached;
 use crate::databases::live::{LiveDatabase, Opening};
 use crate::replica::handle::Handle;
@@ -125,6 +124,29 @@ pub(crate) struct Grants {
     pub(super) observer: Option<Arc<crate::metrics::Client>>,
     /// The point at which a merge of a full-text index continues.
     pub(super) slice: Option<Slice>,
+}
+
+/// Why a statement was not compiled.
+#[derive(Debug)]
+pub(crate) enum Uncompiled {
+    /// It would take too long for a network thread.
+    ExceedsInlineBudget,
+    Failed(Failure),
+}
+
+impl From<Failure> for Uncompiled {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
+    }
+}
+
+impl From<Error> for Uncompiled {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::AllowanceExceeded => Self::ExceedsInlineBudget,
+            error => Self::Failed(error.into()),
+        }
+    }
 }
 
 /// The result of one attempt to run a statement.
@@ -231,13 +253,15 @@ impl ClientSession {
         }
         let known = self.statements.get(text);
         let cost = known.map_or(Cost::Unknown, |cached| cached.cost);
-        let inline = if self.sql.in_transaction() {
-            // Committing a large transaction is slow and cannot be interrupted.
-            let much = self.transaction.instructions > self.thresholds.light_instructions;
-            let ends = known.is_some_and(|cached| cached.statement.is_transaction_control());
-            cost == Cost::Light && !(much && ends)
-        } else {
-            cost == Cost::Light || cost == Cost::Unknown && self.handle.places.may_try()
+        // Committing a large transaction is slow and cannot be interrupted.
+        let is_large = self.sql.in_transaction()
+            && self.transaction.instructions > self.thresholds.light_instructions;
+        let inline = match cost {
+            Cost::Light => {
+                !(is_large && known.is_some_and(|it| it.statement.is_transaction_control()))
+            }
+            Cost::Unknown => !is_large && self.handle.places.may_try(),
+            Cost::Heavy => false,
         };
         if inline {
             ExecutionMode::Inline
@@ -271,7 +295,7 @@ impl ClientSession {
     }
 
     /// The instruction allowance in this mode.
-    fn allowance(&self, mode: ExecutionMode) -> Option<u64> {
+    pub(super) fn allowance(&self, mode: ExecutionMode) -> Option<u64> {
         (mode == ExecutionMode::Inline).then_some(self.thresholds.inline_instructions)
     }
 
@@ -299,25 +323,28 @@ impl ClientSession {
         }
     }
 
-    /// Prepares and caches `text`. Fails unless it is exactly one statement.
-    pub(super) fn prepare_alone(&mut self, text: &Text) -> Result<(), Failure> {
-        let cached = self.statement(text, ExecutionMode::Blocking)??;
-        if let Text::Sql { sql, .. } = text
-            && has_tail(sql, text.after(&cached.statement))
+    /// Like [`statement`](Self::statement), for the current schema. A cached statement would be compiled again only when it runs.
+    pub(super) fn current_statement(
+        &mut self,
+        text: &Text,
+        mode: ExecutionMode,
+    ) -> Result<Box<CachedStatement>, Uncompiled> {
+        let cached = self.statements.get(text);
+        if matches!(text, Text::Sql { .. })
+            && cached.is_some_and(|it| !self.sql.is_current(&it.statement))
         {
-            return Err(Failure::new(ErrorCode::ERROR, "nonempty statement tail"));
+            self.statements.take(text)?;
         }
-        self.statements.put_back(text, cached);
-        Ok(())
+        Ok(self.statement(text, mode)??)
     }
 
     /// Describes a statement without running it. Also returns the offset after it.
-    pub(super) fn describe(&mut self, text: &Text) -> Result<(ResultHeader, usize), Failure> {
-        if matches!(text, Text::Sql { .. }) {
-            // A cached statement has the columns of the schema with which it last ran.
-            self.statements.take(text)?;
-        }
-        let mut cached = self.statement(text, ExecutionMode::Blocking)??;
+    pub(super) fn describe(
+        &mut self,
+        text: &Text,
+        mode: ExecutionMode,
+    ) -> Result<(ResultHeader, usize), Uncompiled> {
+        let mut cached = self.current_statement(text, mode)?;
         let described = (
             ResultHeader::of(&mut cached.statement),
             text.after(&cached.statement),
@@ -342,7 +369,7 @@ impl ClientSession {
         let mut cached = match self.statement(text, mode)? {
             Ok(cached) => cached,
             Err(Error::AllowanceExceeded) => return Err(Blocked::ExceedsInlineBudget),
-            Err(error) => return Ok(self.ended(Err(error), text.start(), mode, true)),
+            Err(error) => return Ok(self.ended(Err(error), text.start(), mode, false)),
         };
         let table = &self.handle.store.counters.statements;
         self.meter

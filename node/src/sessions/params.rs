@@ -27,7 +27,7 @@ pub(crate) enum Params {
 
 impl Params {
     pub(super) fn new(values: Vec<Value>) -> Self {
-        if values.iter().map(len).sum::<usize>() > LARGE_BYTES {
+        if content_bytes(&values) > LARGE_BYTES {
             Self::Large(Mutex::new(Some(values)))
         } else {
             Self::Small(values)
@@ -105,6 +105,11 @@ impl Params {
         }
         Ok(())
     }
+}
+
+/// The size of the strings and blobs.
+pub(super) fn content_bytes(values: &[Value]) -> usize {
+    values.iter().map(len).sum()
 }
 
 fn len(value: &Value) -> usize {

@@ -13,6 +13,7 @@ use super::failure::Failure;
 use super::params::LARGE_BYTES;
 use super::statements::CachedStatement;
 use super::streaming::{Check, RowFormat, Sink};
+use super::text::Original;
 
 /// A smaller part is not charged. Only a few are queued for each client.
 const UNCHARGED_BYTES: usize = 16 << 10;
@@ -229,6 +230,12 @@ impl<const IS_FINITE: bool> RowFormat for Values<IS_FINITE> {
 
     fn of_write(done: ExecSummary) -> Result<Part, Failure> {
         Ok(Part::of_effect(ResultHeader::of_write(), done))
+    }
+
+    fn restate(part: &mut Part, original: Original) {
+        if let Some(done) = &mut part.done {
+            (done.end, done.parameters) = (original.len, original.parameters);
+        }
     }
 
     fn bytes(part: &Part) -> usize {

@@ -1,10 +1,14 @@
 //! A session's prepared statements and its statement cache.
 //!
 //! Preparing a statement costs far more than running a small one, so statements that arrive as SQL are also kept, in a
-//! bounded cache keyed by their SQL. The engine recompiles a cached statement when the schema changes.
+//! bounded [`cache`], as are finalized ones. Statements that differ only in literals share an entry ([`shapes`]). The engine
+//! recompiles a cached statement when the schema changes.
 //!
 //! When the node's [memory for them](crate::scheduling::prepared_memory) is short, compiled statements are evicted. A
 //! prepared statement then keeps its ID and its SQL, and is compiled again on its next use.
+
+mod cache;
+pub(super) mod shapes;
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -15,6 +19,8 @@ use ferrolite_sql_text::Parameters;
 use ferrolite_users::schema::is_internal;
 use ferrolite_wire::ErrorCode;
 
+use self::cache::Cache;
+use self::shapes::{Candidate, Shapes};
 use super::failure::Failure;
 use super::staleness::Setting;
 use super::text::{Text, has_tail};
@@ -24,10 +30,8 @@ use crate::scheduling::prepared_memory::{
     Holder, PreparedMemory, ProgramCharge, TextCharge, TextRefusal,
 };
 
-/// The capacity of the cache.
-const MAX_CACHED_TEXTS: usize = 32;
 /// Longer SQL is not cached.
-const MAX_TEXT_BYTES: usize = 4 << 10;
+const MAX_TEXT_BYTES: usize = 16 << 10;
 /// The memory of a statement ID: its entry, with room to grow, and its place in the queues.
 const ID_BYTES: usize = 48;
 /// The memory that an SQL string needs beyond its length.
@@ -52,6 +56,10 @@ pub(crate) struct CachedStatement {
     pub(crate) statement: Statement,
     /// The SQL of this statement, without any following statements.
     pub(crate) sql: Arc<str>,
+    /// The SQL by which the cache finds it. That may end in blanks and comments.
+    key: Option<Arc<str>>,
+    /// The cache has been asked for it more than once.
+    is_repeated: bool,
     pub(super) shape: Option<ColumnInfo>,
     pub(super) cost: Cost,
     /// How often the statement has run in its own session, rather than in a [shared one](super::readers).
@@ -69,6 +77,8 @@ impl CachedStatement {
         Box::new(Self {
             charge: holder.charge(program_bytes(&mut statement, &sql)),
             is_recent: false,
+            key: None,
+            is_repeated: false,
             sql,
             statement,
             shape: None,
@@ -120,6 +130,8 @@ enum Slot {
     Setting(Setting),
     /// The statement was evicted, or its session has ended. It is compiled again on its next use.
     Released(Arc<str>),
+    /// The statement shares the program of its shape, and runs like SQL that the client has just sent.
+    Alias(Arc<str>),
 }
 
 impl Slot {
@@ -139,8 +151,8 @@ pub(crate) struct Statements {
     free: BinaryHeap<Reverse<u32>>,
     /// The IDs that may have a compiled statement, in the order in which they are considered for eviction.
     compiled: VecDeque<u32>,
-    /// In least recently used order.
-    texts: VecDeque<(Arc<str>, Box<CachedStatement>)>,
+    cache: Cache,
+    shapes: Shapes,
     programs: Holder,
     /// Covers the IDs and the SQL of the prepared statements.
     charge: TextCharge,
@@ -152,7 +164,8 @@ impl Statements {
             prepared: Vec::new(),
             free: BinaryHeap::new(),
             compiled: VecDeque::new(),
-            texts: VecDeque::new(),
+            cache: Cache::default(),
+            shapes: Shapes::default(),
             programs: Holder::new(memory),
             charge: TextCharge::new(memory),
         }
@@ -165,19 +178,27 @@ impl Statements {
         sql: &Arc<str>,
         at: usize,
     ) -> Box<CachedStatement> {
-        let own = match sql.get(at..at + statement.tail()) {
-            Some(own) if own.len() < sql.len() => Arc::from(own),
-            _ => Arc::clone(sql),
+        let part = |part: &str| match part.len() < sql.len() {
+            true => Arc::from(part),
+            false => Arc::clone(sql),
         };
-        CachedStatement::new(statement, own, &self.programs)
+        let (rest, tail) = (sql.get(at..).unwrap_or_default(), statement.tail());
+        let own = part(rest.get(..tail).unwrap_or(rest));
+        let mut cached = CachedStatement::new(statement, own, &self.programs);
+        cached.key = (rest.len() <= MAX_TEXT_BYTES && !has_tail(rest, tail)).then(|| part(rest));
+        cached
     }
 
     /// Stores a prepared statement and returns its ID.
-    pub(super) fn keep(&mut self, statement: Statement, sql: &Arc<str>) -> Result<u32, Failure> {
-        let cached = self.wrap(statement, sql, 0);
+    pub(super) fn keep(&mut self, cached: Box<CachedStatement>) -> Result<u32, Failure> {
         let number = self.occupy(Slot::Taken, STRING_BYTES + cached.sql.len())?;
         self.put_back(&Text::Prepared(number), cached);
         Ok(number)
+    }
+
+    /// Stores the SQL of a prepared statement whose shape is cached, and returns its ID.
+    pub(super) fn keep_alias(&mut self, sql: &str) -> Result<u32, Failure> {
+        self.occupy(Slot::Alias(sql.into()), STRING_BYTES + sql.len())
     }
 
     /// Stores a prepared [`Setting`] and returns its ID.
@@ -221,8 +242,12 @@ impl Statements {
         let slot = self.slot(number).ok_or_else(unknown)?;
         let text_bytes = match std::mem::replace(slot, Slot::Free) {
             Slot::Free => return Err(unknown()),
-            Slot::Prepared(cached) => STRING_BYTES + cached.sql.len(),
-            Slot::Released(sql) => STRING_BYTES + sql.len(),
+            Slot::Prepared(cached) => {
+                let text_bytes = STRING_BYTES + cached.sql.len();
+                self.replace_cached(cached);
+                text_bytes
+            }
+            Slot::Released(sql) | Slot::Alias(sql) => STRING_BYTES + sql.len(),
             Slot::Taken | Slot::Setting(_) => 0,
         };
         self.charge.shrink(text_bytes);
@@ -242,11 +267,12 @@ impl Statements {
     /// Evicts compiled statements until the session is within its share.
     pub(crate) fn evict_excess(&mut self) {
         while self.programs.has_excess() {
-            if self.texts.len() > self.compiled.len() {
-                self.texts.pop_front();
+            if self.cache.len() > self.compiled.len() {
+                self.cache.evict_oldest();
                 continue;
             }
             let Some(number) = self.compiled.pop_front() else {
+                self.shapes = Shapes::default();
                 return;
             };
             match self.entry(number) {
@@ -267,7 +293,7 @@ impl Statements {
     pub(crate) fn parameter_count(&mut self, number: u32) -> Option<usize> {
         match self.slot(number)? {
             Slot::Prepared(cached) => Some(cached.statement.parameter_count()),
-            Slot::Released(sql) => Some(Parameters::of(sql).count()),
+            Slot::Released(sql) | Slot::Alias(sql) => Some(Parameters::of(sql).count()),
             Slot::Free | Slot::Taken | Slot::Setting(_) => None,
         }
     }
@@ -285,7 +311,7 @@ impl Statements {
 
     /// Keeps only the SQL of the prepared statements. A compiled statement would keep its engine and files open.
     pub(super) fn released(mut self) -> Self {
-        self.texts.clear();
+        (self.cache, self.shapes) = Default::default();
         for number in std::mem::take(&mut self.compiled) {
             if let Some((slot, is_queued)) = self.entry(number) {
                 slot.release();
@@ -318,13 +344,72 @@ impl Statements {
     pub(super) fn sql(&self, number: u32) -> &str {
         match self.peek(number) {
             Some(Slot::Prepared(cached)) => &cached.sql,
-            Some(Slot::Released(sql)) => sql,
+            Some(Slot::Released(sql) | Slot::Alias(sql)) => sql,
             _ => "",
         }
     }
 
-    fn position_of(&self, sql: &str) -> Option<usize> {
-        self.texts.iter().rposition(|(text, _)| **text == *sql)
+    /// Records a use of a statement, and replaces an alias by its SQL. Returns false for SQL that is not cached.
+    pub(super) fn find(&mut self, text: &mut Text) -> bool {
+        if let Text::Prepared(number) = text
+            && let Some(Slot::Alias(sql)) = self.peek(*number)
+        {
+            let sql = Arc::clone(sql);
+            *text = Text::Sql { sql, at: 0 };
+        }
+        let Text::Sql { sql, at } = text else {
+            return true;
+        };
+        let Some(key) = self.touch(sql.get(*at..).unwrap_or_default()) else {
+            return false;
+        };
+        if *at == 0 {
+            // Further lookups compare only its address.
+            *sql = key;
+        }
+        true
+    }
+
+    /// Records a use of this SQL. Returns its key if it is cached.
+    pub(super) fn touch(&mut self, sql: &str) -> Option<Arc<str>> {
+        self.cache.touch(sql)
+    }
+
+    /// Records the first statement of `sql`, which is not cached, and returns its shape if it has one.
+    pub(super) fn observe<'t>(
+        &mut self,
+        sql: &'t str,
+        session: &Session,
+        is_eager: bool,
+    ) -> Option<Candidate<'t>> {
+        self.shapes.observe(sql, session, &self.programs, is_eager)
+    }
+
+    /// Records the outcome of a shape's [check](Candidate::check). Returns whether it is usable.
+    pub(super) fn conclude(
+        &mut self,
+        key: u64,
+        shape: &Arc<str>,
+        checked: Option<Statement>,
+    ) -> bool {
+        let is_usable = checked.is_some();
+        self.shapes.conclude(key, is_usable);
+        if let Some(statement) = checked {
+            self.replace_cached(self.wrap(statement, shape, 0));
+            self.evict_excess();
+        }
+        is_usable
+    }
+
+    /// Caches a statement in place of any other with its SQL. A PRAGMA is not kept, because compiling it may have an effect.
+    fn replace_cached(&mut self, cached: Box<CachedStatement>) {
+        if let Some(key) = &cached.key
+            && cached.charge.may_be_kept()
+            && cached.statement.is_ordinary()
+        {
+            self.cache.take(key);
+            self.cache.put(cached);
+        }
     }
 
     /// Looks up a statement without taking it out.
@@ -334,10 +419,7 @@ impl Statements {
                 Slot::Prepared(cached) => Some(cached),
                 _ => None,
             },
-            Text::Sql { sql, at } => {
-                let place = self.position_of(sql.get(*at..)?)?;
-                self.texts.get(place).map(|(_, cached)| &**cached)
-            }
+            Text::Sql { sql, at } => self.cache.get(sql.get(*at..)?),
         }
     }
 
@@ -348,10 +430,7 @@ impl Statements {
                 Slot::Prepared(cached) => Some(cached),
                 _ => None,
             },
-            Text::Sql { sql, at } => {
-                let place = self.position_of(sql.get(*at..)?)?;
-                self.texts.get_mut(place).map(|(_, cached)| &mut **cached)
-            }
+            Text::Sql { sql, at } => self.cache.get_mut(sql.get(*at..)?),
         }
     }
 
@@ -371,11 +450,7 @@ impl Statements {
                     }
                 }
             }
-            Text::Sql { sql, at } => {
-                let place = self.position_of(sql.get(*at..).unwrap_or_default());
-                let taken = place.and_then(|place| self.texts.remove(place));
-                Ok(taken.map(|(_, cached)| cached))
-            }
+            Text::Sql { sql, at } => Ok(self.cache.take(sql.get(*at..).unwrap_or_default())),
         }
     }
 
@@ -401,21 +476,8 @@ impl Statements {
                     self.compiled.push_back(*number);
                 }
             }
-            Text::Sql { sql, at } => {
-                let rest = sql.get(*at..).unwrap_or_default();
-                if !may_be_kept
-                    || rest.len() > MAX_TEXT_BYTES
-                    || has_tail(rest, cached.statement.tail())
-                {
-                    return;
-                }
-                if self.texts.len() >= MAX_CACHED_TEXTS {
-                    self.texts.pop_front();
-                }
-                let whole = (*at == 0).then(|| Arc::clone(sql));
-                self.texts
-                    .push_back((whole.unwrap_or_else(|| Arc::from(rest)), cached));
-            }
+            Text::Sql { .. } if may_be_kept => self.cache.put(cached),
+            Text::Sql { .. } => {}
         }
     }
 }

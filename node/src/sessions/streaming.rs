@@ -21,6 +21,7 @@ use super::commit_wait::CommitWait;
 use super::failure::Failure;
 use super::result_set::ExecSummary;
 use super::statements::CachedStatement;
+use super::text::Original;
 use crate::environment::Workers;
 use crate::scheduling::permits::Working;
 
@@ -54,6 +55,9 @@ pub(crate) trait RowFormat: Sized + 'static {
 
     /// The whole result of a write that returns no rows.
     fn of_write(done: ExecSummary) -> Result<Self::Part, Failure>;
+
+    /// Makes a part of the result of a shape describe the statement that the shape has replaced.
+    fn restate(_: &mut Self::Part, _: Original) {}
 
     /// The memory used by a part.
     fn bytes(part: &Self::Part) -> usize;

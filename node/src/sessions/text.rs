@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ferrolite_sql::Statement;
-use ferrolite_sql_text::lexer::Scanner;
+use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
 
 /// Which statement to run.
 #[derive(Debug, Clone)]
@@ -12,6 +12,15 @@ pub(crate) enum Text {
     Prepared(u32),
     /// The statement that starts at offset `at`.
     Sql { sql: Arc<str>, at: usize },
+}
+
+/// The properties of a statement as its client wrote it, which those of its shape must not replace in a response.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Original {
+    /// The length of the statement.
+    pub(crate) len: usize,
+    /// The number of parameters.
+    pub(crate) parameters: usize,
 }
 
 impl Text {
@@ -60,9 +69,11 @@ pub(crate) fn has_tail(sql: &str, tail: usize) -> bool {
 
 /// Whether a second statement may follow the first, judged without parsing.
 pub(crate) fn may_have_tail(sql: &str) -> bool {
-    // The semicolon may also be inside a literal or a trigger.
-    sql.split_once(';')
-        .is_some_and(|(_, rest)| has_statement(rest))
+    // The semicolon may also be inside a trigger.
+    let mut tokens = Scanner::new(sql);
+    sql.contains(';')
+        && tokens.any(|token| token.kind == LexemeKind::Semicolon)
+        && has_statement(tokens.rest())
 }
 
 #[cfg(test)]
@@ -87,6 +98,7 @@ mod tests {
             assert!(has_statement(sql), "{sql}");
         }
         assert!(may_have_tail("SELECT 1; SELECT 2") && !may_have_tail("SELECT 1; -- x"));
+        assert!(!may_have_tail("SELECT 'a; b'"));
         assert!(explains(" /* x */Explain QUERY PLAN SELECT 1") && !explains("SELECT 'explain'"));
     }
 }

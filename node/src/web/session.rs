@@ -21,7 +21,7 @@ use crate::sessions::interrupts::Interrupts;
 use crate::sessions::result_set::{self, FiniteResultSet, Part, ResultSet};
 use crate::sessions::staleness::Staleness;
 use crate::sessions::streaming::{Client, RowFormat};
-use crate::sessions::text::{Text, explains, has_tail, may_have_tail};
+use crate::sessions::text::{Text, explains, has_tail};
 use crate::users::Subject;
 
 /// An HTTP session. On drop it returns to the [`Pool`] if it can be reused.
@@ -250,7 +250,6 @@ impl Session for WebSession {
             explains: explains(rest),
             done: None,
         };
-        let is_alone = !alone || !may_have_tail(rest);
         let text = Text::Sql {
             sql: Arc::clone(&sql),
             at,
@@ -260,7 +259,7 @@ impl Session for WebSession {
         let database = self.database_for(rest, extent)?;
         let ran = async {
             database.leave_placeholder_for(&text).await?;
-            if !is_alone {
+            if alone {
                 database.expect_alone(&text).await?;
             }
             if reader.rows.accepts_infinity() {

@@ -14,6 +14,7 @@ pub mod instructions;
 pub mod native;
 pub mod operands;
 pub mod pagers;
+pub mod plans;
 pub mod probes;
 pub mod programs;
 pub mod queue;

@@ -256,6 +256,7 @@ impl limbo_core::Dialect for Dialect {
     fn register_catalog(&self, schema: &mut Schema, custom_types: bool) -> Result<()> {
         SqliteDialect.register_catalog(schema, custom_types)?;
         ferrolite_sql_schema::vector_index::top_k::register(schema)?;
+        functions::json::each::register(schema)?;
         schema_functions::register(schema)
     }
 

@@ -23,6 +23,8 @@ pub struct StatementInfo {
     /// The columns of the result of a query or of RETURNING.
     pub result_columns: Option<Vec<Described>>,
     pub attached: super::attached::Usage,
+    /// The version of the main schema for which the statement was compiled.
+    pub schema_version: Option<u32>,
     /// The schemas of the temporary and the attached databases, by their numbers.
     pub(crate) other_schemas: Vec<(usize, std::sync::Weak<limbo_core::schema::Schema>)>,
     /// The session has not switched the optimizer off.

@@ -210,6 +210,13 @@ fn change(instruction: &Insn, program: &PreparedProgram, is_binary: bool) -> Opt
         } if reads_json(program, cursor_id) => {
             surround(Some((json::admit_selected, (args_reg, arg_count))), None)
         }
+        // Ferrolite's own function needs neither of the following.
+        Insn::VColumn { cursor_id, .. }
+            if json_table(program, cursor_id)
+                .is_some_and(|it| it.get_name() == json::each::NAME) =>
+        {
+            None
+        }
         Insn::VColumn {
             cursor_id,
             column: 0,

@@ -4,6 +4,7 @@
 //! it, the call is admitted for the most memory that it can need, and the size is checked afterwards.
 
 mod binary;
+pub mod each;
 mod edit;
 pub(crate) mod hidden_columns;
 mod path;
@@ -145,7 +146,7 @@ pub(crate) fn admit_extract<const JSONB: bool>(arguments: Arguments<'_>) -> Resu
     Ok(())
 }
 
-/// Resolves the escapes in the `key` column of `json_each()` and `json_tree()`. The engine resolves only `\"`.
+/// Resolves the escapes in the `key` column of `json_tree()`. The engine resolves only `\"`.
 pub(crate) fn unescape_key(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     let key = arguments.get(0);
     if !bytes(key).contains(&b'\\') {

@@ -4,7 +4,7 @@
 //! table in the requested order, and [`group_by_rowid`] and [`group_by_index`] let it form groups in that order. Where the
 //! engine sorts nevertheless, [`mark_sort_keys`] and [`partial_sort`] end the scan once the first rows are known.
 //! [`distinct_by_index`] skips duplicates. [`composite_index`] chooses among indexes with the same first columns, and
-//! [`prefer_partial_index`] gives up the order for a small index.
+//! [`prefer_partial_index`] gives up the order for a small index. [`recursive_index`] has an index built for a recursive query.
 
 mod access_path;
 mod common_equality;
@@ -18,6 +18,7 @@ pub(crate) mod mark_sort_keys;
 pub(crate) mod partial_sort;
 pub(crate) mod prefer_partial_index;
 mod query;
+pub(crate) mod recursive_index;
 pub(crate) mod redundant_sort_keys;
 pub(crate) mod scalar_subquery_limit;
 pub(crate) mod scan;

@@ -218,7 +218,7 @@ fn build(table: &mut SelectTable, condition: Option<Box<Expr>>) -> Option<Common
 
 /// A single row that the engine treats as a large table. It then builds an index for the next table; if it expects few
 /// rows, it scans that table for each.
-fn seemingly_many() -> JoinedSelectTable {
+pub(crate) fn seemingly_many() -> JoinedSelectTable {
     let row = OneSelect::Values(vec![vec![Box::new(properties::nothing())]]);
     JoinedSelectTable {
         operator: properties::CROSS,

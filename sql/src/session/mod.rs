@@ -13,6 +13,7 @@ mod drop_table;
 mod limits;
 pub(crate) mod migrate_without_rowid;
 mod registration;
+mod reuse;
 mod rule_trace;
 mod savepoints;
 mod schema_change;
@@ -55,6 +56,7 @@ use settings::Versions;
 
 pub use attach::AttachedDatabase;
 pub use ferrolite_sql_runtime::step::Step;
+pub use reuse::parse_decimal;
 pub(crate) use schema_memory::Footprint;
 pub use statement::{Columns, Statement};
 pub use virtual_tables::Slice;

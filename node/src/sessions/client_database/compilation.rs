@@ -5,17 +5,18 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql::{BorrowedThread, Error};
 use ferrolite_sql_text::transaction::Control;
 use ferrolite_wire::ErrorCode;
 
 use super::ClientDatabase;
-use crate::sessions::client_session::ClientSession;
 use crate::sessions::client_session::attachments::wait_for_commits;
+use crate::sessions::client_session::{ClientSession, ExecutionMode, Uncompiled};
 use crate::sessions::commit_wait::{CommitWait, wait_for_commit};
 use crate::sessions::failure::Failure;
 use crate::sessions::result_set::ResultHeader;
 use crate::sessions::staleness::Setting;
-use crate::sessions::text::{Text, has_tail};
+use crate::sessions::text::{Text, has_tail, may_have_tail};
 
 impl ClientDatabase {
     /// Prepares a statement. Returns its ID, its number of parameters, and the offset after it.
@@ -23,50 +24,76 @@ impl ClientDatabase {
         if let Some((setting, tail)) = Setting::read(&sql)? {
             return Ok((self.statements()?.keep_setting(setting)?, 0, tail));
         }
-        let (source, text) = (Arc::clone(&sql), Text::Sql { sql, at: 0 });
-        let compile = {
-            let sql = Arc::clone(&source);
-            move |session: &mut ClientSession| Ok(session.sql.prepare(&sql)?)
-        };
-        let statement = self.prepare_with_retries(&text, compile).await?;
-        let statement =
-            statement.ok_or_else(|| Failure::new(ErrorCode::ERROR, "empty statement"))?;
-        let (params, tail) = (statement.parameter_count() as u64, statement.tail());
-        Ok((self.statements()?.keep(statement, &source)?, params, tail))
+        let source = Arc::clone(&sql);
+        let mut text = Text::Sql { sql, at: 0 };
+        if !self.find(&mut text)
+            && let Some(original) = self.substitute(&mut text, &mut Vec::new()).await
+        {
+            self.describe(&text).await?;
+            let own = source.get(..original.len).unwrap_or_default();
+            let id = self.statements()?.keep_alias(own)?;
+            return Ok((id, original.parameters as u64, original.len));
+        }
+        let own = text.clone();
+        let compile =
+            move |session: &mut ClientSession, mode| session.current_statement(&own, mode);
+        let cached = self.prepare_with_retries(&text, compile).await?;
+        let (params, tail) = (cached.statement.parameter_count(), cached.statement.tail());
+        Ok((self.statements()?.keep(cached)?, params as u64, tail))
     }
 
     /// Describes a statement without running it. Also returns the offset after it.
     pub(crate) async fn describe(&mut self, text: &Text) -> Result<(ResultHeader, usize), Failure> {
         let own = text.clone();
-        self.prepare_with_retries(text, move |session| session.describe(&own))
+        self.prepare_with_retries(text, move |session, mode| session.describe(&own, mode))
             .await
     }
 
-    /// Fails unless `text` is exactly one statement.
+    /// Fails if another statement follows the first one of `text`.
     pub(crate) async fn expect_alone(&mut self, text: &Text) -> Result<(), Failure> {
-        let Text::Sql { sql, .. } = text else {
+        let Text::Sql { sql, at } = text else {
             return Ok(());
         };
-        if let Some((_, tail)) = Setting::read(sql)? {
-            return if has_tail(sql, tail) {
-                Err(Failure::new(ErrorCode::ERROR, "nonempty statement tail"))
-            } else {
-                Ok(())
-            };
-        }
-        // Only single statements are cached.
-        if self.statements()?.get(text).is_some() {
+        if !may_have_tail(sql.get(*at..).unwrap_or_default()) {
             return Ok(());
         }
-        let own = text.clone();
-        Box::pin(self.prepare_with_retries(text, move |session| session.prepare_alone(&own))).await
+        let tail = match Setting::read(sql)? {
+            Some((_, tail)) => tail,
+            None => Box::pin(self.describe(text)).await?.1,
+        };
+        match has_tail(sql, tail) {
+            true => Err(Failure::new(ErrorCode::ERROR, "nonempty statement tail")),
+            false => Ok(()),
+        }
+    }
+
+    /// Runs `work`, which only compiles, on this thread if that is quick. The outer error means that the session is lost.
+    pub(super) async fn compile<T: Send + 'static>(
+        &mut self,
+        work: impl Fn(&mut ClientSession, ExecutionMode) -> Result<T, Uncompiled> + Send + 'static,
+    ) -> Result<Result<T, Failure>, Failure> {
+        let mut compiled = Err(Uncompiled::ExceedsInlineBudget);
+        if !BorrowedThread::is_current() && self.handle.places.may_try() {
+            compiled = self.run_inline(|session| work(session, ExecutionMode::Inline))?;
+        }
+        if matches!(compiled, Err(Uncompiled::ExceedsInlineBudget)) {
+            let job = self.run_with_permit(move |session| work(session, ExecutionMode::Blocking));
+            compiled = Box::pin(job).await?;
+        }
+        Ok(compiled.map_err(|uncompiled| match uncompiled {
+            Uncompiled::Failed(failure) => failure,
+            Uncompiled::ExceedsInlineBudget => Error::AllowanceExceeded.into(),
+        }))
     }
 
     /// Runs `work`, which compiles `text`, and retries it in a new session if the database was closed.
     pub(super) async fn prepare_with_retries<T: Send + 'static>(
         &mut self,
         text: &Text,
-        work: impl Fn(&mut ClientSession) -> Result<T, Failure> + Clone + Send + 'static,
+        work: impl Fn(&mut ClientSession, ExecutionMode) -> Result<T, Uncompiled>
+        + Clone
+        + Send
+        + 'static,
     ) -> Result<T, Failure> {
         let mut attempt = self.attempt();
         // The statement is confirmed when it runs, so only an error can be the effect of an old schema.
@@ -85,11 +112,11 @@ impl ClientDatabase {
                 Box::pin(self.ensure_attachments(None, &attempt)).await?;
             }
             let work = work.clone();
-            let prepared = self.run_with_permit(move |session| {
+            let prepared = self.compile(move |session, mode| {
                 // Preparing has no effect, so it is safe to retry.
                 session.only_read = true;
                 session.begin();
-                let prepared = work(session);
+                let prepared = work(session, mode);
                 session.note_attached_snapshots(false);
                 prepared
             });

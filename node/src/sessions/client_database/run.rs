@@ -18,7 +18,7 @@ use crate::sessions::params::Params;
 use crate::sessions::result_set::ExecSummary;
 use crate::sessions::staleness;
 use crate::sessions::streaming::{Client, RowFormat};
-use crate::sessions::text::Text;
+use crate::sessions::text::{Original, Text};
 
 /// The way in which a caller receives the outcome of a statement. Each `end` is the offset after the statement in its SQL.
 trait Delivery {
@@ -53,6 +53,9 @@ trait Delivery {
 
     /// Whether the client has received a part of the result, which rules out a retry.
     fn has_output(&self) -> bool;
+
+    /// Announces that a shape runs in place of the statement at the offset `start`.
+    fn replace(&mut self, start: usize, original: Original);
 }
 
 impl ClientDatabase {
@@ -62,7 +65,7 @@ impl ClientDatabase {
         text: Text,
         params: Vec<Value>,
     ) -> impl Future<Output = Result<(Effect, usize), Failure>> {
-        self.execute(text, params, EffectOnly)
+        self.execute(text, params, EffectOnly::default())
     }
 
     /// Runs a statement and streams its result to `client` in the format `F`.
@@ -75,6 +78,7 @@ impl ClientDatabase {
         let rows = Rows {
             client,
             has_output: false,
+            original: None,
             format: PhantomData,
         };
         self.execute(text, params, rows)
@@ -82,10 +86,16 @@ impl ClientDatabase {
 
     async fn execute<D: Delivery>(
         &mut self,
-        text: Text,
-        params: Vec<Value>,
+        mut text: Text,
+        mut params: Vec<Value>,
         mut delivery: D,
     ) -> Result<D::Output, Failure> {
+        let start = text.start();
+        if !self.find(&mut text)
+            && let Some(original) = Box::pin(self.substitute(&mut text, &mut params)).await
+        {
+            delivery.replace(start, original);
+        }
         self.admit(&text).await?;
         let begun = self.record_start(&text)?;
         let done = self.run_with_retries(&text, params, &mut delivery).await;
@@ -155,7 +165,11 @@ impl ClientDatabase {
 }
 
 /// Delivers only the row count and the last rowid. Rows are never buffered or streamed.
-struct EffectOnly;
+#[derive(Default)]
+struct EffectOnly {
+    /// The offset after a statement that was replaced.
+    end: Option<usize>,
+}
 
 impl Delivery for EffectOnly {
     type Output = (Effect, usize);
@@ -167,7 +181,7 @@ impl Delivery for EffectOnly {
         _: Option<(&'static str, Value)>,
         end: usize,
     ) -> Result<Self::Output, Failure> {
-        Ok((Effect::default(), end))
+        Ok((Effect::default(), self.end.unwrap_or(end)))
     }
 
     async fn group_committed(
@@ -177,20 +191,25 @@ impl Delivery for EffectOnly {
         effect: Effect,
         end: usize,
     ) -> Result<Self::Output, Failure> {
-        Ok((effect, end))
+        Ok((effect, self.end.unwrap_or(end)))
     }
 
-    fn run(
+    async fn run(
         &mut self,
         database: &mut ClientDatabase,
         text: Text,
         params: Arc<Params>,
-    ) -> impl Future<Output = Result<Self::Output, Failure>> {
-        database.exec_once(text, params)
+    ) -> Result<Self::Output, Failure> {
+        let (effect, end) = database.exec_once(text, params).await?;
+        Ok((effect, self.end.unwrap_or(end)))
     }
 
     fn has_output(&self) -> bool {
         false
+    }
+
+    fn replace(&mut self, start: usize, original: Original) {
+        self.end = Some(start + original.len);
     }
 }
 
@@ -198,13 +217,17 @@ impl Delivery for EffectOnly {
 struct Rows<'a, F, C> {
     client: &'a mut C,
     has_output: bool,
+    original: Option<Original>,
     format: PhantomData<fn() -> F>,
 }
 
 impl<F: RowFormat, C: Client<F>> Client<F> for Rows<'_, F, C> {
-    async fn take(&mut self, part: F::Part) -> Result<(), Failure> {
+    fn take(&mut self, mut part: F::Part) -> impl Future<Output = Result<(), Failure>> {
         self.has_output = true;
-        self.client.take(part).await
+        if let Some(original) = self.original {
+            F::restate(&mut part, original);
+        }
+        self.client.take(part)
     }
 }
 
@@ -219,7 +242,7 @@ impl<F: RowFormat, C: Client<F>> Delivery for Rows<'_, F, C> {
         end: usize,
     ) -> Result<(), Failure> {
         let part = F::of_setting(value, end - text.start())?;
-        self.client.take(part).await
+        self.take(part).await
     }
 
     async fn group_committed(
@@ -235,7 +258,7 @@ impl<F: RowFormat, C: Client<F>> Delivery for Rows<'_, F, C> {
             parameters: known.map_or(0, |known| known.statement.parameter_count()),
             end: end - text.start(),
         })?;
-        self.client.take(part).await
+        self.take(part).await
     }
 
     fn run(
@@ -249,5 +272,9 @@ impl<F: RowFormat, C: Client<F>> Delivery for Rows<'_, F, C> {
 
     fn has_output(&self) -> bool {
         self.has_output
+    }
+
+    fn replace(&mut self, _: usize, original: Original) {
+        self.original = Some(original);
     }
 }

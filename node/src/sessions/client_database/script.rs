@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ferrolite_sql_text::shape::Outline;
 use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN, Value};
 use tokio::task::coop::consume_budget;
 
@@ -87,12 +88,16 @@ impl ClientDatabase {
         if Setting::read(sql.get(at..).unwrap_or_default())?.is_some() {
             return Ok(0);
         }
+        if let Some(outline) = Outline::of(sql.get(at..).unwrap_or_default(), |_| true) {
+            return Ok(outline.parameter_count());
+        }
         let text = Text::Sql {
             sql: Arc::clone(&sql),
             at,
         };
-        self.prepare_with_retries(&text, move |session| {
-            let statement = session.sql.prepare(sql.get(at..).unwrap_or_default())?;
+        self.prepare_with_retries(&text, move |session, mode| {
+            let rest = sql.get(at..).unwrap_or_default();
+            let statement = session.sql.prepare_within(rest, session.allowance(mode))?;
             Ok(statement.map_or(0, |statement| statement.parameter_count()))
         })
         .await

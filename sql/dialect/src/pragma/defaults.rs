@@ -6,8 +6,9 @@
 use std::sync::Arc;
 
 use ferrolite_sql_text::lexer::{LexemeKind, Scanner};
-use ferrolite_sql_text::literal;
-use limbo_core::{Connection, LimboError, Value};
+use limbo_core::{Connection, LimboError};
+
+use super::stored::Stored;
 
 /// Returns the stored text of a table. It is empty if there is no such table.
 pub(super) fn table_text(
@@ -17,18 +18,10 @@ pub(super) fn table_text(
 ) -> Result<String, LimboError> {
     let is_temporary =
         ferrolite_sql_runtime::context::current().is_some_and(|client| client.temporary.has(table));
-    let schema = schema.or(is_temporary.then_some("temp"));
-    let schema = schema.map(|schema| format!("{}.", literal::identifier(schema)));
-    let sql = format!(
-        "SELECT sql FROM {}sqlite_schema WHERE type = 'table' AND name = {} COLLATE NOCASE",
-        schema.unwrap_or_default(),
-        literal::text(table)
-    );
-    let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
-    Ok(match rows.first().and_then(|row| row.first()) {
-        Some(Value::Text(sql)) => sql.as_str().to_owned(),
-        _ => String::new(),
-    })
+    let database = schema.unwrap_or(if is_temporary { "temp" } else { "main" });
+    Ok(Stored::of(database, connection)?
+        .table_text(table)
+        .to_owned())
 }
 
 /// Returns the names of a table's columns that have a default, each with the default's text.

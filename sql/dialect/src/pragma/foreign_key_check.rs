@@ -15,10 +15,11 @@ use ferrolite_sql_schema::foreign_keys::orphan_queries::{orphans_of, temporary_o
 use ferrolite_sql_schema::temporary_tables::temporary_tables;
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use limbo_core::schema::{BTreeTable, ForeignKey};
-use limbo_core::{Connection, LimboError, Statement, StepResult, Value};
+use limbo_core::{Connection, IOExt, LimboError, Statement, StepResult, Value};
 
-use super::names::{Kind, Names, References};
+use super::names::References;
 use super::schema_functions::{Arguments, Rows};
+use super::stored::Stored;
 
 type Result<T> = std::result::Result<T, LimboError>;
 
@@ -112,22 +113,39 @@ fn of_main(connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Qu
             children.sort_by(|a, b| a.name.cmp(&b.name));
         }
     }
-    let names = Names::of(Kind::Table, "main", connection)?;
+    let stored = Stored::of("main", connection)?;
     let mut queries = Vec::new();
     for child in children {
+        let keys: Vec<_> = numbered(&child).collect();
+        // A mismatch is an error even without rows.
+        let texts = keys.iter().map(|(key, _)| orphans_of(&schema, &child, key));
+        let texts: Vec<String> = texts.collect::<Result<_>>()?;
+        if is_empty(connection, &child)? {
+            continue;
+        }
         let references = References::of("main", &child.name, connection)?;
-        for (key, number) in numbered(&child) {
+        for ((key, number), sql) in keys.into_iter().zip(texts) {
             let written = references.get(number as usize);
             queries.push(Query {
-                sql: orphans_of(&schema, &child, key)?,
+                sql,
                 reports_rowid: has_rowid(&child),
-                child: names.get(&child.name).unwrap_or(&child.name).to_owned(),
+                child: stored.written(&child.name),
                 parent: written.map_or(&key.parent_table, |key| &key.table).clone(),
                 number: number.into(),
             });
         }
     }
     Ok(queries)
+}
+
+/// Whether the root page of a table shows that it has no rows. That is much quicker than compiling a query.
+fn is_empty(connection: &Connection, table: &BTreeTable) -> Result<bool> {
+    let pager = connection.get_pager();
+    if !pager.holds_read_lock() {
+        return Ok(false);
+    }
+    let (root, _) = pager.io.block(|| pager.read_page(table.root_page))?;
+    Ok(root.is_loaded() && root.get_contents().is_leaf() && root.get_contents().cell_count() == 0)
 }
 
 struct Query {

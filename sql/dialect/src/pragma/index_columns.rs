@@ -11,13 +11,13 @@ use ferrolite_sql_schema::stored_columns;
 use ferrolite_sql_schema::without_rowid::{is_automatic, is_primary_key, primary_key_columns};
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use ferrolite_sql_text::lexer::Scanner;
-use ferrolite_sql_text::literal;
 use limbo_core::schema::{BTreeTable, Index, IndexColumn, Schema};
 use limbo_core::{Connection, LimboError, Value};
 use turso_parser::ast::SortOrder;
 
-use super::names::schema_of;
+use super::names::{schema_of, show_indexed};
 use super::schema_functions::Arguments;
+use super::stored::Stored;
 
 type Result<T = ()> = std::result::Result<T, LimboError>;
 
@@ -36,25 +36,19 @@ pub(super) fn adjust(
     let name = requested.about.as_deref().unwrap_or_default();
     let asked = requested.schema.as_deref();
     let schemas = ["temp", "main"].map(|database| schema_of(database, connection));
-    let found = schemas
-        .iter()
-        .filter(|schema| asked.is_none_or(|it| it.eq_ignore_ascii_case(database_of(schema))))
-        .find_map(|schema| Some((schema, find(schema, name)?)));
-    let Some((schema, (table, index))) = found else {
+    let mut found = None;
+    for schema in &schemas {
+        if found.is_none() && asked.is_none_or(|it| it.eq_ignore_ascii_case(database_of(schema))) {
+            let stored = Stored::of(database_of(schema), connection)?;
+            found = find(&stored, schema, name).map(|it| (stored, it));
+        }
+    }
+    let Some((stored, (table, index))) = found else {
         return Ok(());
     };
-    if has_rowid(&table) && !is_extended {
-        return Ok(());
-    }
-    let sql = format!(
-        "SELECT sql FROM {}.sqlite_schema WHERE name COLLATE NOCASE IN ({}, {}) AND type <> 'trigger' ORDER BY type",
-        database_of(schema),
-        literal::text(name),
-        literal::text(&table.name)
-    );
-    let texts = connection.prepare_internal(sql)?.run_collect_rows()?;
+    show_indexed(rows, &table);
     // The text of the index, if it has one, and that of the table.
-    let texts: Vec<&str> = texts.iter().flatten().filter_map(Value::to_text).collect();
+    let texts = [name, &table.name].map(|it| stored.get(it).map_or("", |it| &it.sql));
     if !has_rowid(&table) {
         let stored = stored_columns::positions(texts.last().copied().unwrap_or_default());
         *rows = without_rowid(
@@ -72,9 +66,12 @@ pub(super) fn adjust(
 }
 
 /// Returns the index of this name with its table, or else the WITHOUT ROWID table of this name.
-fn find(schema: &Schema, name: &str) -> Option<(Arc<BTreeTable>, Option<Arc<Index>>)> {
-    let mut indexes = schema.indexes(MAIN);
-    let index = indexes.find(|index| index.name.eq_ignore_ascii_case(name));
+fn find(
+    stored: &Stored,
+    schema: &Schema,
+    name: &str,
+) -> Option<(Arc<BTreeTable>, Option<Arc<Index>>)> {
+    let index = stored.index(name, schema);
     let table = schema.get_btree_table(MAIN, index.map_or(name, |index| &index.table_name))?;
     (index.is_some() || !has_rowid(&table)).then(|| (table, index.cloned()))
 }

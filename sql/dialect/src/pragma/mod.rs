@@ -15,8 +15,10 @@ pub(crate) mod ignored_checks;
 mod index_columns;
 pub mod integrity_check;
 mod names;
+mod ordinary_tables;
 pub(crate) mod schema_functions;
 mod setting_functions;
+mod stored;
 mod view_columns;
 mod virtual_tables;
 

@@ -9,23 +9,17 @@ use ferrolite_sql_runtime::MAIN;
 use ferrolite_sql_runtime::context::current;
 use ferrolite_sql_runtime::context::temporary::database_of;
 use ferrolite_sql_syntax::ast::tables::has_rowid;
-use ferrolite_sql_syntax::parser::{definition, schema_text};
-use ferrolite_sql_text::literal;
-use limbo_core::schema::Schema;
+use ferrolite_sql_syntax::parser::definition;
+use limbo_core::schema::{BTreeTable, Schema};
 use limbo_core::{Connection, LimboError, Value};
 use turso_parser::ast::{
     ColumnConstraint, CreateTableBody, ForeignKeyClause, Name, RefAct, RefArg, Stmt,
     TableConstraint,
 };
 
-type Result<T> = std::result::Result<T, LimboError>;
+use super::stored::Stored;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Kind {
-    Index,
-    /// A table or a view.
-    Table,
-}
+type Result<T> = std::result::Result<T, LimboError>;
 
 /// The database that holds a table: the one that `qualifier` names, or else the temporary one if it has such a table.
 pub(super) fn database(qualifier: Option<&str>, table: &str) -> &'static str {
@@ -47,51 +41,11 @@ pub(super) fn schema_of(database: &str, connection: &Connection) -> Arc<Schema> 
     temporary.unwrap_or_else(|| connection.current_schema())
 }
 
-/// The names of all tables or indexes, in creation order.
-pub(super) struct Names(Vec<String>);
-
-impl Names {
-    pub(super) fn of(kind: Kind, database: &str, connection: &Arc<Connection>) -> Result<Self> {
-        let types = match kind {
-            Kind::Index => "type = 'index'",
-            Kind::Table => "type IN ('table', 'view')",
-        };
-        let sql =
-            format!("SELECT name, sql FROM {database}.sqlite_schema WHERE {types} ORDER BY rowid");
-        let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
-        // Older releases stored the name in lower case, but the definition as written.
-        let names = rows.iter().map(|row| match row.as_slice() {
-            [_, Value::Text(sql)] => schema_text::name(sql.as_str()),
-            _ => None,
-        });
-        let names = names.zip(&rows).map(|(in_text, row)| {
-            in_text.unwrap_or_else(|| row.first().map_or_else(String::new, Value::to_string))
-        });
-        Ok(Self(names.collect()))
-    }
-
-    pub(super) fn place(&self, name: &str) -> Option<usize> {
-        let mut names = self.0.iter();
-        names.position(|own| own.eq_ignore_ascii_case(name))
-    }
-
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(self.place(name)?).map(String::as_str)
-    }
-
-    /// Replaces the engine's name with the name as written.
-    pub(super) fn put(&self, name: &mut Value) {
-        if let Some(own) = self.get(&name.to_string()) {
-            *name = Value::from_text(own.to_owned());
-        }
-    }
-}
-
 /// Adjusts the rows of `table_list` to match SQLite's.
 pub(super) fn show_tables(rows: &mut [Vec<Value>], connection: &Arc<Connection>) -> Result<()> {
     let temporary = current().and_then(|client| client.temporary.schema());
     for schema in [connection.current_schema()].into_iter().chain(temporary) {
-        let names = Names::of(Kind::Table, database_of(&schema), connection)?;
+        let stored = Stored::of(database_of(&schema), connection)?;
         for row in &mut *rows {
             let [database, name, _, _, without_rowid, _] = row.as_mut_slice() else {
                 continue;
@@ -102,28 +56,19 @@ pub(super) fn show_tables(rows: &mut [Vec<Value>], connection: &Arc<Connection>)
             if let Some(table) = schema.get_btree_table(MAIN, &name.to_string()) {
                 *without_rowid = Value::from_i64((!has_rowid(&table)).into());
             }
-            names.put(name);
+            stored.spell(name);
         }
     }
     Ok(())
 }
 
 /// Gives the columns in the rows of `index_info` their names as written.
-pub(super) fn show_indexed(rows: &mut [Vec<Value>], index: &str, connection: &Arc<Connection>) {
-    let table = ["temp", "main"].into_iter().find_map(|database| {
-        let schema = schema_of(database, connection);
-        let mut indexes = schema.indexes(MAIN);
-        let index = indexes.find(|one| one.name.eq_ignore_ascii_case(index))?;
-        schema.get_table(MAIN, &index.table_name)
-    });
-    let Some(table) = table else {
-        return;
-    };
+pub(super) fn show_indexed(rows: &mut [Vec<Value>], table: &BTreeTable) {
     for row in rows {
         let [_, _, name, ..] = row.as_mut_slice() else {
             continue;
         };
-        if let Some((_, column)) = table.get_column_by_name(&name.to_string())
+        if let Some((_, column)) = table.get_column(&name.to_string())
             && let Some(own) = &column.name
         {
             *name = Value::from_text(own.clone());
@@ -193,18 +138,11 @@ pub(crate) struct References(Vec<Reference>);
 
 impl References {
     pub(crate) fn of(database: &str, table: &str, connection: &Arc<Connection>) -> Result<Self> {
-        let sql = format!(
-            "SELECT sql FROM {database}.sqlite_schema WHERE type = 'table' AND name = {} COLLATE NOCASE",
-            literal::text(table)
-        );
-        let rows = connection.prepare_internal(sql)?.run_collect_rows()?;
-        let text = rows.first().and_then(|row| row.first());
-        let Some(Stmt::CreateTable { body, .. }) =
-            text.and_then(|text| definition(&text.to_string()))
-        else {
-            return Ok(Self(Vec::new()));
-        };
-        Ok(Self(read(&body)))
+        let stored = Stored::of(database, connection)?;
+        Ok(Self(match definition(stored.table_text(table)) {
+            Some(Stmt::CreateTable { body, .. }) => read(&body),
+            _ => Vec::new(),
+        }))
     }
 
     pub(super) fn get(&self, number: usize) -> Option<&Reference> {

@@ -17,10 +17,10 @@ use turso_ext::{
     ConstraintInfo, ConstraintOp, ConstraintUsage, IndexInfo, OrderByInfo, ResultCode,
 };
 
-use super::names::{self, Kind, Names};
+use super::stored::Stored;
 use super::{
-    attached, catalog, defaults, foreign_key_check, integrity_check, setting_functions,
-    virtual_tables,
+    attached, catalog, defaults, foreign_key_check, integrity_check, names, ordinary_tables,
+    setting_functions, virtual_tables,
 };
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -389,7 +389,12 @@ impl Listed {
             None if function.needs_argument => return Ok(Self(Vec::new().into_iter())),
             about => about.as_deref().unwrap_or_default(),
         };
-        if matches!(function.name, "table_info" | "table_xinfo") {
+        let qualifier = requested.schema.as_deref();
+        let ordinary = match function.needs_argument {
+            true => ordinary_tables::rows(function.name, about, qualifier, connection)?,
+            false => None,
+        };
+        if ordinary.is_none() && matches!(function.name, "table_info" | "table_xinfo") {
             let is_any =
                 |name: &str, names: &[&str]| names.iter().any(|it| it.eq_ignore_ascii_case(name));
             // The engine finds this table in every database.
@@ -412,12 +417,10 @@ impl Listed {
             let rows = integrity_check::run(connection, function.name, about, schema)?;
             return Ok(Self(rows.into_iter()));
         }
-        let mut rows = run_pragma(
-            connection,
-            function.name,
-            about,
-            requested.schema.as_deref(),
-        )?;
+        let mut rows = match ordinary {
+            Some(rows) => rows,
+            None => run_pragma(connection, function.name, about, qualifier)?,
+        };
         let database = names::database(requested.schema.as_deref(), about);
         match function.name {
             "table_info" | "table_xinfo" => {
@@ -469,11 +472,10 @@ impl Listed {
                 }
             }
             "index_info" | "index_xinfo" => {
-                names::show_indexed(&mut rows, about, connection);
                 let is_extended = function.name == "index_xinfo";
                 super::index_columns::adjust(&mut rows, is_extended, requested, connection)?;
             }
-            "index_list" => newest_first(&mut rows, &Names::of(Kind::Index, database, connection)?),
+            "index_list" => newest_first(&mut rows, &*Stored::of(database, connection)?),
             "module_list" => virtual_tables::show_modules(&mut rows),
             TABLE_LIST => {
                 names::show_tables(&mut rows, connection)?;
@@ -510,17 +512,19 @@ pub(super) fn run_pragma(
 }
 
 /// Sorts the rows of `index_list` in SQLite's order: the newest index first, and the indexes of constraints last.
-fn newest_first(rows: &mut [Vec<Value>], names: &Names) {
+fn newest_first(rows: &mut [Vec<Value>], stored: &Stored) {
     let is_made = |origin: &Value| matches!(origin, Value::Text(text) if text.as_str() == "c");
     rows.sort_by_cached_key(|row| {
-        let place = row.get(1).and_then(|name| names.place(&name.to_string()));
+        let place = row
+            .get(1)
+            .and_then(|name| Some(stored.get(name.to_text()?)?.position));
         let is_made = row.get(3).is_some_and(is_made);
         (!is_made, std::cmp::Reverse(place))
     });
     for (row, number) in rows.iter_mut().zip(0..) {
         if let [seq, name, ..] = row.as_mut_slice() {
             *seq = Value::from_i64(number);
-            names.put(name);
+            stored.spell(name);
         }
     }
 }

@@ -7,10 +7,14 @@ use limbo_core::{LimboError, Value, json};
 use crate::arguments::{Result, sum};
 
 pub(super) const NULL: u8 = 0;
-const TRUE: u8 = 1;
-const FALSE: u8 = 2;
+pub(super) const TRUE: u8 = 1;
+pub(super) const FALSE: u8 = 2;
+pub(super) const INTEGER: u8 = 3;
+pub(super) const INTEGER_JSON5: u8 = 4;
+pub(super) const FLOAT: u8 = 5;
+pub(super) const FLOAT_JSON5: u8 = 6;
 /// A string that needs no escapes.
-const TEXT: u8 = 7;
+pub(super) const TEXT: u8 = 7;
 /// A string with the escapes of JSON.
 const TEXT_JSON: u8 = 8;
 /// A string with the escapes of JSON5.
@@ -35,7 +39,7 @@ impl Node {
         node.ok_or_else(|| LimboError::ParseError("malformed JSON".to_owned()))
     }
 
-    fn read(document: &[u8], start: usize) -> Option<Self> {
+    pub(super) fn read(document: &[u8], start: usize) -> Option<Self> {
         let first = *document.get(start)?;
         let (width, size) = match first >> 4 {
             size @ ..12 => (0, u64::from(size)),
@@ -103,16 +107,15 @@ impl Node {
 
 /// Resolves the escapes of JSON5, which include those of JSON.
 pub(super) fn unescape(string: &[u8]) -> Result<Vec<u8>> {
-    // The widest header cannot be mistaken for JSON text.
-    let mut node = vec![0xe0 | TEXT_JSON5];
-    node.extend(
-        u32::try_from(string.len())
-            .map_err(|_| LimboError::TooBig)?
-            .to_be_bytes(),
-    );
-    node.extend(string);
+    let node = document(TEXT_JSON5, string)?;
     let node = json::convert_dbtype_to_jsonb(Value::Blob(node), json::Conv::Strict)?;
     Ok(node.scalar_string_value()?.into_bytes())
+}
+
+/// A document of one node. Its wide header cannot be mistaken for JSON text.
+pub(super) fn document(kind: u8, payload: &[u8]) -> Result<Vec<u8>> {
+    let size = u32::try_from(payload.len()).map_err(|_| LimboError::TooBig)?;
+    Ok([&[0xe0 | kind][..], &size.to_be_bytes(), payload].concat())
 }
 
 /// The shortest header of a node with a payload of `size` bytes.

@@ -9,13 +9,14 @@
 //! The engine returns groups as it reads them only if one index provides all terms of GROUP BY, and these include the
 //! terms of ORDER BY. A rowid determines the other columns of its table, and those of the tables that are joined by
 //! their rowids. Such columns can therefore be added to GROUP BY, or removed from it, without changing the groups.
+//! If the rowid is the first term, they are removed even without LIMIT, which saves a sort of all rows.
 
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Result, Visitor};
 use turso_parser::ast::{Expr, OneSelect, Select, SortOrder, SortedColumn};
 
 use super::join_order_for_limit;
-use super::query::{self, Key, Operand, Query, Set, Test};
+use super::query::{self, Clauses, Key, Operand, Query, Set, Test};
 
 pub(crate) struct GroupByRowid;
 
@@ -52,9 +53,56 @@ impl Visitor for GroupByRowid {
                     nulls: None,
                 }));
             group_by.exprs = terms.into_iter().map(Box::new).collect();
+        } else if is_grouped_by_first(select, outer) == Some(true)
+            && let OneSelect::Select {
+                group_by: Some(group_by),
+                ..
+            } = &mut select.body.select
+        {
+            group_by.exprs.truncate(1);
         }
         Ok(())
     }
+}
+
+/// Whether the first term of GROUP BY is a rowid that determines the others, and ORDER BY does not reorder those.
+fn is_grouped_by_first(select: &Select, outer: &Scope<'_>) -> Option<bool> {
+    let OneSelect::Select {
+        columns,
+        from: Some(from),
+        where_clause,
+        group_by: Some(group_by),
+        ..
+    } = &select.body.select
+    else {
+        return None;
+    };
+    if group_by.exprs.len() < 2 || !select.body.compounds.is_empty() {
+        return None;
+    }
+    let around = Scope::for_query(select, outer);
+    let mut scope = Scope::within(&around);
+    scope.add_from(from);
+    let clauses = Clauses {
+        columns,
+        from,
+        condition: where_clause.as_deref(),
+        group_by: &group_by.exprs,
+        order_by: &select.order_by,
+    };
+    let query = clauses.analyse(&scope)?;
+    let terms: Vec<_> = query.group_terms().collect::<Option<_>>()?;
+    let first = terms.first().filter(|it| it.operand == Operand::Rowid)?;
+    let determined = determined(&query, first.table);
+    // The groups may be formed in the order of ORDER BY, which then decides among rows that it considers equal.
+    let is_sorted_later = query.sort_terms().any(|key| key.is_none()) || query.sorts_groups;
+    let is_determined = |key: &Key<'_>| is_among(key, determined);
+    Some(terms.iter().all(is_determined) && (is_sorted_later || select.order_by.is_empty()))
+}
+
+/// Whether a key is a column of one of the tables.
+fn is_among(key: &Key<'_>, tables: Set) -> bool {
+    tables & 1 << key.table != 0 && !matches!(key.operand, Operand::Expr(_))
 }
 
 /// `sorted` is the number of terms of ORDER BY.
@@ -63,10 +111,7 @@ fn groups(query: &Query<'_>, sorted: usize) -> Option<Groups> {
     let is_rowid = |key: &Key<'_>| key.table == table && key.operand == Operand::Rowid;
     let rowid = *query.groups.iter().find(|key| is_rowid(key))?;
     let determined = determined(query, table);
-    let is_determined = |key: &Key<'_>| {
-        determined & 1 << key.table != 0 && !matches!(key.operand, Operand::Expr(_))
-    };
-    if !query.keys.iter().all(is_determined) {
+    if !query.keys.iter().all(|key| is_among(key, determined)) {
         return None;
     }
     // Without ORDER BY, the groups keep their order.

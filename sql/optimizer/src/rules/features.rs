@@ -25,6 +25,8 @@ pub struct Features {
     pub(crate) sorted: bool,
     /// A query with LIMIT that sorts, groups or joins.
     pub(crate) limited: bool,
+    /// A compound query with a join, which may be recursive.
+    pub(crate) compound_join: bool,
     /// A scalar subquery with ORDER BY and without LIMIT.
     pub(crate) implied_limit: bool,
     /// Conditions that an index may serve after a rewrite.
@@ -70,6 +72,7 @@ impl OwnFeatures for Features {
         // Its arms become subqueries.
         common.subqueries |= compounds::may_apply(select);
         self.sorted |= prefer_filter_index::may_apply(select);
+        self.compound_join |= index_order::recursive_index::may_apply(select);
         self.limited |= index_order::may_apply(select);
         self.rival_indexes |= narrow_index::may_apply(select, outer.schema);
         self.join |= join_order::may_apply(select, outer);

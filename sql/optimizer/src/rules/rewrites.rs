@@ -4,7 +4,7 @@ use ferrolite_sql_functions::Case;
 use ferrolite_sql_runtime::context::settings;
 use ferrolite_sql_runtime::rule::Rule;
 use ferrolite_sql_runtime::rule::RuleKind::{Compatibility, Optimization};
-use ferrolite_sql_syntax::ast::patterns;
+use ferrolite_sql_syntax::ast::{patterns, properties};
 use ferrolite_sql_syntax::stage::rewrite::Owner;
 
 use super::Rewrite;
@@ -16,7 +16,7 @@ use crate::conditions::{
 };
 use crate::index_order::{
     composite_index, group_by_index, group_by_rowid, join_order_for_limit, mark_sort_keys,
-    prefer_partial_index, redundant_sort_keys, scalar_subquery_limit,
+    prefer_partial_index, recursive_index, redundant_sort_keys, scalar_subquery_limit,
 };
 use crate::join_order::{correlated_joins, update_from};
 use crate::search_queries::{self, match_spellings};
@@ -110,7 +110,7 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
     Rule {
         name: "group_by_rowid",
         kind: Optimization,
-        applies: |it| it.own.limited && it.features.aggregates.group_by && it.optimizes(),
+        applies: |it| it.features.aggregates.group_by && it.optimizes(),
         apply: |it| it.visit(group_by_rowid::GroupByRowid),
     },
     // After the rules that settle what names and expressions mean, because it moves them between queries.
@@ -231,6 +231,18 @@ pub(super) const STRUCTURE: &[Rule<Rewrite<'static>>] = &[
 ];
 
 pub(super) const INDEXES: &[Rule<Rewrite<'static>>] = &[
+    // After the rules that add conditions for indexes.
+    Rule {
+        name: "recursive_index",
+        kind: Optimization,
+        applies: |it| it.own.compound_join && it.optimizes(),
+        apply: |it| {
+            if let Some(Some(with)) = properties::with_of(it.stmt) {
+                recursive_index::rewrite(with, it.scope);
+            }
+            it.visit(recursive_index::RecursiveIndex)
+        },
+    },
     // After the rules that add conditions for indexes. Before `prefer_filter_index`, which respects its choice.
     Rule {
         name: "join_order_for_limit",

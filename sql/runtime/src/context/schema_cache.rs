@@ -97,6 +97,13 @@ pub struct SchemaCache(Mutex<(Weak<Schema>, Option<Cached>)>);
 type Cached = Arc<dyn Any + Send + Sync>;
 
 impl SchemaCache {
+    /// Returns the value for this schema, if it has been computed.
+    pub fn known<T: Any + Send + Sync>(&self, schema: &Arc<Schema>) -> Option<Arc<T>> {
+        let cached = self.0.lock();
+        let value = (cached.1.clone()).filter(|_| Weak::as_ptr(&cached.0) == Arc::as_ptr(schema));
+        value?.downcast().ok()
+    }
+
     pub fn get<T: Any + Send + Sync>(
         &self,
         schema: &Arc<Schema>,

@@ -15,6 +15,7 @@ use super::store::{SessionStore, engine_error};
 use super::writers::Writers;
 use crate::context::SessionContext;
 use crate::context::attached::Attachment;
+use crate::context::schema_cache::SchemaCache;
 use crate::engine::savepoints::Savepoints;
 
 #[derive(Default)]
@@ -23,6 +24,8 @@ pub struct State {
     pub statements: Statements,
     /// The session's copy of its temporary schema.
     pub temporary: Mutex<Option<Arc<Schema>>>,
+    /// The rows of the schema table, for PRAGMA functions.
+    pub stored: SchemaCache,
     /// Set by the first ATTACH.
     pub session: OnceLock<Weak<SessionContext>>,
     /// The files of the session's database, for scans that bypass the engine.
