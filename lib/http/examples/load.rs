@@ -11,11 +11,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::client::conn::http1::{self, SendRequest};
-use hyper::{Method, Request, StatusCode};
-use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 /// Number of rows available to reads.
@@ -48,33 +44,44 @@ fn pipeline(sql: &str, argument: u64) -> String {
     )
 }
 
+/// A client that costs as little as `ferrolite bench`, because it may share its processors with the server.
 struct Client {
-    sender: SendRequest<Full<Bytes>>,
+    stream: TcpStream,
+    received: Vec<u8>,
 }
 
 impl Client {
     async fn connect(server: &str) -> Self {
         let stream = TcpStream::connect(server).await.expect("a node");
         stream.set_nodelay(true).unwrap();
-        let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.unwrap();
-        tokio::spawn(connection);
-        Self { sender }
+        let received = Vec::with_capacity(4096);
+        Self { stream, received }
     }
 
-    async fn post(&mut self, path: &str, body: String) -> Bytes {
-        let request = Request::builder()
-            .method(Method::POST)
-            .uri(path)
-            .header("Host", "node")
-            .header("Content-Type", "application/json");
-        let request = request.body(Full::new(body.into())).unwrap();
-        let response = self.sender.send_request(request).await.unwrap();
-        let status = response.status();
-        let answer = response.into_body().collect().await.unwrap().to_bytes();
-        let is_error = answer.windows(8).any(|eight| eight == b"\"error\":");
-        assert!(status == StatusCode::OK && !is_error, "{answer:?}");
-        answer
+    async fn post(&mut self, path: &str, body: String) {
+        let request = format!(
+            "POST {path} HTTP/1.1\r\nHost: node\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        self.stream.write_all(request.as_bytes()).await.unwrap();
+        self.received.clear();
+        while !is_complete(&self.received) {
+            let read = self.stream.read_buf(&mut self.received).await.unwrap();
+            assert!(read > 0, "the node closed the connection");
+        }
+        let response = str::from_utf8(&self.received).unwrap();
+        let is_ok = response.starts_with("HTTP/1.1 200") && !response.contains("\"error\":");
+        assert!(is_ok, "{response}");
     }
+}
+
+/// Whether these bytes are a whole response. Those of this program are small, and therefore have a length.
+fn is_complete(received: &[u8]) -> bool {
+    let text = str::from_utf8(received).unwrap_or_default();
+    text.split_once("\r\n\r\n").is_some_and(|(head, body)| {
+        let (_, rest) = head.split_once("content-length: ").expect("a length");
+        rest.lines().next().unwrap().parse() == Ok(body.len())
+    })
 }
 
 #[tokio::main]
