@@ -22,6 +22,8 @@ pub(crate) struct Thresholds {
     pub(crate) group_writes: usize,
     /// A query moves to a shared read session after this many runs in its own.
     pub(crate) runs_before_sharing: u32,
+    /// After this many successive statements, a session counts as the only client of its database.
+    pub(crate) sole_client_statements: u32,
     /// Literals become parameters at once, and not only when they have varied.
     pub(crate) eager_shapes: bool,
     /// Rows are handed to the HTTP APIs in batches of this size.
@@ -53,6 +55,7 @@ impl Thresholds {
         inline_frames: 96,
         group_writes: 128,
         runs_before_sharing: 8,
+        sole_client_statements: 128,
         eager_shapes: false,
         batch_bytes: 16 << 10,
         spill_bytes: 4 << 20,
@@ -72,6 +75,8 @@ impl Thresholds {
         inline_frames: 1,
         group_writes: 2,
         runs_before_sharing: 1,
+        // Never, so that one client takes the paths of many.
+        sole_client_statements: u32::MAX,
         eager_shapes: true,
         batch_bytes: 1,
         spill_bytes: 8 << 10,

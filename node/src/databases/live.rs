@@ -96,6 +96,8 @@ pub(crate) struct LiveDatabase {
     /// Predicts which transactions write after they have read.
     pub(crate) write_predictor: WritePredictor,
     pub(crate) usage: Usage,
+    /// The number of statements that clients have sent.
+    pub(crate) statements: AtomicU64,
 }
 
 impl LiveDatabase {
@@ -117,6 +119,7 @@ impl LiveDatabase {
             extensions: Default::default(),
             write_predictor: WritePredictor::default(),
             usage: Usage::default(),
+            statements: AtomicU64::new(0),
         }
     }
 

@@ -6,8 +6,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// A client counts as the only active one after this many successive queries.
-const MIN_STREAK: u32 = 8;
+/// Polling begins after this many successive queries. It costs more processor time than it saves, so it is only for long series.
+const MIN_STREAK: u32 = 256;
 
 /// A polling connection lets its thread serve other sockets after this many requests. Yielding wakes another thread.
 const YIELD_INTERVAL: u32 = 16;
@@ -30,7 +30,7 @@ impl Activity {
     }
 
     pub(super) fn should_yield(&self) -> bool {
-        self.streak % YIELD_INTERVAL == MIN_STREAK
+        self.streak.is_multiple_of(YIELD_INTERVAL)
     }
 
     /// Whether all recent requests were queries of this connection.

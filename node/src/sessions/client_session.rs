@@ -19,6 +19,7 @@ mod ending;
 mod memory;
 mod rows;
 mod shared_reads;
+mod sole_client;
 mod transaction;
 
 use std::sync::Arc;
@@ -34,6 +35,7 @@ use self::attachments::Links;
 pub(super) use self::ending::Ending;
 use self::memory::SessionMemory;
 use self::shared_reads::SharedReads;
+use self::sole_client::Streak;
 use self::transaction::Transaction;
 use super::change_counters::SessionCounters;
 use super::failure::Failure;
@@ -62,6 +64,7 @@ pub(crate) struct ClientSession {
     /// The database's group commit queue.
     shared: Arc<GroupCommit>,
     shared_reads: SharedReads,
+    streak: Streak,
     /// The engine's session.
     pub(crate) sql: Session,
     pub(super) statements: Statements,
@@ -199,6 +202,7 @@ impl ClientSession {
         Ok(Self {
             shared: GroupCommit::of(&database)?,
             shared_reads: SharedReads::default(),
+            streak: Streak::default(),
             database,
             sql,
             statements: Statements::new(&handle.store.memory.prepared),
@@ -246,6 +250,17 @@ impl ClientSession {
         is_too_old(&self.database, &self.began) || self.links.has_revoked_snapshot()
     }
 
+    /// Counts a statement that has arrived.
+    pub(super) fn count_statement(&mut self) {
+        let threshold = self.thresholds.sole_client_statements;
+        self.streak.note(&self.database.statements, threshold);
+    }
+
+    fn has_large_transaction(&self) -> bool {
+        self.transaction.instructions > self.thresholds.light_instructions
+            && self.sql.in_transaction()
+    }
+
     /// The mode in which a statement is tried first.
     pub(super) fn mode(&self, text: &Text, params: &Params) -> ExecutionMode {
         if params.is_large() {
@@ -254,8 +269,7 @@ impl ClientSession {
         let known = self.statements.get(text);
         let cost = known.map_or(Cost::Unknown, |cached| cached.cost);
         // Committing a large transaction is slow and cannot be interrupted.
-        let is_large = self.sql.in_transaction()
-            && self.transaction.instructions > self.thresholds.light_instructions;
+        let is_large = self.has_large_transaction();
         let inline = match cost {
             Cost::Light => {
                 !(is_large && known.is_some_and(|it| it.statement.is_transaction_control()))
@@ -272,7 +286,8 @@ impl ClientSession {
 
     /// If the statement may join a group commit, begins to measure it, and returns its SQL and the offset after it.
     pub(super) fn shareable(&mut self, text: &Text) -> Option<(Arc<str>, usize)> {
-        if self.sql.is_bound()
+        if self.streak.is_sole()
+            || self.sql.is_bound()
             || !self.counters.shares()
             || self.attached.is_some()
             || self.refuses_writes
@@ -377,6 +392,13 @@ impl ClientSession {
         let offset = text.after(&cached.statement);
         let control = cached.statement.is_transaction_control();
         cached.statement.allow_slices(grants.slice);
+        // A large write would fill a larger cache with changed pages, which its commit copies.
+        let is_large_write = || {
+            cached.statement.needs_write_lock()
+                && (mode == ExecutionMode::Blocking || self.has_large_transaction())
+        };
+        self.sql
+            .enlarge_cache(self.streak.is_sole() && !is_large_write());
         let admitted = self.admit(&mut cached, grants, mode);
         let before_snapshot = self.before_snapshot();
         let result = admitted.map(|permit| {

@@ -21,8 +21,10 @@ use ferrolite_wal::frames::Base;
 use ferrolite_wal::view::FrameLocation;
 use parking_lot::Mutex;
 
-/// Total memory for the images of all databases.
-const MAX_BYTES: usize = 2 << 20;
+/// The memory for the images of all databases: a fraction of that for the sessions' page caches, within bounds.
+const CACHE_FRACTION: u64 = 16;
+const MIN_BYTES: usize = 2 << 20;
+const MAX_BYTES: usize = 64 << 20;
 /// Maximum number of additional pages of which only the position is kept. That many full pages fill as much log as
 /// deltas can refer back over.
 const MAX_POSITIONS: usize = 16_384;
@@ -80,7 +82,7 @@ pub(crate) struct PageImageCache {
 
 impl Default for PageImageCache {
     fn default() -> Self {
-        Self::within(MAX_BYTES)
+        Self::within(MIN_BYTES)
     }
 }
 
@@ -142,6 +144,12 @@ impl State {
 }
 
 impl PageImageCache {
+    /// Creates the cache of a node whose sessions share `cache_bytes`.
+    pub(crate) fn beside(cache_bytes: u64) -> Self {
+        let bytes = usize::try_from(cache_bytes / CACHE_FRACTION).unwrap_or(MAX_BYTES);
+        Self::within(bytes.clamp(MIN_BYTES, MAX_BYTES))
+    }
+
     /// Creates a cache with this much memory for images.
     pub(crate) fn within(max_bytes: usize) -> Self {
         Self {
@@ -256,12 +264,12 @@ mod tests {
         assert!(images.at("a", 7, first.place).is_none());
         assert_eq!(images.at("a", 7, second.place), Some(second.image));
 
-        let fit = u32::try_from(MAX_BYTES / PAGE).unwrap();
+        let fit = u32::try_from(MIN_BYTES / PAGE).unwrap();
         for page_no in 1..=2 * fit {
             images.put("many", page_no, logged(u64::from(page_no), 3));
             // A hot page.
             images.put("hot", 1, logged(u64::from(page_no), 4));
-            assert!(images.state.lock().bytes <= MAX_BYTES);
+            assert!(images.state.lock().bytes <= MIN_BYTES);
         }
         assert!(images.last("a", 7).is_none() && images.last("many", fit + 1).is_none());
         assert!(
@@ -270,7 +278,7 @@ mod tests {
                 .is_none()
         );
         assert!(images.last("many", fit + 2).is_some() && images.last("hot", 1).is_some());
-        assert_eq!(images.state.lock().order.len(), MAX_BYTES / PAGE);
+        assert_eq!(images.state.lock().order.len(), MIN_BYTES / PAGE);
         images.note_anchor(Index::MAX);
         assert_eq!(
             images.state.lock().databases.len(),

@@ -183,7 +183,7 @@ impl Store {
             log,
             mark,
             witness: OnceLock::new(),
-            images: Arc::default(),
+            images: Arc::new(PageImageCache::beside(memory.cache_bytes)),
             databases,
             incoming: disk.pages().subdirectory("incoming"),
             imports: disk.path().join(IMPORTS_DIRECTORY),

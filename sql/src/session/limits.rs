@@ -53,6 +53,11 @@ impl Session {
         }
     }
 
+    /// Sets whether the page cache may outgrow its default size. That pays while no other session commits, which would empty it.
+    pub fn enlarge_cache(&self, is_enlarged: bool) {
+        (self.cache).enlarge(&self.connection, is_enlarged, self.has_write_lock());
+    }
+
     /// Polls `interrupted` at least every few thousand instructions while a statement is compiled or run. Once it returns true, the
     /// statement ends with [`Error::Interrupted`]. During a long compilation, the callback may run on another thread.
     pub fn interrupt_when(&self, interrupted: impl Fn() -> bool + Send + Sync + 'static) {

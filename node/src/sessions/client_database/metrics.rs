@@ -49,6 +49,7 @@ impl ClientDatabase {
         if let SessionState::Open(session) = &mut self.state {
             // The caller may have dropped the previous statement before it ended.
             session.meter.abandon();
+            session.count_statement();
         }
         let (writes, is_small) = self.knows(text);
         let is_noted = in_transaction || !is_small;

@@ -27,8 +27,14 @@ impl ClientSession {
     }
 
     fn release_after(&mut self, control: bool) -> CommitWait {
+        let hands_over = self.sql.has_write_lock() && self.database.sql.write_queue().waiting() > 0;
         let submitted = self.settle();
         if submitted {
+            if hands_over && let Ok(runtime) = tokio::runtime::Handle::try_current() {
+                // The runtime keeps the task that was woken last for this thread. With another task in that place, the next
+                // writer starts on an idle thread, while this one encodes and sends the pages.
+                drop(runtime.spawn(async {}));
+            }
             self.handle.driver.drive();
         }
         let confirm = if control {

@@ -47,6 +47,7 @@ impl ClientSession {
         mode: ExecutionMode,
     ) -> Option<Box<Reader>> {
         let is_eligible = mode == ExecutionMode::Inline
+            && !self.streak.is_sole()
             && !BorrowedThread::is_current()
             && cached.cost == Cost::Light
             && cached.own_runs >= self.thresholds.runs_before_sharing

@@ -7,6 +7,7 @@
 //! - Beyond that, all active sessions get an equal share, as far as memory remains.
 //! - The session that holds its database's write lock gets as much as a single session would, because a transaction
 //!   that does not fit spills its pages repeatedly.
+//! - A session whose pages no other session invalidates may be [enlarged](Share::enlarge) to a quarter of the limit.
 //! - A session that has been idle for a while releases its pages and does not count
 //!   until it is used again.
 //!
@@ -17,7 +18,7 @@
 //! forever, and a few hot pages would be read again and again. A session therefore evicts part of a full cache
 //! periodically.
 //!
-//! `PRAGMA cache_size` is an upper bound: a session gets no more than it, and no more than its share.
+//! Any other `PRAGMA cache_size` than the default is an upper bound: a session gets no more than it, and no more than its share.
 //!
 //! The engine's own setting of that name only sizes the buffer of a sort. It counts the bytes of the records, and small ones
 //! take up to 16 times as much memory, so it is [limited](Share::request) further.
@@ -39,6 +40,8 @@ const SORT_FRACTION: u64 = 512;
 const SORT_BYTES: RangeInclusive<u64> = 512 << 10..=4 << 20;
 /// The guaranteed cache size of a session that writes, in KiB. It equals the default of a single session.
 const WRITER_KIB: usize = 2000;
+/// An enlarged cache may take this fraction of the limit.
+const ENLARGED_FRACTION: u64 = 4;
 /// Every `EVICTION_INTERVAL` statements, one page in `EVICTED_FRACTION` is evicted.
 const EVICTION_INTERVAL: usize = 256;
 const EVICTED_FRACTION: usize = 16;
@@ -86,6 +89,7 @@ pub struct Share {
     requested: AtomicUsize,
     pages: AtomicUsize,
     is_active: AtomicBool,
+    is_enlarged: AtomicBool,
     statements: AtomicUsize,
 }
 
@@ -97,6 +101,7 @@ impl Share {
             requested: AtomicUsize::new(0),
             pages: AtomicUsize::new(0),
             is_active: AtomicBool::new(false),
+            is_enlarged: AtomicBool::new(false),
             statements: AtomicUsize::new(0),
         };
         *share.requested.get_mut() = share.pages_of_setting(DEFAULT_CACHE_SIZE.into());
@@ -127,12 +132,26 @@ impl Share {
         }
     }
 
+    /// Sets whether a cache of the default size may grow beyond it.
+    #[inline]
+    pub fn enlarge(&self, connection: &Connection, is_enlarged: bool, writes: bool) {
+        if self.is_enlarged.load(Ordering::Relaxed) != is_enlarged {
+            self.is_enlarged.store(is_enlarged, Ordering::Relaxed);
+            self.fit(connection, writes);
+        }
+    }
+
     /// Resizes the session's cache to its current share.
     pub fn fit(&self, connection: &Connection, writes: bool) {
         if !self.is_active.swap(true, Ordering::Relaxed) {
             self.caches.active.fetch_add(1, Ordering::Relaxed);
         }
-        let requested = self.requested();
+        let mut requested = self.requested();
+        if self.is_enlarged.load(Ordering::Relaxed)
+            && requested == self.pages_of_setting(DEFAULT_CACHE_SIZE.into())
+        {
+            requested = requested.max(self.pages_in(self.caches.limit_bytes / ENLARGED_FRACTION));
+        }
         let minimum = if writes {
             self.pages_of(WRITER_KIB << 10)
         } else {
