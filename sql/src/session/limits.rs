@@ -178,11 +178,11 @@ impl Session {
         };
         let may_restart = kind != Stoppable::Never && self.budget.has_allowance();
         let is_temporary = statement.writes_temporary();
-        // The last rowid cannot be restored, and a deletion from a self-referencing table is recompiled without a
-        // statement journal.
+        // The last rowid cannot be restored, a deletion from a self-referencing table is recompiled without a statement
+        // journal, and a journal does not restore the schema in memory.
         let cannot_restart = statement.marks.observes
             || statement.findings.tree.is_some()
-            || in_transaction && is_temporary;
+            || in_transaction && (is_temporary || !statement.is_ordinary());
         if may_restart && cannot_restart {
             return Err(Error::AllowanceExceeded);
         }

@@ -118,7 +118,8 @@ fn outcome(session: &mut Session, result: Result<String, Error>) -> Vec<String> 
 #[test]
 fn a_statement_that_exceeds_its_allowance_can_be_run_again() {
     for in_transaction in [false, true] {
-        for sql in WRITES {
+        let definitions = DEFINITIONS.iter().filter(|_| in_transaction);
+        for sql in WRITES.iter().chain(definitions) {
             let (_directory, mut session) = prepared(in_transaction);
             let result = run(&mut session, sql);
             let expected = outcome(&mut session, result);
