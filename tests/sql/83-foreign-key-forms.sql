@@ -92,3 +92,20 @@ DELETE FROM "'p"; SELECT * FROM "[c]"; SELECT * FROM c;
 BEGIN; CREATE TABLE p(k PRIMARY KEY); CREATE TABLE c("""ref" REFERENCES p ON DELETE CASCADE); DROP TABLE p; COMMIT; SELECT count(*) FROM c;
 -- @ foreign_key_check of what is no table
 CREATE TABLE c(x REFERENCES v(a)); CREATE VIEW v AS SELECT 1 AS a; PRAGMA foreign_key_check(v); PRAGMA foreign_key_check(c); PRAGMA foreign_key_check(absent); PRAGMA temp.foreign_key_check(absent); PRAGMA other.foreign_key_check; DROP TABLE c;
+-- @ foreign_key_check finds a single orphan on any page of a small table
+PRAGMA foreign_keys = OFF; CREATE TABLE p(padding, id INTEGER PRIMARY KEY); CREATE TABLE c(padding, p REFERENCES p, q REAL REFERENCES p(ID));
+WITH RECURSIVE n(i) AS (SELECT -300 UNION ALL SELECT i + 1 FROM n WHERE i < 300) INSERT INTO p SELECT zeroblob(500), i * 2 FROM n;
+INSERT INTO c SELECT zeroblob(60), id, nullif(id, 8) FROM p; PRAGMA foreign_key_check;
+BEGIN; UPDATE c SET p = -601 WHERE rowid = 1; PRAGMA foreign_key_check; ROLLBACK;
+BEGIN; UPDATE c SET q = 601 WHERE rowid = 601; PRAGMA foreign_key_check; ROLLBACK;
+BEGIN; UPDATE c SET p = 1 WHERE rowid = 300; PRAGMA foreign_key_check; ROLLBACK;
+BEGIN; UPDATE c SET p = '2' WHERE rowid = 7; UPDATE c SET q = 2.5 WHERE rowid = 9; PRAGMA foreign_key_check; ROLLBACK;
+BEGIN; UPDATE c SET padding = zeroblob(9000), p = 3 WHERE rowid = 5; PRAGMA foreign_key_check; ROLLBACK;
+BEGIN; DELETE FROM p WHERE id % 14 = 0; SELECT count(*) FROM pragma_foreign_key_check; ROLLBACK;
+-- @ foreign_key_check of keys that are not stored at their column's position
+PRAGMA foreign_keys = OFF; CREATE TABLE p(id INTEGER PRIMARY KEY, other UNIQUE); INSERT INTO p VALUES (1, 2);
+CREATE TABLE alias(id INTEGER PRIMARY KEY REFERENCES p); INSERT INTO alias VALUES (2); PRAGMA foreign_key_check(alias);
+CREATE TABLE computed(a AS (7), k REFERENCES p, b); INSERT INTO computed VALUES (2, 1); PRAGMA foreign_key_check(computed);
+CREATE TABLE added(a); INSERT INTO added VALUES (1); ALTER TABLE added ADD k REFERENCES p DEFAULT 2; PRAGMA foreign_key_check(added);
+CREATE TABLE keyed(k REFERENCES p, b PRIMARY KEY) WITHOUT ROWID; INSERT INTO keyed VALUES (2, 1); PRAGMA foreign_key_check(keyed);
+CREATE TABLE elsewhere(k REFERENCES p(other)); INSERT INTO elsewhere VALUES (1); PRAGMA foreign_key_check(elsewhere);

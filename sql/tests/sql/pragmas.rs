@@ -1,7 +1,7 @@
 //! PRAGMAs return the same results as in SQLite, and their settings take effect.
 
 use crate::support::{open, play, run};
-use ferrolite_sql::{Step, error::code};
+use ferrolite_sql::{Step, ValueRef, error::code};
 
 /// Schema PRAGMAs, also after schema changes.
 #[test]
@@ -246,4 +246,33 @@ fn case_sensitive_like_refuses_like_in_both_an_index_and_a_condition() {
         INSERT INTO checked VALUES ('a')
         INSERT INTO watched VALUES ('a')",
     );
+}
+
+/// The definitions that these functions cache follow other sessions' changes and rollbacks, also in a prepared statement.
+#[test]
+fn introspection_follows_the_schema() {
+    let (_directory, database, mut own) = open();
+    let mut other = database.connect().unwrap();
+    let sql = "SELECT (SELECT group_concat(dflt_value) FROM pragma_table_info('t'))
+        || ' ' || (SELECT group_concat(name) FROM pragma_index_info('i'))
+        || ' ' || (SELECT count(*) FROM pragma_foreign_key_check)";
+    let mut statement = own.prepare(sql).unwrap().unwrap();
+    let setup = "CREATE TABLE t(a DEFAULT 1.0 REFERENCES missing)";
+    run(&mut other, setup).unwrap();
+    run(&mut own, "PRAGMA foreign_keys = OFF").unwrap();
+    for (is_own, sql, expected) in [
+        (false, "CREATE INDEX i ON t(a)", "1.0 a 0"),
+        (true, "BEGIN", "1.0 a 0"),
+        (true, "ALTER TABLE t ADD b DEFAULT 2.00", "1.0,2.00 a 0"),
+        (true, "INSERT INTO t DEFAULT VALUES", "1.0,2.00 a 1"),
+        (true, "ROLLBACK", "1.0 a 0"),
+        (false, "ALTER TABLE t ADD c DEFAULT 3.0", "1.0,3.0 a 0"),
+        (false, "ALTER TABLE t RENAME a TO Z", "1.0,3.0 Z 0"),
+    ] {
+        run(if is_own { &mut own } else { &mut other }, sql).unwrap();
+        assert_eq!(own.step(&mut statement).unwrap(), Step::Row);
+        let value = statement.row().next();
+        assert_eq!(value, Some(ValueRef::Text(expected)), "after {sql}");
+        statement.reset().unwrap();
+    }
 }

@@ -1,6 +1,6 @@
 //! `PRAGMA foreign_key_check`: finds orphans, the rows whose parent is missing.
 //!
-//! Each foreign key is checked by one query, which the engine runs when its rows are requested:
+//! Each foreign key, except in [small tables](super::small_children) without orphans, is checked by one query, which the engine runs when its rows are requested:
 //!
 //! ```sql
 //! SELECT rowid FROM child WHERE key IS NOT NULL AND NOT EXISTS (SELECT 1 FROM parent WHERE parent.id = child.key)
@@ -8,17 +8,17 @@
 
 use std::sync::Arc;
 
-use ferrolite_sql_runtime::MAIN;
-use ferrolite_sql_runtime::context;
 use ferrolite_sql_runtime::transaction::Nested;
+use ferrolite_sql_runtime::{MAIN, budget, context};
 use ferrolite_sql_schema::foreign_keys::orphan_queries::{orphans_of, temporary_orphans};
 use ferrolite_sql_schema::temporary_tables::temporary_tables;
 use ferrolite_sql_syntax::ast::tables::has_rowid;
 use limbo_core::schema::{BTreeTable, ForeignKey};
-use limbo_core::{Connection, IOExt, LimboError, Statement, StepResult, Value};
+use limbo_core::{Connection, LimboError, Statement, StepResult, Value};
 
 use super::names::References;
 use super::schema_functions::{Arguments, Rows};
+use super::small_children::lacks_orphans;
 use super::stored::Stored;
 
 type Result<T> = std::result::Result<T, LimboError>;
@@ -120,11 +120,12 @@ fn of_main(connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Qu
         // A mismatch is an error even without rows.
         let texts = keys.iter().map(|(key, _)| orphans_of(&schema, &child, key));
         let texts: Vec<String> = texts.collect::<Result<_>>()?;
-        if is_empty(connection, &child)? {
-            continue;
-        }
-        let references = References::of("main", &child.name, connection)?;
         for ((key, number), sql) in keys.into_iter().zip(texts) {
+            budget::check_cancelled()?;
+            if lacks_orphans(connection, &schema, &child, key) {
+                continue;
+            }
+            let references = References::of("main", &child.name, connection)?;
             let written = references.get(number as usize);
             queries.push(Query {
                 sql,
@@ -136,16 +137,6 @@ fn of_main(connection: &Arc<Connection>, requested: &Arguments) -> Result<Vec<Qu
         }
     }
     Ok(queries)
-}
-
-/// Whether the root page of a table shows that it has no rows. That is much quicker than compiling a query.
-fn is_empty(connection: &Connection, table: &BTreeTable) -> Result<bool> {
-    let pager = connection.get_pager();
-    if !pager.holds_read_lock() {
-        return Ok(false);
-    }
-    let (root, _) = pager.io.block(|| pager.read_page(table.root_page))?;
-    Ok(root.is_loaded() && root.get_contents().is_leaf() && root.get_contents().cell_count() == 0)
 }
 
 struct Query {

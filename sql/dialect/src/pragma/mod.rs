@@ -18,6 +18,7 @@ mod names;
 mod ordinary_tables;
 pub(crate) mod schema_functions;
 mod setting_functions;
+mod small_children;
 mod stored;
 mod view_columns;
 mod virtual_tables;
