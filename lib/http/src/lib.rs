@@ -37,6 +37,7 @@ mod pretty;
 mod query_string;
 mod refusal;
 mod reply;
+mod repoll;
 mod route;
 mod rqlite;
 mod server;

@@ -22,6 +22,7 @@ use crate::heartbeat;
 use crate::hrana::socket::Upgrade;
 use crate::limits::Limits;
 use crate::node::Node;
+use crate::repoll::repolling;
 use crate::rqlite::foreign_keys::ConnectionSettings;
 use crate::service::Service;
 
@@ -142,7 +143,7 @@ impl<N: Node> Server<N> {
         let mut is_ending = self.is_ending.subscribe();
         let end = async { is_ending.wait_for(|is_ending| *is_ending).await.is_ok() };
         let ended = tokio::select! {
-            ended = connection.as_mut() => Ok(ended),
+            ended = repolling(connection.as_mut()) => Ok(ended),
             () = deliveries.abandoned() => {
                 log::warn!("request aborted: the node that forwarded it is lost, or has given it up");
                 return;
