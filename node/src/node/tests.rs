@@ -4,6 +4,7 @@
 mod engine_failure;
 mod shared_reads;
 pub(super) mod slow_disk;
+mod statement_cache;
 mod write_path;
 
 use std::sync::Arc;

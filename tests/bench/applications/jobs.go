@@ -26,8 +26,10 @@ CREATE INDEX revision_name ON revision(name, id)`,
 			c.exec("INSERT INTO job(queue, priority, payload) VALUES ('queue' || ?, ?, json_object('data', ?))", queue, r.Intn(3), strings.Repeat("x", 100))
 		case choice < 50:
 			worker := r.Int63()
+			// A worker that was refused the lock still has its job when it tries again.
 			c.exec(`UPDATE job SET state = 'running', worker = ?, attempts = attempts + 1
-				WHERE id = (SELECT id FROM job WHERE queue = 'queue' || ? AND state = 'ready' ORDER BY priority, id LIMIT 1)`, worker, queue)
+				WHERE id = (SELECT id FROM job WHERE queue = 'queue' || ? AND state = 'ready' ORDER BY priority, id LIMIT 1)
+				AND NOT EXISTS (SELECT 1 FROM job WHERE worker = ?)`, worker, queue, worker)
 			for _, job := range c.rows("SELECT id, queue, payload FROM job WHERE worker = ?", worker) {
 				c.transaction("BEGIN IMMEDIATE", func() {
 					c.exec("DELETE FROM job WHERE id = ?", job[0])

@@ -78,3 +78,11 @@ DELETE FROM node WHERE id > 19900
 {{500 CREATE TABLE t#(a INTEGER PRIMARY KEY, b UNIQUE);
 CREATE TRIGGER g# AFTER INSERT ON t# BEGIN UPDATE t# SET b = a WHERE a = NEW.a; END;
 }}CREATE TABLE last(a)
+-- @ recursion-without-index
+WITH RECURSIVE t(id) AS (SELECT 1 UNION SELECT p.id FROM person p JOIN t ON p.active = t.id LIMIT 300) SELECT count(*) FROM t
+-- @ top-groups-by-key
+SELECT a.id, a.name, count(p.id) n FROM person a LEFT JOIN post p ON p.author = a.id GROUP BY a.id, a.name ORDER BY n DESC, a.id LIMIT 10
+-- @ json-each-of-table
+SELECT count(*) FROM person, json_each(settings) j WHERE j.value = 77
+-- @ update-from-groups
+UPDATE person SET active = g.n FROM (SELECT author, count(*) n FROM post GROUP BY author) g WHERE g.author = person.id
