@@ -28,7 +28,7 @@ fn slots() {
         "INSERT INTO t VALUES ({1}, {'it''s'}, {x'0aFF'}, {-2.50}, NULL, ?) ON CONFLICT DO UPDATE SET a = {3} RETURNING 4",
         "UPDATE t SET a = a -{1}, b = - {2}, c = - 0.0, d = 'kept' WHERE e BETWEEN {-9223372036854775808} AND {-3}",
         "DELETE FROM t WHERE a = 1e-3 OR a = 1.e+3 OR a = .5 OR a = 5. OR a = 0x10 OR a = 1_000 OR a = 1.5x",
-        "DELETE FROM t WHERE a = 9223372036854775808 OR a = x'1' OR a = x'zz' OR a = \"1\" OR t1.a2 = 'a'1",
+        "DELETE FROM t WHERE a = 9223372036854775808 OR a = x'1' OR a = x'zz' OR a = \"1\" OR t1.a2 = 'a'{1}",
         "DELETE FROM t WHERE a IN ({1, -2,'x' , ?}) AND b IN ({?}) AND c IN () AND d = ?",
         "DELETE FROM t WHERE a IN ({1}, b) AND b IN ({1}, {2} + {3}) AND c IN ({1}, 'kept') AND d IN (({1}, {2}))",
         "DELETE FROM t WHERE a IN (SELECT 1) AND b IN (VALUES ({1}, {2})) /* 3 */; DELETE FROM t WHERE a = 4",

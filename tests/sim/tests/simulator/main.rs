@@ -223,7 +223,7 @@ fn with_follower_reads(seed: u64) -> Plan {
         faults: faults.into(),
         nodes: 3,
         clients: 5,
-        time: Duration::from_secs(6),
+        time: Duration::from_secs(12),
         ..Plan::draw(seed, Some("register".parse().unwrap()))
     }
 }
