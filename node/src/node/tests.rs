@@ -1,6 +1,7 @@
 //! Unit tests of the node.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
 
+mod change_counters;
 mod engine_failure;
 mod shared_reads;
 pub(super) mod slow_disk;

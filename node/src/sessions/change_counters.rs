@@ -96,9 +96,18 @@ impl SessionCounters {
         }
     }
 
+    /// Records a write that has failed in a group commit.
+    pub(super) fn shared_failed(&mut self) {
+        self.rows = 0;
+    }
+
     /// Called before the session runs a statement. One that depends on the session turns group commit off permanently.
     pub(super) fn before(&mut self, session: &Session, statement: &Statement) -> Result<(), Error> {
         self.has_state |= statement.has_session_state();
+        if self.shares && may_set_changes(statement) {
+            // The engine decides whether the statement keeps the count.
+            session.restore_changes(self.rows);
+        }
         if !self.shares || !statement.is_session_specific() {
             return Ok(());
         }
@@ -112,7 +121,11 @@ impl SessionCounters {
     }
 
     fn stop_sharing(&mut self, session: &Session) -> Result<(), Error> {
-        if !std::mem::take(&mut self.shares) || self.total == 0 && self.inherited == 0 {
+        if !std::mem::take(&mut self.shares) {
+            return Ok(());
+        }
+        if self.total == 0 && self.inherited == 0 {
+            session.restore_changes(self.rows);
             return Ok(());
         }
         let total = self.total + session.total_changes();
@@ -131,13 +144,23 @@ impl SessionCounters {
         if !self.shares || own != before || (statement.inserts() && rows > 0) {
             self.rowid = own;
         }
-        // Other statements leave the count of the last write, which a group commit may have run.
-        if !self.shares || may_change_rows(statement) {
-            self.rows = rows;
-        }
+        self.note_changes(session, statement);
         Effect {
             last_insert_id: self.rowid,
             rows_affected: self.rows,
         }
     }
+
+    /// Records the row count after a statement that the session has run itself, even if it has failed.
+    pub(super) fn note_changes(&mut self, session: &Session, statement: &Statement) {
+        // Other statements leave the count of the last write, which a group commit may have run.
+        if !self.shares || may_set_changes(statement) {
+            self.rows = session.changes();
+        }
+    }
+}
+
+/// DROP TABLE counts the rows that it deletes for foreign keys.
+fn may_set_changes(statement: &Statement) -> bool {
+    may_change_rows(statement) || statement.may_change_schema()
 }

@@ -346,7 +346,8 @@ impl ClientDatabase {
         };
         match queue::run(&self.handle, &database, request, busy_timeout).await {
             WriteOutcome::Done(result) => {
-                let (session, changed) = (self.session()?, result?);
+                let session = self.session()?;
+                let changed = result.inspect_err(|_| session.counters.shared_failed())?;
                 session.meter.ran(None, changed.reads);
                 Ok(Ok((session.counters.shared(changed), offset)))
             }

@@ -486,7 +486,11 @@ impl ClientSession {
         }
         let mut result = ready
             .and_then(|()| params.bind(&mut cached.statement, writes_much))
-            .and_then(|()| work(self, cached));
+            .and_then(|()| {
+                let result = work(self, cached);
+                self.counters.note_changes(&self.sql, &cached.statement);
+                result
+            });
         self.meter
             .ran(Some(begun), meter::reads(&mut cached.statement));
         let reset = cached.statement.reset();

@@ -179,7 +179,7 @@ impl Session {
         let may_restart = kind != Stoppable::Never && self.budget.has_allowance();
         let is_temporary = statement.writes_temporary();
         // The last rowid cannot be restored, a deletion from a self-referencing table is recompiled without a statement
-        // journal, and a journal does not restore the schema in memory.
+        // journal, and only an ordinary statement is given one below.
         let cannot_restart = statement.marks.observes
             || statement.findings.tree.is_some()
             || in_transaction && (is_temporary || !statement.is_ordinary());

@@ -654,6 +654,11 @@ impl Session {
         Ok(())
     }
 
+    /// Like [`restore_counters`](Self::restore_counters), for `changes()` alone, which is much quicker.
+    pub fn restore_changes(&self, changes: i64) {
+        self.connection.set_changes(changes);
+    }
+
     fn set_counters(&self, changes: i64, total: i64) {
         self.connection.set_changes(changes);
         self.client.total_changes.set(&self.connection, total);
