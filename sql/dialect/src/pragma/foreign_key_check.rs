@@ -1,6 +1,7 @@
 //! `PRAGMA foreign_key_check`: finds orphans, the rows whose parent is missing.
 //!
-//! Each foreign key, except in [small tables](super::small_children) without orphans, is checked by one query, which the engine runs when its rows are requested:
+//! Each foreign key, except in [small tables](super::small_children) without orphans, is checked by one query, which the engine
+//! runs when its rows are requested:
 //!
 //! ```sql
 //! SELECT rowid FROM child WHERE key IS NOT NULL AND NOT EXISTS (SELECT 1 FROM parent WHERE parent.id = child.key)
