@@ -3,7 +3,7 @@
 //! A literal becomes a parameter only after it has been seen to vary, and never if an index mentions it. Before a shape is used, it is
 //! [checked](Candidate::check) to compile to the plan of the statement itself. Otherwise such statements are compiled one by one.
 //!
-//! A shape is built from each statement anew. What is remembered here therefore affects speed, but no result.
+//! The shape is built again for each statement. What is remembered here therefore affects speed, but no result.
 
 use std::collections::{BTreeSet, HashMap};
 
