@@ -38,7 +38,12 @@ impl ClientDatabase {
         matches!(&self.state, SessionState::Open(session) if session.sql.has_write_lock())
     }
 
-    pub(super) fn record_start(&mut self, text: &Text) -> Result<StatementStart, Failure> {
+    /// `written` is the client's own statement, which operators see even if `text` is its shape.
+    pub(super) fn record_start(
+        &mut self,
+        text: &Text,
+        written: &Text,
+    ) -> Result<StatementStart, Failure> {
         let in_transaction = self.in_transaction();
         if self.interrupts.ends(in_transaction) {
             // Closing the session rolls back the transaction.
@@ -54,7 +59,7 @@ impl ClientDatabase {
         let (writes, is_small) = self.knows(text);
         let is_noted = in_transaction || !is_small;
         if is_noted {
-            self.client.begins(self.sql_of(text));
+            self.client.begins(self.sql_of(written));
         }
         let writes = writes.map(|writes| writes || self.has_write_lock());
         self.may_commit = self.level >= Level::Write && writes != Some(false);

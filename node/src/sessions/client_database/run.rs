@@ -91,13 +91,14 @@ impl ClientDatabase {
         mut delivery: D,
     ) -> Result<D::Output, Failure> {
         let start = text.start();
-        if !self.find(&mut text)
+        let uncached = (!self.find(&mut text)).then(|| text.clone());
+        if uncached.is_some()
             && let Some(original) = Box::pin(self.substitute(&mut text, &mut params)).await
         {
             delivery.replace(start, original);
         }
         self.admit(&text).await?;
-        let begun = self.record_start(&text)?;
+        let begun = self.record_start(&text, uncached.as_ref().unwrap_or(&text))?;
         let done = self.run_with_retries(&text, params, &mut delivery).await;
         self.record_end(&begun, &text, done.as_ref().err());
         done
