@@ -21,7 +21,7 @@ const UNLISTED: &str = "array_overlaps array_upper bin_record_json_object btrim 
     table_columns_json_array sqlite_compileoption_used ferrolite_as_number ferrolite_as_text ferrolite_beside \
     ferrolite_in_time ferrolite_joined ferrolite_left ferrolite_like ferrolite_max ferrolite_min ferrolite_none_left \
     ferrolite_interrupt_point ferrolite_owed ferrolite_pattern_end ferrolite_pattern_start \
-    ferrolite_query ferrolite_sorted ferrolite_uncorrelated_query";
+    ferrolite_query ferrolite_session_aggregate ferrolite_sorted ferrolite_uncorrelated_query";
 
 /// Operators and table-valued functions.
 const QUERIES: &[&str] = &[

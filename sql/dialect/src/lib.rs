@@ -265,13 +265,15 @@ impl limbo_core::Dialect for Dialect {
         options: limbo_core::OpenOptions,
     ) -> limbo_core::OpenOptions {
         let options = ferrolite_sql_runtime::virtual_tables::module::register(options);
-        functions::application::register(functions::percentile::register(options))
+        let options = functions::library::register(functions::percentile::register(options));
+        functions::application::register(options)
     }
 
     fn resolve_function(&self, name: &str, arguments: usize) -> Result<Option<Func>> {
         if name == virtual_tables::CONNECT {
             return virtual_tables::connect_function().map(Some);
         }
+        functions::application::session::refuse_stored_call(name)?;
         functions::resolve(name, arguments)
     }
 

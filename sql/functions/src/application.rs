@@ -1,10 +1,11 @@
 //! Application-defined functions: their names, their registration with the engine, and the statements that call them.
 //!
-//! They cannot replace a built-in function, because rules rely on what those do. Like every function that SQLite lacks,
-//! they are refused in CHECK constraints, generated columns and indexes. The stored data
+//! They cannot replace a built-in function outside the [library](crate::library), because rules rely on what those do. Like
+//! every function that SQLite lacks, they are refused in CHECK constraints, generated columns and indexes. The stored data
 //! therefore never depends on a function that the next leader may lack or define differently.
 
 mod calls;
+pub mod session;
 
 use std::ops::RangeInclusive;
 
@@ -51,7 +52,7 @@ impl Functions {
             let name = function.0.name.as_str();
             let reason = if !is_identifier(name) {
                 "a name consists of up to 255 ASCII letters, digits and underscores, and does not begin with a digit"
-            } else if is_reserved(name) {
+            } else if is_reserved(name) || hides_registered_aggregate(function) {
                 "the name is that of a built-in function, or is reserved"
             } else if previous.replace(name) == Some(name) {
                 "it is already defined; to accept several numbers of arguments, give a range"
@@ -75,6 +76,19 @@ impl Functions {
         act()
     }
 
+    /// Returns these functions together with those of one session.
+    ///
+    /// # Errors
+    /// Fails like [`new`](Self::new).
+    pub fn with(&self, of_session: Vec<Function>) -> std::result::Result<Self, Error> {
+        Self::new(self.0.iter().cloned().chain(of_session).collect())
+    }
+
+    #[doc(hidden)]
+    pub fn set(&self) -> FunctionSet {
+        self.0.clone()
+    }
+
     /// Returns the name and arity of each function, sorted by name.
     pub fn signatures(&self) -> impl Iterator<Item = (&str, &RangeInclusive<usize>)> {
         self.0.iter().map(|it| (it.0.name.as_str(), &it.0.arity))
@@ -87,6 +101,13 @@ fn is_identifier(name: &str) -> bool {
         && name
             .bytes()
             .all(|it| it.is_ascii_alphanumeric() || it == b'_')
+}
+
+/// The planner would take a call of such a function for one of the aggregate that the open database has.
+fn hides_registered_aggregate(function: &Function) -> bool {
+    function.0.is_of_session
+        && !function.is_aggregate()
+        && super::library::is_aggregate(&function.0.name)
 }
 
 fn is_reserved(name: &str) -> bool {
@@ -105,6 +126,7 @@ pub fn register(options: OpenOptions) -> OpenOptions {
     let functions = FunctionSet::current();
     // This fails only for an invalid number of arguments.
     let external = functions.iter().flat_map(external);
+    let external = external.chain(session::dispatcher());
     external.fold(options, OpenOptions::extension_function)
 }
 

@@ -7,7 +7,8 @@
 //! statement's AST, so column names, query plans and schema text do not depend on it.
 //!
 //! The added functions are those that rewrites call, which begin with `ferrolite_`, and those that SQLite has and the
-//! engine lacks. A client can call all of them, with any arguments. An [application] can add further functions.
+//! engine lacks. A client can call all of them, with any arguments. The [library] has those of common extensions,
+//! and an [application] can add further functions.
 #![allow(
     missing_docs,
     rustdoc::private_intra_doc_links,
@@ -27,6 +28,7 @@ pub mod invalid_text;
 pub mod json;
 pub mod last_edits;
 pub(crate) mod last_insert_rowid;
+pub mod library;
 pub mod like;
 pub mod min_max_row;
 pub mod pattern;
@@ -119,11 +121,13 @@ pub fn expr(function: &str, arguments: Vec<Expr>) -> Expr {
     }
 }
 
-/// Returns the arity of an aggregate that is not one of the engine's own: a [percentile], or one of the [application].
+/// Returns the arity of an aggregate that is not one of the engine's own: a [percentile], or one of the [application]
+/// or the [library].
 pub fn added_aggregate(name: &str) -> Option<RangeInclusive<usize>> {
-    percentile::arity(name).or_else(|| {
-        let function = application::find(name).filter(|it| it.is_aggregate())?;
-        Some(function.0.arity.clone())
+    percentile::arity(name).or_else(|| match application::find(name) {
+        Some(function) => function.is_aggregate().then(|| function.0.arity.clone()),
+        None => (library::is_aggregate(name) || name == application::session::DISPATCHER)
+            .then_some(1..=1),
     })
 }
 
@@ -144,7 +148,10 @@ pub fn resolve(name: &str, arguments: usize) -> Result<Option<Func>, LimboError>
     }
     match application::find(name) {
         Some(function) => application::resolve(&function, arguments).map(Some),
-        None => resolve_built_in(name, arguments),
+        None => match library::resolve(name, arguments) {
+            Some(function) => function.map(Some),
+            None => resolve_built_in(name, arguments),
+        },
     }
 }
 
@@ -228,6 +235,7 @@ fn execute_own(
         return last_insert_rowid::execute(connection);
     }
     call(name, arguments)
+        .or_else(|| library::execute(connection, name, arguments))
         .or_else(|| ferrolite_sql_runtime::virtual_tables::functions::execute(name, arguments))
         .unwrap_or_else(|| SqliteDialect.exec_scalar_function(connection, name, arguments))
 }

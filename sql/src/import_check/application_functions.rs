@@ -1,11 +1,13 @@
 //! Detection of CHECK constraints, generated columns and indexes that call an [application-defined
-//! function](ferrolite_sql_functions::application).
+//! function](ferrolite_sql_functions::application), or one of the [library].
 //!
 //! A client cannot create them, but another program's file may have them. The engine would accept some of them while it has
-//! the function, and the table would then not be writable on a node that lacks it.
+//! the function, and the table would then not be writable on a node that lacks it. The other program's function may also
+//! have had other results.
 
 use ferrolite_pager::validate::SchemaEntry;
-use ferrolite_sql_runtime::context::functions::{self, FunctionSet};
+use ferrolite_sql_functions::library;
+use ferrolite_sql_runtime::context::functions;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::{EMPTY_SCHEMA, Scope};
 use ferrolite_sql_syntax::ast::visit::{self, Descend, Result, Visitor};
@@ -17,9 +19,6 @@ use super::{Unsupported, plain, unsupported};
 
 /// Returns the first table or index with such a call. The statements must be [safe to parse](super::depth_check).
 pub(super) fn find_dependent(entries: &[SchemaEntry]) -> Option<Unsupported> {
-    if FunctionSet::current().iter().len() == 0 {
-        return None;
-    }
     let mut stored = entries
         .iter()
         .filter(|entry| matches!(entry.kind.as_str(), "table" | "index"));
@@ -53,7 +52,7 @@ impl Visitor for Calls {
 
     fn expr(&mut self, expr: &mut Expr, _: &Scope<'_>) -> Result<Descend> {
         match contents::call(expr) {
-            Some((name, ..)) if functions::find(name).is_some() => {
+            Some((name, ..)) if functions::find(name).is_some() || library::exists(name) => {
                 Err(LimboError::ParseError(format!(
                     "application-defined functions, such as {name}(), are prohibited in CHECK constraints, generated \
                      columns and indexes"

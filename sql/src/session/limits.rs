@@ -101,13 +101,13 @@ impl Session {
                 Some(Some(readers)) => reader::enter_all(readers),
                 _ => reader::enter(&self.connection),
             },
-            self.client.functions.enter(),
+            self.functions.enter(),
         )
     }
 
     /// Whether the session has an allowance, and the statement may call a function whose duration that cannot limit.
     pub(super) fn needs_blocking_thread(&self, statement: &mut Statement) -> bool {
-        let functions = &self.client.functions;
+        let functions = &self.functions;
         functions.iter().len() > 0 && statement.may_block(functions) && self.budget.has_allowance()
     }
 

@@ -38,8 +38,10 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize};
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::error_messages::unique;
 use ferrolite_sql_dialect::{SessionContext, ViewTriggers};
+use ferrolite_sql_functions::application::Functions;
 use ferrolite_sql_functions::invalid_text;
 use ferrolite_sql_runtime::budget::{self, Budget};
+use ferrolite_sql_runtime::context::functions::FunctionSet;
 use ferrolite_sql_runtime::engine::page_caches::Share;
 use ferrolite_sql_runtime::engine::reader;
 use ferrolite_sql_runtime::engine::savepoints::Savepoints;
@@ -66,6 +68,8 @@ pub struct Session {
     database: Arc<Database>,
     connection: Arc<Connection>,
     client: Arc<SessionContext>,
+    /// The application-defined functions of the database, and those of this session.
+    functions: FunctionSet,
     cache: Share,
     savepoints: Arc<Savepoints>,
     budget: Arc<Budget>,
@@ -108,6 +112,7 @@ impl Session {
             last_schema_change: AtomicU32::new(0),
             versions: Versions::new(database.view().commits()),
             connection: Arc::clone(&client.connection),
+            functions: client.functions.clone(),
             client,
             database,
             lock: None,
@@ -119,6 +124,12 @@ impl Session {
         };
         session.set_limits(session.database.limits());
         session
+    }
+
+    /// Replaces the session's functions with those that [`Functions::with`] has returned. Statements that are already
+    /// compiled must not run again.
+    pub fn set_functions(&mut self, functions: &Functions) {
+        self.functions = functions.set();
     }
 
     /// Returns the database.

@@ -239,6 +239,23 @@ impl Statement {
         self.kind == Kind::Insert && !self.findings.corrections.keeps_rowid
     }
 
+    /// Returns whether the statement is an INSERT whose rows do not depend on where one statement ends and the next
+    /// begins: it has no triggers, foreign keys or virtual tables, and a failure keeps none of its rows.
+    pub fn inserts_independent_rows(&mut self) -> bool {
+        let is_plain = self.kind == Kind::Insert && self.marks == Marks::default();
+        let Shape {
+            program,
+            writes_virtual,
+            ..
+        } = self.shape();
+        is_plain
+            && !writes_virtual
+            && !transaction::calls(program)
+            && !transaction::counts_children(program)
+            && !transaction::has_fail_clause(program)
+            && !session_dependence::depends_on_session(program)
+    }
+
     /// Returns whether the statement may depend on its session's history or affect later statements: it reads the last
     /// rowid or the change counters, involves temporary tables or a setting, or does not report whether it has
     /// inserted.

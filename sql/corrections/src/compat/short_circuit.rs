@@ -15,7 +15,7 @@
 //! terms that an index serves. It does not short-circuit the constant terms that it evaluates in advance, so those are
 //! combined into one condition.
 
-use ferrolite_sql_functions::application;
+use ferrolite_sql_functions::{application, library};
 use ferrolite_sql_syntax::ast::chains::{chain, terms};
 use ferrolite_sql_syntax::ast::properties;
 use ferrolite_sql_syntax::ast::scope::Scope;
@@ -29,7 +29,7 @@ use turso_parser::ast::{
 pub(crate) fn can_fail(expr: &Expr) -> bool {
     match expr {
         Expr::FunctionCall { name, .. } => {
-            if application::find(name.as_str()).is_some() {
+            if application::find(name.as_str()).is_some() || library::exists(name.as_str()) {
                 return true;
             }
             let name = name.as_str().as_bytes();

@@ -7,7 +7,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use ferrolite_sql_functions::{application, function_exists, guard_functions};
+use ferrolite_sql_functions::{application, function_exists, guard_functions, library};
 use ferrolite_sql_runtime::transaction::Nested;
 use ferrolite_sql_text::literal;
 use limbo_core::schema::Schema;
@@ -460,15 +460,25 @@ impl Listed {
             "function_list" => {
                 rows.retain(|row| {
                     row.first().map(ToString::to_string).is_some_and(|name| {
-                        function_exists(&name) || application::find(&name).is_some()
+                        function_exists(&name)
+                            || library::exists(&name)
+                            || application::find(&name).is_some()
                     })
                 });
-                // The engine lacks these two.
+                // The engine does not list these.
                 let model = Value::build_text("vector32");
                 let model = rows.iter().find(|row| row.first() == Some(&model)).cloned();
-                for name in ["vector16", "vectorb16"].map(Value::build_text) {
-                    let rest = model.iter().flatten().skip(1).cloned();
-                    rows.push([name].into_iter().chain(rest).collect());
+                let vectors = [("vector16", 1), ("vectorb16", 1)];
+                for (name, arguments) in library::scalars().chain(vectors) {
+                    let mut row = model.clone().unwrap_or_default();
+                    if let [function, _, _, _, count, flags] = row.as_mut_slice() {
+                        *function = Value::build_text(name);
+                        *count = Value::from_i64(arguments.try_into().unwrap_or(-1));
+                        if library::is_volatile(name) {
+                            *flags = Value::from_i64(0);
+                        }
+                    }
+                    rows.push(row);
                 }
             }
             "index_info" | "index_xinfo" => {

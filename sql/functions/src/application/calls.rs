@@ -91,6 +91,17 @@ pub(super) struct Group {
     state: Mutex<Option<Box<dyn Accumulator>>>,
 }
 
+impl Group {
+    /// Adds a row.
+    pub(super) fn add(&mut self, arguments: &[ValueRef<'_>]) -> Result {
+        let function = &self.function;
+        check_count(function, arguments.len())?;
+        let state = self.state.get_mut().as_mut();
+        let state = state.ok_or_else(|| misuse(function))?;
+        guarded(function, || state.step(arguments))
+    }
+}
+
 impl fmt::Debug for Group {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.function.fmt(f)
@@ -129,10 +140,7 @@ impl Aggregate for Group {
                 return Err(LimboError::ParseError(message).into());
             }
         };
-        check_count(function, arguments.len())?;
-        let state = self.state.get_mut().as_mut();
-        let state = state.ok_or_else(|| misuse(function))?;
-        guarded(function, || state.step(&arguments))?;
+        self.add(&arguments)?;
         Ok(IOResult::Done(()))
     }
 

@@ -22,17 +22,29 @@ pub(crate) fn run(_: &Connection, arguments: Arguments<'_>) -> Result<Value> {
     if arguments.len() != 2 {
         return Err(crate::wrong_count("regexp"));
     }
-    admit(arguments)?;
     let [Some(pattern), subject] = [0, 1].map(|index| text(arguments.get(index))) else {
         return Ok(Value::Null);
     };
+    let found = with_compiled(&pattern, bytes(arguments.get(1)).len(), |regex| {
+        subject.map(|subject| regex.is_match(&subject))
+    })?;
+    Ok(found.map_or(Value::Null, |found| Value::from_i64(found.into())))
+}
+
+/// Calls `search` with a compiled pattern, for a text of the given size.
+pub(crate) fn with_compiled<T>(
+    pattern: &str,
+    text_bytes: usize,
+    search: impl FnOnce(&Regex) -> T,
+) -> Result<T> {
+    admit(pattern.as_bytes(), text_bytes)?;
     let regex = match LAST.take().filter(|last| last.as_str() == pattern) {
         Some(last) => last,
-        None => Regex::new(&pattern).map_err(refusal)?,
+        None => Regex::new(pattern).map_err(refusal)?,
     };
-    let found = subject.map(|subject| regex.is_match(&subject));
+    let found = search(&regex);
     LAST.set(Some(regex));
-    Ok(found.map_or(Value::Null, |found| Value::from_i64(found.into())))
+    Ok(found)
 }
 
 /// Converts an operand as the engine does, because existing indexes may hold the results.
@@ -60,10 +72,9 @@ fn too_complex() -> LimboError {
 }
 
 /// Refuses a regular expression that could take minutes to compile or match. The matcher cannot be interrupted.
-fn admit(arguments: Arguments<'_>) -> Result {
-    let [pattern, text] = [0, 1].map(|index| bytes(arguments.get(index)));
+fn admit(pattern: &[u8], text_bytes: usize) -> Result {
     if pattern.len() > MAX_PATTERN_BYTES
-        || expanded_length(pattern).saturating_mul(text.len() as u64) > MAX_STEPS
+        || expanded_length(pattern).saturating_mul(text_bytes as u64) > MAX_STEPS
     {
         return Err(too_complex());
     }

@@ -64,6 +64,8 @@ pub struct Definition {
     pub arity: RangeInclusive<usize>,
     pub(crate) kind: FunctionKind,
     pub body: Body,
+    /// Whether only one session has the function, so that the engine does not know it.
+    pub is_of_session: bool,
 }
 
 /// An application-defined function. An error or a panic in it fails only the statement that has called it.
@@ -97,7 +99,18 @@ impl Function {
             arity,
             kind,
             body,
+            is_of_session: false,
         }))
+    }
+
+    /// Marks a function that has just been defined as one that only a session has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_session(mut self) -> Self {
+        if let Some(definition) = Arc::get_mut(&mut self.0) {
+            definition.is_of_session = true;
+        }
+        self
     }
 
     #[doc(hidden)]

@@ -82,6 +82,7 @@ impl ExprProperties {
         let defined = functions::application::find(name.as_str());
         self.nondeterministic |= match &defined {
             Some(defined) => defined.is_volatile(),
+            None if functions::library::is_volatile(name.as_str()) => true,
             None => (VOLATILE.iter()).any(|one| one.eq_ignore_ascii_case(name.as_str())),
         };
         self.volatile |= self.nondeterministic;
@@ -130,7 +131,8 @@ impl Visitor for ExprProperties {
             }
             Expr::FunctionCallStar { name, .. } => {
                 let defined = functions::application::find(name.as_str());
-                self.volatile |= defined.is_some_and(|it| it.is_volatile());
+                let is_volatile = || functions::library::is_volatile(name.as_str());
+                self.volatile |= defined.map_or_else(is_volatile, |it| it.is_volatile());
             }
             Expr::Subquery(_) | Expr::Exists(_) | Expr::InSelect { .. } | Expr::InTable { .. } => {
                 self.queries = true;

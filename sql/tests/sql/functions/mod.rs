@@ -7,6 +7,7 @@ mod extreme_exponents;
 mod extreme_table_arguments;
 mod invalid_text;
 mod json;
+mod library;
 mod limits;
 #[path = "../../../../fuzz/src/functions.rs"]
 mod target;

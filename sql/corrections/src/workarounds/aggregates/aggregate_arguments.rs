@@ -8,15 +8,16 @@
 //! The engine passes such an aggregate the register of its first argument and the registers after it. If an argument is
 //! computed, those hold its operands instead of the further arguments. Several arguments are therefore
 //! [packed](ferrolite_sql_functions::application::packed) into one. The engine then accepts any number of them, so this rule
-//! also counts them.
+//! also counts them. A call of a [session's own aggregate](session) becomes one of the dispatcher.
 
 use ferrolite_sql_functions as functions;
+use ferrolite_sql_functions::application::session;
 use ferrolite_sql_runtime::engine::packed;
 use ferrolite_sql_syntax::ast::aggregates::contents;
 use ferrolite_sql_syntax::ast::scope::Scope;
 use ferrolite_sql_syntax::ast::visit::{Descend, Result, Visitor};
 use limbo_core::LimboError;
-use turso_parser::ast::{Distinctness, Expr};
+use turso_parser::ast::{Distinctness, Expr, Literal, Name};
 
 pub(crate) struct AggregateArguments;
 
@@ -44,7 +45,25 @@ impl Visitor for AggregateArguments {
         {
             return Err(functions::wrong_count(name));
         }
-        if may_apply(expr)
+        if let Expr::FunctionCall {
+            name,
+            args,
+            distinctness,
+            ..
+        } = expr
+            && session::is_aggregate(name.as_str())
+        {
+            // Packed values that differ in type or case would count as distinct.
+            if *distinctness == Some(Distinctness::Distinct) {
+                let message = "DISTINCT is not supported for an aggregate of a connection";
+                return Err(LimboError::ParseError(message.to_owned()));
+            }
+            let called = Expr::Literal(Literal::String(format!("'{}'", name.as_str())));
+            let all = [called].into_iter().chain(args.drain(..).map(|it| *it));
+            let packed = functions::expr(packed::FUNCTION, all.collect());
+            args.push(Box::new(packed));
+            *name = Name::exact(session::DISPATCHER.to_owned());
+        } else if may_apply(expr)
             && let Expr::FunctionCall {
                 args, distinctness, ..
             } = expr
