@@ -14,6 +14,8 @@ use ferrolite_sql::{Accumulator, Function, OwnedValue, ValueRef};
 
 use crate::node::NodeBuilder;
 
+#[doc(hidden)]
+pub use crate::node::ClientFunctions;
 pub use ferrolite_sql::FunctionKind;
 pub use ferrolite_wire::Value;
 
@@ -30,8 +32,8 @@ impl NodeBuilder {
     /// An error or a panic fails only the calling statement. A function may be called for a statement that is then
     /// rolled back or repeated. It must not wait for a write to the same database, whose lock its statement may hold.
     ///
-    /// Names are not case-sensitive. The node refuses to start if a name is not an identifier, is that of a built-in
-    /// function, or is defined twice.
+    /// Names are not case-sensitive. The node refuses to start if a name is not an identifier, is that of a function
+    /// of SQLite or the engine, or is defined twice.
     ///
     /// ```no_run
     /// # fn example() -> Result<(), ferrolite_node::Error> {
@@ -54,9 +56,8 @@ impl NodeBuilder {
         kind: FunctionKind,
         call: impl Fn(&Arguments<'_>) -> Result<R> + Send + Sync + 'static,
     ) -> Self {
-        let call = move |values: &[ValueRef<'_>]| output(call(&Arguments(values)));
-        let function = Function::scalar(name, arity.into().0, kind, call);
-        self.functions.push(function);
+        let definition = Definition::scalar(name, arity, kind, call);
+        self.functions.push(definition.0);
         self
     }
 
@@ -95,6 +96,57 @@ impl NodeBuilder {
         step: impl Fn(&mut S, &Arguments<'_>) -> Result<()> + Send + Sync + 'static,
         finish: impl Fn(S) -> Result<R> + Send + Sync + 'static,
     ) -> Self {
+        let definition = Definition::aggregate(name, arity, kind, begin, step, finish);
+        self.functions.push(definition.0);
+        self
+    }
+
+    /// Defines a function. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn define(mut self, definition: Definition) -> Self {
+        self.functions.push(definition.0);
+        self
+    }
+}
+
+impl ClientFunctions {
+    /// Defines, replaces or removes the function `name`.
+    ///
+    /// # Errors
+    /// Returns the reason if the name is invalid, or is that of a built-in function or of one of the node.
+    pub fn set(&self, name: &str, definition: Option<Definition>) -> Outcome<()> {
+        let function = definition.map(|it| it.0);
+        let set = self.of_client.set(&self.of_node, name, function);
+        set.map_err(|error| error.to_string())
+    }
+}
+
+/// A function for a node or a client. Not part of the stable API.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Definition(Function);
+
+impl Definition {
+    /// See [`NodeBuilder::function`].
+    pub fn scalar<R: Into<Value>>(
+        name: &str,
+        arity: impl Into<Arity>,
+        kind: FunctionKind,
+        call: impl Fn(&Arguments<'_>) -> Result<R> + Send + Sync + 'static,
+    ) -> Self {
+        let call = move |values: &[ValueRef<'_>]| output(call(&Arguments(values)));
+        Self(Function::scalar(name, arity.into().0, kind, call))
+    }
+
+    /// See [`NodeBuilder::aggregate`].
+    pub fn aggregate<S: Send + 'static, R: Into<Value>>(
+        name: &str,
+        arity: impl Into<Arity>,
+        kind: FunctionKind,
+        begin: impl Fn() -> S + Send + Sync + 'static,
+        step: impl Fn(&mut S, &Arguments<'_>) -> Result<()> + Send + Sync + 'static,
+        finish: impl Fn(S) -> Result<R> + Send + Sync + 'static,
+    ) -> Self {
         let closures = Arc::new(Closures {
             step: Box::new(step),
             finish: Box::new(move |state| output(finish(state))),
@@ -105,9 +157,7 @@ impl NodeBuilder {
                 closures: Arc::clone(&closures),
             })
         };
-        let function = Function::aggregate(name, arity.into().0, kind, begin);
-        self.functions.push(function);
-        self
+        Self(Function::aggregate(name, arity.into().0, kind, begin))
     }
 }
 

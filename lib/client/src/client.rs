@@ -90,6 +90,16 @@ impl Client {
         self.with_config(name, self.pool.config.clone())
     }
 
+    /// Returns a client for the same database whose connections run no [setup](Builder::connection_setup).
+    #[must_use]
+    pub fn without_connection_setup(&self) -> Self {
+        let config = Config {
+            setup: None,
+            ..self.pool.config.clone()
+        };
+        self.with_config(self.database(), config)
+    }
+
     pub(crate) fn with_config(&self, name: &str, config: Config) -> Self {
         Self {
             pool: Pool::new(

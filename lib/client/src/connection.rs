@@ -17,6 +17,7 @@
 //! Every response, abandoned or not, updates the connection's [`TransactionState`].
 
 mod abandon;
+mod run;
 mod transaction_state;
 
 use std::io;
@@ -95,6 +96,8 @@ pub(crate) struct Connection {
     vanished: Option<bool>,
     /// Whether to busy-poll for responses, because other clients are waiting for this connection.
     busy_poll: bool,
+    /// An INTERRUPT has been sent for a response that is still awaited.
+    is_interrupting: bool,
 }
 
 impl Connection {
@@ -167,6 +170,7 @@ impl Connection {
             run: None,
             vanished: None,
             busy_poll: false,
+            is_interrupting: false,
         })
     }
 
@@ -222,6 +226,7 @@ impl Connection {
             run: None,
             vanished: None,
             busy_poll: false,
+            is_interrupting: false,
         }
     }
 
@@ -447,6 +452,7 @@ impl Connection {
         let response = self.next_response().await?;
         let more = match &response {
             Response::Rows(batch) => batch.more,
+            Response::Part(part) => part.summary.is_none(),
             Response::ExportPages { more, .. } | Response::Changes { more, .. } => *more,
             _ => false,
         };

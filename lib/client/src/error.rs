@@ -195,6 +195,17 @@ pub enum Error {
         /// The former holder's token.
         token: u64,
     },
+    /// The transaction of a [`Driver`](crate::driver::Driver) was rolled back. Its statements fail until it is ended.
+    #[error("the transaction was rolled back: {reason}")]
+    TransactionLost {
+        /// The error that has ended it.
+        reason: String,
+        /// Whether the connection or the leader was lost, so that the transaction can be retried.
+        is_failover: bool,
+    },
+    /// A [`Driver`](crate::driver::Driver) has a new connection, which lacks state of the old one. Nothing was run.
+    #[error("the connection was replaced after a failure, so {0}")]
+    StateLost(&'static str),
     /// The caller's reader or writer failed during an import or export.
     #[error("local I/O failed: {0}")]
     LocalIo(#[source] io::Error),
@@ -216,6 +227,7 @@ impl Error {
             | Self::PoolExhausted { .. }
             | Self::Connect { .. }
             | Self::ConnectionLost { .. } => true,
+            Self::TransactionLost { is_failover, .. } => *is_failover,
             Self::Server { .. } => self.is_busy() || self.is_not_leader(),
             _ => false,
         }
@@ -288,6 +300,14 @@ impl Error {
                 message,
             },
             other => other,
+        }
+    }
+
+    /// The error of a statement that was interrupted.
+    pub(crate) fn interrupted() -> Self {
+        Self::Server {
+            code: ErrorCode::INTERRUPT,
+            message: "interrupted".to_owned(),
         }
     }
 

@@ -54,6 +54,7 @@
 //! ```text
 //! Client ─ Statement        retries, based on the statement's possible effects (sql)
 //!   │  StaleClient          retries for reads on any server
+//!   │  Driver               a session that follows the leader, for database drivers
 //!   │  ChangeStream         change feed from any server that has it
 //!   │
 //! Pool ── Servers           pooled sessions; leader discovery
@@ -75,6 +76,7 @@ mod convert;
 mod coordination;
 mod dial;
 mod discovery;
+pub mod driver;
 mod error;
 #[doc(hidden)]
 pub mod host;

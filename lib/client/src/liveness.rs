@@ -37,6 +37,8 @@ pub(crate) struct Liveness {
     has_keepalive: bool,
     /// Whether every server responds to the current request immediately.
     is_prompt: bool,
+    /// Whether the next RUN request is a query.
+    pub(crate) runs_query: bool,
     /// When a request was last sent, or anything was received.
     last_activity: Instant,
     timeout: ReusableTimeout,
@@ -52,6 +54,7 @@ impl Liveness {
             has_heartbeats: false,
             has_keepalive: false,
             is_prompt: false,
+            runs_query: false,
             last_activity: Instant::now(),
             timeout: ReusableTimeout::default(),
         }
@@ -121,7 +124,10 @@ impl Liveness {
         let since = Instant::now();
         self.last_activity = since;
         // Only a query can be answered without waiting for another thread.
-        let is_query = matches!(request, Request::Query { .. } | Request::QuerySql { .. });
+        let is_query = match request {
+            Request::Run { .. } => self.runs_query,
+            other => matches!(other, Request::Query { .. } | Request::QuerySql { .. }),
+        };
         if is_query && socket.write_and_serve(bytes) {
             return Ok(());
         }

@@ -112,6 +112,16 @@ impl Reader {
         }
     }
 
+    /// Reads a string with the layout of a blob, which may therefore contain NUL.
+    pub(crate) fn counted_text(&mut self) -> Result<String, WireError> {
+        let len = self.count("bytes of a string", 1)?;
+        let bytes = self.rest().get(..len).unwrap_or_default();
+        let text = str::from_utf8(bytes).map_err(|_| WireError::InvalidUtf8)?;
+        let text = text.to_owned();
+        self.advance(len + padding(len), "a string")?;
+        Ok(text)
+    }
+
     /// Reads a length-prefixed, padded blob. The result shares the body's memory.
     pub(crate) fn blob(&mut self) -> Result<Bytes, WireError> {
         let len = self.u64("a blob's length")?;

@@ -49,6 +49,7 @@ mod node;
 mod request;
 mod response;
 mod rows;
+pub mod run;
 pub mod state_report;
 mod tuple;
 mod value;

@@ -48,6 +48,7 @@ mod kind {
     pub(super) const HISTORY: u8 = 203;
     pub(super) const EXPORT_POSITION: u8 = 204;
     pub(super) const CONVERT_IMPORT: u8 = 205;
+    pub(super) const RUN: u8 = 206;
 }
 
 /// The DATABASES flag that allows a stale list.
@@ -291,6 +292,17 @@ pub enum Request {
         skip_unsupported: bool,
         /// The names of schema objects to omit.
         without: Vec<String>,
+    },
+    /// Runs one statement. The response is one or more [`Response::Part`](crate::Response::Part). A Ferrolite extension.
+    Run {
+        /// The open database.
+        db: u64,
+        /// The statement's text.
+        sql: String,
+        /// How often it runs, from 1 to [`MAX_RUNS`](crate::run::MAX_RUNS). Only a single run returns its rows.
+        runs: u64,
+        /// The parameters of each run in turn.
+        params: Vec<Value>,
     },
 }
 

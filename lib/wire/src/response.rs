@@ -11,6 +11,7 @@ use crate::field::{
     Reader, len_u64, put_blob, put_message, put_text, put_text_truncated, put_u32, put_u64,
 };
 use crate::rows::RowsBatch;
+use crate::run::ResultPart;
 use crate::{ErrorCode, Header, NodeInfo, NodesFormat, WireError};
 
 /// The response types.
@@ -32,6 +33,7 @@ pub(crate) mod kind {
     pub(crate) const CHANGES: u8 = 195;
     pub(crate) const POSITION: u8 = 196;
     pub(crate) const NOTES: u8 = 197;
+    pub(crate) const PART: u8 = 198;
 }
 
 /// A database file in the response to DUMP.
@@ -154,6 +156,8 @@ pub enum Response {
     Position(Option<FullPosition>),
     /// Messages for the user. A Ferrolite extension.
     Notes(Vec<String>),
+    /// A part of the result of RUN. A Ferrolite extension.
+    Part(ResultPart),
 }
 
 /// Decodes a response's body, assuming version 1 and nodes in format 1. Blobs share the body's memory.
@@ -165,7 +169,7 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
     let kind = header.kind;
     match (kind, header.schema) {
         (_, 0) | (kind::STATEMENT, 1) => {}
-        (kind::FAILURE..=kind::METADATA | kind::EXPORT_PAGES..=kind::NOTES, schema) => {
+        (kind::FAILURE..=kind::METADATA | kind::EXPORT_PAGES..=kind::PART, schema) => {
             return Err(WireError::UnknownSchema { kind, schema });
         }
         (other, _) => return Err(WireError::UnknownResponse(other)),
@@ -204,6 +208,7 @@ pub fn decode_response(header: Header, body: Bytes) -> Result<Response, WireErro
             rows_affected: r.u64("a row count")?,
         },
         kind::ROWS => Response::Rows(RowsBatch::decode(r)?),
+        kind::PART => Response::Part(ResultPart::decode(r)?),
         kind::EMPTY => Response::Empty,
         kind::FILES => {
             let count = r.count("files", 16)?;
@@ -308,6 +313,7 @@ impl Response {
             Self::Changes { .. } => kind::CHANGES,
             Self::Position(_) => kind::POSITION,
             Self::Notes(_) => kind::NOTES,
+            Self::Part(_) => kind::PART,
         }
     }
 
@@ -331,6 +337,7 @@ impl Response {
             Self::Changes { .. } => "CHANGES",
             Self::Position(_) => "POSITION",
             Self::Notes(_) => "NOTES",
+            Self::Part(_) => "PART",
         }
     }
 
@@ -374,6 +381,7 @@ impl Response {
                 put_u64(out, *rows_affected);
             }
             Self::Rows(batch) => batch.encode(out)?,
+            Self::Part(part) => part.encode(out),
             Self::Empty => put_u64(out, 0),
             Self::Files(files) => {
                 put_u64(out, len_u64(files.len()));

@@ -2,7 +2,7 @@
 //!
 //! A client enables them with an OPEN request whose flags are [`OPEN_FLAGS`]. dqlite and older releases ignore the flags
 //! and send no report, and a client that does not ask receives none. From then on, a [`StateReport`] precedes every
-//! FAILURE, and every other response except ROWS, EXPORT_PAGES and CHANGES. A report is not a response.
+//! FAILURE, and every other response except ROWS, EXPORT_PAGES, CHANGES and a PART that is not the last. A report is not a response.
 
 use crate::Header;
 

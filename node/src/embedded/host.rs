@@ -15,6 +15,7 @@ use crate::context::Context;
 use crate::gateway;
 use crate::peers::Connector;
 use crate::replica::event::Status;
+use crate::sessions::functions::SessionFunctions;
 
 /// The parts of a running node that serve embedded clients. Only the node owns them, so a client that outlives the
 /// node keeps neither its files nor its runtime open.
@@ -34,15 +35,17 @@ pub(crate) struct NodeHost {
     /// The servers that the node was configured to join.
     pub(crate) seeds: Vec<String>,
     pub(crate) login: Option<(String, Secret)>,
+    /// The functions of the client, if it may define any.
+    pub(crate) functions: Option<SessionFunctions>,
     pub(crate) status: watch::Receiver<Status>,
     pub(crate) endpoint: Weak<OnceLock<Endpoint>>,
 }
 
 impl Endpoint {
-    fn connect_in_memory(&self) -> MemoryStream {
+    fn connect_in_memory(&self, functions: Option<SessionFunctions>) -> MemoryStream {
         let (mut client, server) = MemoryStream::pair();
         let (context, heartbeats) = (Arc::clone(&self.context), Arc::clone(&self.heartbeats));
-        let serving = gateway::serve_in_process(context, heartbeats, server);
+        let serving = gateway::serve_in_process(context, heartbeats, server, functions);
         let task = SharedTask::spawn(&self.runtime, serving);
         client.set_server(Arc::<SharedTask>::downgrade(&task));
         client
@@ -82,7 +85,8 @@ impl Host for NodeHost {
             let connector = match self.endpoint.upgrade().as_deref().and_then(OnceLock::get) {
                 None => return Err(io::Error::other("the embedded node has stopped")),
                 Some(endpoint) if address == self.address => {
-                    return Ok(Transport::Memory(endpoint.connect_in_memory()));
+                    let stream = endpoint.connect_in_memory(self.functions.clone());
+                    return Ok(Transport::Memory(stream));
                 }
                 Some(endpoint) => Arc::clone(&endpoint.connector),
             };

@@ -50,7 +50,8 @@ pub(super) fn database_of(request: &Request) -> Option<u64> {
     match request {
         Request::Prepare { db, .. }
         | Request::ExecSql { db, .. }
-        | Request::QuerySql { db, .. } => Some(*db),
+        | Request::QuerySql { db, .. }
+        | Request::Run { db, .. } => Some(*db),
         Request::Exec { db, .. } | Request::Query { db, .. } => Some((*db).into()),
         _ => None,
     }

@@ -10,7 +10,7 @@
 //! Each request is authorized against the client's [`Access`] before it runs, and rights are [enforced](enforcement)
 //! from then on.
 //!
-//! [`sessions`](crate::sessions) runs the SQL and [`rows`] encodes its results. [`admin`] handles cluster requests, and
+//! [`sessions`](crate::sessions) runs the SQL and [`rows`] or [`run`] encodes its results. [`admin`] handles cluster requests, and
 //! [`export`] and [`import`] transfer whole databases.
 
 mod admin;
@@ -28,6 +28,7 @@ mod polling;
 mod raft_metrics;
 mod request_memory;
 pub(crate) mod rows;
+mod run;
 mod shutdown_notice;
 mod surplus_parameters;
 mod watch;
@@ -58,6 +59,7 @@ use crate::context::Context;
 use crate::sessions::client_database::{ClientDatabase, Create, OpenOptions, wait_until_serving};
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
+use crate::sessions::functions::SessionFunctions;
 use crate::sessions::interrupts::Interrupts;
 use crate::sessions::staleness::Staleness;
 use crate::sessions::text::{Text, has_tail};
@@ -80,7 +82,8 @@ pub(crate) async fn serve(
     socket: Socket,
     caller: Caller,
 ) {
-    serve_transport(context, &senders, version, received, socket.into(), caller).await;
+    let opened = Connection::new(context, version, received, socket.into(), caller);
+    serve_connection(opened, &senders).await;
 }
 
 /// Serves a client in this process, which sends no handshake and has all rights unless it logs in.
@@ -88,6 +91,7 @@ pub(crate) async fn serve_in_process(
     context: Arc<Context>,
     senders: Arc<HeartbeatSenders>,
     stream: MemoryStream,
+    functions: Option<SessionFunctions>,
 ) {
     // If memory is short, the client learns of that when it opens a database.
     let mut charge = context
@@ -102,28 +106,17 @@ pub(crate) async fn serve_in_process(
         ..Caller::default()
     };
     let transport = Transport::Memory(stream);
-    serve_transport(
-        context,
-        &senders,
-        Version::One,
-        BytesMut::new(),
-        transport,
-        caller,
-    )
-    .await;
+    let mut opened = Connection::new(context, Version::One, BytesMut::new(), transport, caller);
+    opened.0.functions = functions;
+    serve_connection(opened, &senders).await;
 }
 
-async fn serve_transport(
-    context: Arc<Context>,
+async fn serve_connection(
+    (mut connection, mut inbox): (Connection, Inbox),
     senders: &HeartbeatSenders,
-    version: Version,
-    received: BytesMut,
-    socket: Transport,
-    caller: Caller,
 ) {
-    log::debug!(caller:%; "client connected");
+    let context = Arc::clone(&connection.context);
     let _present = context.handle.store.counters.dqlite.enter();
-    let (mut connection, mut inbox) = Connection::new(context, version, received, socket, caller);
     let mut watch = connection.watch(None);
     let (heartbeats, mut timer) = (inbox.heartbeats(), None);
     let mut notice = ShutdownNotice {
@@ -204,6 +197,8 @@ struct Connection {
     has_committed: bool,
     /// Set if the client is go-dqlite's driver.
     go_transaction: Option<GoTransaction>,
+    /// Set for an embedded client that may define functions.
+    functions: Option<SessionFunctions>,
     positions: changes::Positions,
     activity: Activity,
     /// Postponing a timer with each request is cheaper than creating one.
@@ -218,6 +213,7 @@ impl Connection {
         socket: Transport,
         caller: Caller,
     ) -> (Self, Inbox) {
+        log::debug!(caller:%; "client connected");
         let socket = Arc::new(socket);
         let account = &context.handle.store.memory.account;
         let inbox = Inbox::new(
@@ -244,6 +240,7 @@ impl Connection {
             reports_state: false,
             has_committed: false,
             go_transaction: None,
+            functions: None,
             positions: changes::Positions::default(),
             activity: Activity::default(),
             idle_timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
@@ -265,7 +262,7 @@ impl Connection {
         }
         let is_query = matches!(
             request,
-            Ok(Request::Query { .. } | Request::QuerySql { .. })
+            Ok(Request::Query { .. } | Request::QuerySql { .. } | Request::Run { .. })
         );
         self.activity.note_request(&self.context.requests, is_query);
         let database = request.as_ref().ok().and_then(deletion::database_of);
@@ -363,6 +360,12 @@ impl Connection {
                 let sql = Arc::from(sql);
                 return self.query(db, Text::Sql { sql, at: 0 }, params).await;
             }
+            Request::Run {
+                db,
+                sql,
+                runs,
+                params,
+            } => return self.run(db, sql, runs, params).await,
             other => return Box::pin(self.execute_other(other)).await,
         };
         self.respond(&response)

@@ -52,9 +52,9 @@ fn execution_bytes(request: &Request, body_bytes: usize) -> usize {
     let (sql, params) = match request {
         Request::Prepare { sql, .. } => (sql.as_str(), [].as_slice()),
         Request::Exec { params, .. } | Request::Query { params, .. } => ("", params.as_slice()),
-        Request::ExecSql { sql, params, .. } | Request::QuerySql { sql, params, .. } => {
-            (sql.as_str(), params.as_slice())
-        }
+        Request::ExecSql { sql, params, .. }
+        | Request::QuerySql { sql, params, .. }
+        | Request::Run { sql, params, .. } => (sql.as_str(), params.as_slice()),
         Request::ImportPages { .. } => return body_bytes + 2 * body_bytes.min(STEP_BYTES),
         _ => return body_bytes.saturating_mul(NAME_COPIES),
     };

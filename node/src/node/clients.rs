@@ -5,7 +5,16 @@ use std::sync::Arc;
 use ferrolite_client::{Builder, Client, blocking};
 
 use super::Node;
-use crate::embedded::ClusterWatch;
+use crate::embedded::{ClusterWatch, NodeHost};
+use crate::sessions::functions::SessionFunctions;
+
+/// The functions of one client. They exist only on its own node, so its statements find them only while that node leads.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct ClientFunctions {
+    pub(crate) of_node: ferrolite_sql::Functions,
+    pub(crate) of_client: SessionFunctions,
+}
 
 impl Node {
     /// Returns a client for a database, which is created when it is first used. Keep the client and clone it: clones
@@ -37,7 +46,22 @@ impl Node {
     /// Returns a builder for a [`client`](Self::client) with other timeouts and limits, or with the rights of a
     /// [user](Builder::user). Its TLS settings have no effect, because the node opens the connections.
     pub fn client_builder(&self) -> Builder {
-        Builder::default().host(Arc::<crate::embedded::NodeHost>::clone(&self.host))
+        Builder::default().host(Arc::<NodeHost>::clone(&self.host))
+    }
+
+    /// Like [`client_builder`](Self::client_builder), for a [driver](ferrolite_client::driver) that defines functions of
+    /// its own. Not part of the stable API.
+    #[doc(hidden)]
+    pub fn client_builder_with_functions(&self) -> (Builder, ClientFunctions) {
+        let functions = ClientFunctions {
+            of_node: self.handle.store.functions(),
+            of_client: SessionFunctions::default(),
+        };
+        let host = NodeHost {
+            functions: Some(functions.of_client.clone()),
+            ..NodeHost::clone(&self.host)
+        };
+        (Builder::default().host(Arc::new(host)), functions)
     }
 
     /// Subscribes to changes of the leader and the members.

@@ -37,6 +37,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::{oneshot, watch};
 
 pub use self::builder::NodeBuilder;
+pub use self::clients::ClientFunctions;
 use self::join::Joining;
 use crate::backup::progress::Progress;
 use crate::changes::webhook;

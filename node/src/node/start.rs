@@ -130,6 +130,7 @@ impl NodeBuilder {
             address: address.clone(),
             seeds: self.join.clone(),
             login: self.login.clone(),
+            functions: None,
             status: handle.status.clone(),
             endpoint: Arc::downgrade(&endpoint),
         });

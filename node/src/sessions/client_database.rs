@@ -23,6 +23,7 @@ mod deletion;
 mod eviction;
 mod execution;
 mod handover;
+mod many;
 mod metrics;
 mod open;
 mod placeholder;
@@ -37,7 +38,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_memory::Charge;
-use ferrolite_sql::Settings;
+use ferrolite_sql::{Functions, Settings};
 use ferrolite_sql_text::transaction::Savepoints;
 use ferrolite_users::Level;
 use ferrolite_wire::ErrorCode;
@@ -81,6 +82,8 @@ pub(crate) struct ClientDatabase {
     pub(crate) level: Level,
     /// The user name that the change feed reports for the client's writes.
     user: Option<Arc<str>>,
+    /// The functions of the node and of the client, if that has defined any.
+    functions: Option<Arc<Functions>>,
     /// The savepoints of a transaction that has [lost its session](aborted), until the client ends it.
     aborted: Option<Savepoints>,
     /// The current transaction [deletes](deletion) the database.
@@ -133,6 +136,18 @@ impl ClientDatabase {
             session.user.clone_from(&user);
         }
         self.user = user;
+    }
+
+    /// Sets the functions of later statements, unless they are the current ones.
+    pub(crate) fn set_functions(&mut self, functions: Option<Arc<Functions>>) {
+        let is_current = |new: &_| self.functions.iter().any(|old| Arc::ptr_eq(old, new));
+        let Some(functions) = functions.filter(|new| !is_current(new)) else {
+            return;
+        };
+        if let SessionState::Open(session) = &mut self.state {
+            session.set_functions(&functions);
+        }
+        self.functions = Some(functions);
     }
 
     /// Whether a statement that was abandoned while it ran may have committed a write.

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use ferrolite_sql::{BorrowedThread, Error, Session, Slice, WriteLock};
+use ferrolite_sql::{BorrowedThread, Error, Functions, Session, Slice, WriteLock};
 use ferrolite_wire::ErrorCode;
 use tokio::time::Instant;
 
@@ -89,6 +89,8 @@ pub(crate) struct ClientSession {
     pub(super) is_commit_deferred: bool,
     /// Whether reads must be linearizable.
     pub(super) linearizable: bool,
+    /// Statements cannot run in a shared session, which lacks the client's functions.
+    has_own_functions: bool,
     /// The client may not write.
     pub(super) refuses_writes: bool,
     /// The user name that the change feed reports.
@@ -219,12 +221,20 @@ impl ClientSession {
             links,
             is_commit_deferred: false,
             linearizable: true,
+            has_own_functions: false,
             refuses_writes: true,
             user: None,
             only_read: true,
             opening: None,
             wrote_after_reading: false,
         })
+    }
+
+    /// Gives the session functions that no other session has.
+    pub(super) fn set_functions(&mut self, functions: &Functions) {
+        self.sql.set_functions(functions);
+        self.statements.release();
+        self.has_own_functions = true;
     }
 
     /// The snapshot of the current transaction or statement.
@@ -291,6 +301,7 @@ impl ClientSession {
             || !self.counters.shares()
             || self.attached.is_some()
             || self.refuses_writes
+            || self.has_own_functions
         {
             return None;
         }

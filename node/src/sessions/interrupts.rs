@@ -20,6 +20,8 @@ pub(crate) struct Interrupts {
     /// An administrator has ended the transaction.
     is_ended: AtomicBool,
     end: Notify,
+    /// Wakes a statement that waits for the write lock.
+    stop: Notify,
     observer: Option<Weak<dyn Observer>>,
 }
 
@@ -52,6 +54,14 @@ impl Interrupts {
     /// Records an INTERRUPT from the client.
     pub(crate) fn request(&self) {
         self.requested.fetch_add(1, Ordering::Relaxed);
+        self.stop.notify_one();
+    }
+
+    /// Waits until the client has asked for an interrupt that has not been answered.
+    pub(super) async fn requested(&self) {
+        while self.requested.load(Ordering::Relaxed) <= self.answered.load(Ordering::Relaxed) {
+            self.stop.notified().await;
+        }
     }
 
     /// Discards earlier interrupts before a new statement starts.

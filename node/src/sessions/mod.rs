@@ -25,6 +25,7 @@ pub(crate) mod client_session;
 pub(crate) mod commit_wait;
 pub(crate) mod export;
 pub(crate) mod failure;
+pub(crate) mod functions;
 pub(crate) mod group_commit;
 pub(crate) mod import;
 pub(crate) mod internal_queries;

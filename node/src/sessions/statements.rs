@@ -311,6 +311,12 @@ impl Statements {
 
     /// Keeps only the SQL of the prepared statements. A compiled statement would keep its engine and files open.
     pub(super) fn released(mut self) -> Self {
+        self.release();
+        self
+    }
+
+    /// Discards all compiled programs.
+    pub(super) fn release(&mut self) {
         (self.cache, self.shapes) = Default::default();
         for number in std::mem::take(&mut self.compiled) {
             if let Some((slot, is_queued)) = self.entry(number) {
@@ -318,7 +324,6 @@ impl Statements {
                 *is_queued = false;
             }
         }
-        self
     }
 
     /// Compiles a prepared statement that was released. The caller must then [take](Self::take) it.

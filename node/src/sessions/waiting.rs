@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::client_database::ClientDatabase;
 use super::client_session::{Blocked, ExecutionMode, Grants, LockRequest};
 use super::failure::Failure;
+use super::interrupts::Interrupts;
 use super::params::Params;
 use super::text::Text;
 use crate::databases::live::LiveDatabase;
@@ -74,16 +75,29 @@ impl Execution {
     pub(super) fn resume(&mut self, slice: Slice) {
         self.slice = Some(slice);
         self.grants.slice = self.slice;
-        self.mode = ExecutionMode::Blocking;
         self.deadline = Instant::now() + self.busy_timeout;
+        self.use_blocking_thread();
+    }
+
+    pub(super) fn use_blocking_thread(&mut self) {
+        self.mode = ExecutionMode::Blocking;
         self.observe();
     }
 
     /// Waits for what the next attempt needs.
-    pub(super) async fn wait(&mut self, blocked: Blocked) -> Result<(), Failure> {
+    pub(super) async fn wait(
+        &mut self,
+        blocked: Blocked,
+        interrupts: &Interrupts,
+    ) -> Result<(), Failure> {
         match blocked {
             Blocked::NeedsWriteLock(lock_request) => {
-                match wait_to(lock_request, &self.database, self.busy_timeout).await {
+                let lock = tokio::select! {
+                    biased;
+                    lock = wait_to(lock_request, &self.database, self.busy_timeout) => lock,
+                    () = interrupts.requested() => Err(Error::Interrupted.into()),
+                };
+                match lock {
                     Err(failure)
                         if lock_request == LockRequest::Predicted
                             && failure.code == ErrorCode::BUSY => {}

@@ -38,7 +38,8 @@ impl<'r> Need<'r> {
         match request {
             Request::Prepare { db, .. }
             | Request::ExecSql { db, .. }
-            | Request::QuerySql { db, .. } => Self::Opened(*db),
+            | Request::QuerySql { db, .. }
+            | Request::Run { db, .. } => Self::Opened(*db),
             Request::Exec { db, .. } | Request::Query { db, .. } => Self::Opened((*db).into()),
             Request::Open { name, .. }
             | Request::Dump { name }

@@ -96,6 +96,10 @@ impl Connection {
             has_rollback: false,
         };
         match self.state {
+            State::Awaiting(Kind::Statement(_)) if self.is_interrupting => {
+                self.transaction.abandon();
+                self.discard_until_interrupted();
+            }
             State::Awaiting(Kind::Statement(_)) => {
                 self.transaction.abandon();
                 // A connection has at most one open database, and the server interrupts any running statement.
@@ -108,6 +112,15 @@ impl Connection {
             State::Sending | State::Awaiting(Kind::Other) => self.close(),
             State::Ready | State::Discarding(_) | State::Closed => {}
         }
+    }
+
+    /// Discards everything up to the response to the INTERRUPT that has been sent.
+    pub(super) fn discard_until_interrupted(&mut self) {
+        self.is_interrupting = false;
+        self.state = State::Discarding(Abandoned {
+            call: Some(Cancelled::Statement),
+            has_rollback: false,
+        });
     }
 
     /// Abandons the outstanding response, and rolls back any transaction without waiting.

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::changes::{History, Position};
 use crate::field::Reader;
+use crate::run::{MAX_RUNS, decode_values, value_count};
 use crate::tuple::{ParamsSchema, decode_params, params_count};
 use crate::{Header, NodesFormat, Role, Value, WORD_BYTES, WireError};
 
@@ -61,6 +62,7 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
             sql: r.text()?,
             params: decode_params(schema, r)?,
         },
+        kind::RUN => run(r)?,
         kind::INTERRUPT => Request::Interrupt {
             db: r.u64("a database id")?,
         },
@@ -169,6 +171,10 @@ pub fn decoded_request_bytes(header: Header, body: &Bytes) -> usize {
         if has_sql {
             reader.text_bytes()?;
         }
+        if header.kind == kind::RUN {
+            reader.u64("a number of runs")?;
+            return value_count(&mut reader);
+        }
         params_count(schema_of(header)?, &mut reader)
     };
     // Strings are copied. Blobs share the body.
@@ -178,13 +184,30 @@ pub fn decoded_request_bytes(header: Header, body: &Bytes) -> usize {
         kind::EXEC | kind::QUERY => params(false)
             .unwrap_or(0)
             .saturating_mul(size_of::<Value>()),
-        kind::EXEC_SQL | kind::QUERY_SQL => {
+        kind::EXEC_SQL | kind::QUERY_SQL | kind::RUN => {
             params(true).unwrap_or(0).saturating_mul(size_of::<Value>())
         }
         // A name takes at least a word, and a list may have room for twice its length.
         _ => (body.len() / WORD_BYTES).saturating_mul(2 * size_of::<String>()),
     };
     body.len().saturating_add(lists)
+}
+
+fn run(r: &mut Reader) -> Result<Request, WireError> {
+    let (db, sql) = (r.u64("a database id")?, r.text()?);
+    let (runs, params) = (r.u64("a number of runs")?, decode_values(r)?);
+    if !(1..=MAX_RUNS).contains(&runs) || !(params.len() as u64).is_multiple_of(runs) {
+        return Err(WireError::CountTooLarge {
+            what: "runs",
+            count: runs,
+        });
+    }
+    Ok(Request::Run {
+        db,
+        sql,
+        runs,
+        params,
+    })
 }
 
 /// Reads a count-prefixed list of names.
@@ -213,5 +236,5 @@ fn schema_of(header: Header) -> Result<ParamsSchema, WireError> {
 }
 
 fn is_request(kind: u8) -> bool {
-    matches!(kind, kind::LEADER..=kind::CLIENT | kind::OPEN..=kind::WEIGHT | kind::IMPORT..=kind::CONVERT_IMPORT)
+    matches!(kind, kind::LEADER..=kind::CLIENT | kind::OPEN..=kind::WEIGHT | kind::IMPORT..=kind::RUN)
 }

@@ -9,6 +9,7 @@ use super::{
 use crate::WireError;
 use crate::changes::{History, Position};
 use crate::field::{put_blob, put_message, put_text, put_u32, put_u64};
+use crate::run::encode_values;
 use crate::tuple::{ParamsSchema, encode_params};
 
 impl Request {
@@ -67,6 +68,7 @@ impl Request {
             Self::History { .. } => kind::HISTORY,
             Self::ExportPosition => kind::EXPORT_POSITION,
             Self::ConvertImport { .. } => kind::CONVERT_IMPORT,
+            Self::Run { .. } => kind::RUN,
         }
     }
 
@@ -106,6 +108,7 @@ impl Request {
             Self::History { .. } => "HISTORY",
             Self::ExportPosition => "EXPORT_POSITION",
             Self::ConvertImport { .. } => "CONVERT_IMPORT",
+            Self::Run { .. } => "RUN",
         }
     }
 
@@ -145,6 +148,17 @@ impl Request {
                 put_u32(out, *db);
                 put_u32(out, *stmt);
                 encode_params(schema, params, out)?;
+            }
+            Self::Run {
+                db,
+                sql,
+                runs,
+                params,
+            } => {
+                put_u64(out, *db);
+                put_text(out, sql)?;
+                put_u64(out, *runs);
+                encode_values(params, out);
             }
             Self::Finalize { db, stmt } => {
                 put_u32(out, *db);

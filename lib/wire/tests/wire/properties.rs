@@ -38,6 +38,16 @@ fn params() -> impl Strategy<Value = Vec<Value>> {
     prop_oneof![8 => vec(value(), 0..20), 1 => vec(any::<i64>().prop_map(Value::Integer), 250..300)]
 }
 
+/// Values of the five storage classes, including text with NUL.
+fn stored_values() -> impl Strategy<Value = Vec<Value>> {
+    let stored = value().prop_map(|value| match value {
+        Value::Iso8601(text) => Value::Text(text + "\0"),
+        Value::UnixTime(_) | Value::Boolean(_) => Value::Null,
+        other => other,
+    });
+    vec(stored, 0..12)
+}
+
 fn role() -> impl Strategy<Value = Role> {
     prop_oneof![Just(Role::Voter), Just(Role::Standby), Just(Role::Spare)]
 }
@@ -112,6 +122,12 @@ fn request() -> impl Strategy<Value = Request> {
         text().prop_map(|name| Request::EndChanges { name }),
         feed(),
         Just(Request::ExportPosition),
+        (any::<u64>(), text(), stored_values()).prop_map(|(db, sql, params)| Request::Run {
+            db,
+            sql,
+            runs: 1,
+            params
+        }),
         (any::<[bool; 2]>(), vec(text(), 0..3)).prop_map(|([lossy, skip_unsupported], without)| {
             Request::ConvertImport {
                 lossy,
@@ -166,6 +182,10 @@ fn response() -> impl Strategy<Value = Response> {
     prop_oneof![
         (any::<bool>(), blob()).prop_map(|(more, changes)| Response::Changes { more, changes }),
         Just(Response::Empty),
+        stored_values().prop_map(|values| Response::Part(ferrolite_wire::run::ResultPart {
+            values,
+            ..Default::default()
+        })),
         vec(text(), 0..3).prop_map(Response::Notes),
         (any::<u64>(), text()).prop_map(|(code, message)| Response::Failure {
             code: ErrorCode(code),

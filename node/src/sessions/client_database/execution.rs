@@ -50,7 +50,7 @@ impl ClientDatabase {
                 Ok(ended) if self.attachments.is_empty() => ended,
                 Ok(ended) => Box::pin(self.wait_for_attachments(&text, ended)).await?,
                 Err(blocked) => {
-                    Box::pin(work.wait(blocked)).await?;
+                    Box::pin(work.wait(blocked, &self.interrupts)).await?;
                     continue;
                 }
             };
@@ -98,7 +98,7 @@ impl ClientDatabase {
                 Ok(ended) if self.attachments.is_empty() => ended,
                 Ok(ended) => Box::pin(self.wait_for_attachments(&text, ended)).await?,
                 Err(blocked) => {
-                    Box::pin(work.wait(blocked)).await?;
+                    Box::pin(work.wait(blocked, &self.interrupts)).await?;
                     continue;
                 }
             };
@@ -180,7 +180,7 @@ impl ClientDatabase {
     }
 
     /// Waits until the outcome may be sent to the client, and returns it.
-    async fn release<T>(&mut self, ended: Ended<T>) -> Result<T, Failure> {
+    pub(super) async fn release<T>(&mut self, ended: Ended<T>) -> Result<T, Failure> {
         if let Err(error) = &ended.result
             && error.is_closed()
         {

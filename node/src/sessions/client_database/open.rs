@@ -91,6 +91,7 @@ impl ClientDatabase {
             staleness: options.staleness,
             level: options.level,
             user: None,
+            functions: None,
             aborted: None,
             deletes: false,
             may_commit: false,

@@ -224,6 +224,9 @@ impl ClientDatabase {
                 session.linearizable = self.staleness.is_none();
                 session.refuses_writes = self.level < Level::Write;
                 session.user.clone_from(&self.user);
+                if let Some(functions) = &self.functions {
+                    session.set_functions(functions);
+                }
                 self.interrupts.observe(&session.sql);
                 self.state = SessionState::Open(Box::new(session));
                 Ok(())

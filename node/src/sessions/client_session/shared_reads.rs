@@ -53,6 +53,7 @@ impl ClientSession {
             && cached.own_runs >= self.thresholds.runs_before_sharing
             && self.attached.is_none()
             && self.counters.shares()
+            && !self.has_own_functions
             && !self.sql.is_bound()
             && !self.sql.has_write_lock()
             && cached.statement.is_shareable_query();

@@ -1,6 +1,7 @@
 //! What the Rust client reports is what happened: remotely, embedded, and with a server that sends no state reports.
 
 mod cancellation;
+mod driver;
 mod migrations;
 mod pool;
 mod transactions;

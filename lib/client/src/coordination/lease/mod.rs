@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use self::driver::{Shared, drive};
 use self::protocol::{Machine, Statement};
 use super::random_id;
+use crate::driver::{Driver, Sql};
 use crate::{Client, Error, Result, Transaction};
 
 const TTL_MS: RangeInclusive<u32> = 100..=30 * 24 * 60 * 60 * 1000;
@@ -152,14 +153,35 @@ impl Lease {
     /// Returns [`Error::Misuse`] if the transaction belongs to another database. Otherwise the same as
     /// [`Transaction::query`].
     pub async fn fence(&self, transaction: &mut Transaction<'_>) -> Result<()> {
-        if transaction.database() != self.database {
+        let Statement { sql, params } = self.fence_for(transaction.database())?;
+        let row: Option<i64> = transaction.query_optional(sql, params).await?;
+        self.conclude_fence(row.is_some())
+    }
+
+    /// Like [`fence`](Self::fence), for the open transaction of a [`Driver`].
+    ///
+    /// # Errors
+    /// Same as [`fence`](Self::fence). Also returns [`Error::Misuse`] if no transaction is open.
+    pub async fn fence_driver(&self, driver: &mut Driver) -> Result<()> {
+        if !driver.in_transaction() {
+            return Err(Error::Misuse("a lease can fence only an open transaction"));
+        }
+        let Statement { sql, params } = self.fence_for(driver.client().database())?;
+        let found = driver.run(&Sql::new(sql), 1, params).await?;
+        self.conclude_fence(!found.values.is_empty())
+    }
+
+    fn fence_for(&self, database: &str) -> Result<Statement> {
+        if database != self.database {
             return Err(Error::Misuse(
                 "a lease can fence only transactions of the database in which it was acquired",
             ));
         }
-        let Statement { sql, params } = self.shared.machine.borrow().fence();
-        let row: Option<i64> = transaction.query_optional(sql, params).await?;
-        if row.is_some() && self.is_held() {
+        Ok(self.shared.machine.borrow().fence())
+    }
+
+    fn conclude_fence(&self, has_row: bool) -> Result<()> {
+        if has_row && self.is_held() {
             return Ok(());
         }
         self.shared.machine.send_modify(Machine::lose);

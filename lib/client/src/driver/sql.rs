@@ -1,0 +1,117 @@
+//! A driver's statement, which is examined only once.
+
+use std::sync::Arc;
+
+use ferrolite_sql_text::lexer::{Lexeme, Scanner};
+use ferrolite_sql_text::settings::{INSPECTING_PRAGMAS, SETTINGS};
+use ferrolite_sql_text::statements;
+use ferrolite_sql_text::transaction::Control;
+use ferrolite_wire::{Request, Value};
+
+use crate::sql::pragma::Assignment;
+use crate::sql::state::SessionState;
+use crate::sql::{Effect, Outline};
+
+/// The text of one statement. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Sql(Arc<Examined>);
+
+#[derive(Debug)]
+struct Examined {
+    text: Box<str>,
+    effect: Effect,
+    control: Option<Control>,
+    setting: Option<&'static str>,
+    creates_state: bool,
+    reads_counters: bool,
+}
+
+impl Sql {
+    /// Examines a statement. The server rejects a text that has several.
+    pub fn new(text: &str) -> Self {
+        let statement = statements(text).next().unwrap_or_default();
+        let outline = Outline::of(statement);
+        let words: Vec<_> = Scanner::new(statement).take(9).collect();
+        let is_pragma = words.first().is_some_and(|it| it.is("PRAGMA"));
+        let assignment = Assignment::of(&words);
+        let assigns = |name: &&str| assignment.as_ref().is_some_and(|it| it.is(name));
+        let setting = SETTINGS.iter().map(|it| it.name).find(assigns);
+        let only_reads = setting.is_some()
+            || INSPECTING_PRAGMAS.iter().any(assigns)
+            || is_pragma && assignment.is_none();
+        Self(Arc::new(Examined {
+            text: text.into(),
+            effect: if only_reads {
+                Effect::Read
+            } else {
+                outline.effect
+            },
+            control: Control::of(statement).map(|(control, _)| control),
+            setting,
+            creates_state: !is_pragma && outline.state == SessionState::Essential,
+            reads_counters: calls_counter(statement),
+        }))
+    }
+
+    /// The statement as it was given.
+    pub fn text(&self) -> &str {
+        &self.0.text
+    }
+
+    /// Whether the statement certainly changes no data.
+    pub fn is_read(&self) -> bool {
+        self.0.effect == Effect::Read
+    }
+
+    pub(super) fn request(&self, runs: u64, params: Vec<Value>) -> Request {
+        Request::Run {
+            db: 0,
+            sql: self.text().to_owned(),
+            runs,
+            params,
+        }
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        self.0.effect
+    }
+
+    pub(super) fn may_write(&self) -> bool {
+        matches!(self.0.effect, Effect::Write | Effect::Script)
+    }
+
+    pub(super) fn control(&self) -> Option<&Control> {
+        self.0.control.as_ref()
+    }
+
+    /// The name of the connection's setting that the statement assigns.
+    pub(super) fn setting(&self) -> Option<&'static str> {
+        self.0.setting
+    }
+
+    /// Whether the statement creates a temporary object or attaches a database.
+    pub(super) fn creates_state(&self) -> bool {
+        self.0.creates_state
+    }
+
+    /// Whether the statement asks for the effect of an earlier one.
+    pub(super) fn reads_counters(&self) -> bool {
+        self.0.reads_counters
+    }
+}
+
+fn calls_counter(statement: &str) -> bool {
+    let mut previous: [Option<Lexeme<'_>>; 2] = [None; 2];
+    let calls = Scanner::new(statement).any(|word| {
+        let [name, open] = previous;
+        previous = [open, Some(word)];
+        word.is(")")
+            && open.is_some_and(|it| it.is("("))
+            && name.is_some_and(|it| it.is_any(&["last_insert_rowid", "changes"]))
+    });
+    // A definition calls nothing yet.
+    calls
+        && !Scanner::new(statement)
+            .take(3)
+            .any(|it| it.is_any(&["TRIGGER", "VIEW"]))
+}
