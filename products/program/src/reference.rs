@@ -12,7 +12,7 @@ use ferrolite_cli::Servers;
 
 use crate::Program;
 
-const UPDATE: &str = "UPDATE_GOLDENFILES=1 cargo test -p ferrolite --bin ferrolite reference";
+const UPDATE: &str = "UPDATE_GOLDENFILES=1 cargo test -p ferrolite --lib reference";
 const END: &str = "<!-- End of generated text. -->\n";
 const LINE_WIDTH: usize = 120;
 /// Option name suffixes and the units that they stand for.

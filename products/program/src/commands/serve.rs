@@ -1,11 +1,12 @@
 //! `ferrolite serve`: runs a node until it receives a termination signal.
 
+use std::ffi::OsString;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::{Args, ValueHint};
+use clap::{Args, FromArgMatches, ValueHint};
 use ferrolite_node::{
     Certificates, Error, Listener, Node, NodeBuilder, Options, WebhookConfig, backup,
 };
@@ -231,6 +232,24 @@ impl ServeArgs {
         })
     }
 
+    /// Applies everything but the identity, the main listeners and the [`options`](Self::options).
+    fn configure(&self, builder: NodeBuilder) -> Result<NodeBuilder, Error> {
+        let mut builder = builder.http(listeners_of(&self.http)?);
+        if let Some(certificates) = self.certificates() {
+            builder = builder.certificates(certificates);
+        }
+        if self.no_http {
+            builder = builder.without_http();
+        }
+        if self.tls_optional {
+            builder = builder.tls_optional();
+        }
+        if let Some(config) = &self.cdc_config {
+            builder = builder.post_changes(WebhookConfig::read(config)?);
+        }
+        Ok(with_login(self.record(builder)))
+    }
+
     /// Passes the TLS and backup options to the node, which records them for `recover` and for its next start.
     fn record(&self, mut builder: NodeBuilder) -> NodeBuilder {
         let names = &self.tls_node_names;
@@ -273,7 +292,6 @@ impl ServeArgs {
         options.read_lease = !self.no_read_lease;
         options.stale_idle = Duration::from_millis(self.stale_idle_ms);
         options.memory_bytes = self.memory_mib.map(|mib| mib << 20);
-        options.is_whole_process = true;
         if let Some(mib) = self.cache_mib {
             (options.cache_bytes, options.is_cache_exact) = (mib << 20, true);
         }
@@ -316,6 +334,36 @@ impl ServeArgs {
         config.keep = self.keep.or(config.keep);
         Ok(Some(config))
     }
+}
+
+/// Applies options of `ferrolite serve`, other than those of the identity, to a node that another program embeds.
+///
+/// # Errors
+/// Returns [`Error::Options`] if an option is unknown or invalid, and the errors of its listeners and files.
+pub fn configure_embedded(
+    builder: NodeBuilder,
+    options: Vec<OsString>,
+) -> Result<NodeBuilder, Error> {
+    let command = ServeArgs::augment_args(clap::Command::new("serve").no_binary_name(true));
+    let parsed = command.try_get_matches_from(options);
+    let args = parsed.and_then(|matches| ServeArgs::from_arg_matches(&matches));
+    let args = args.map_err(|error| {
+        let report = error.to_string();
+        let lines = report.trim_start_matches("error: ").lines();
+        let reason =
+            lines.take_while(|it| !it.starts_with("Usage:") && !it.starts_with("For more"));
+        Error::Options(
+            reason
+                .flat_map(str::split_whitespace)
+                .collect::<Vec<_>>()
+                .join(" "),
+        )
+    })?;
+    args.configure(
+        builder
+            .options(args.options()?)
+            .listen(listeners_of(&args.listen)?),
+    )
 }
 
 /// The `--listen` value that selects systemd socket activation.
@@ -418,21 +466,9 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
             args.voters - 1
         );
     }
-    let mut builder = args.identity.builder().options(args.options()?);
-    builder = builder.listen(listeners).http(listeners_of(&args.http)?);
-    if let Some(certificates) = args.certificates() {
-        builder = builder.certificates(certificates);
-    }
-    if args.no_http {
-        builder = builder.without_http();
-    }
-    if args.tls_optional {
-        builder = builder.tls_optional();
-    }
-    if let Some(config) = &args.cdc_config {
-        builder = builder.post_changes(WebhookConfig::read(config)?);
-    }
-    builder = with_login(args.record(builder));
+    let mut options = args.options()?;
+    options.is_whole_process = true;
+    let builder = args.configure(args.identity.builder().options(options).listen(listeners))?;
     let node = tokio::select! {
         started = builder.start() => started?,
         _ = terminate.recv() => return Ok(()),

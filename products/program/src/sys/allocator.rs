@@ -17,10 +17,8 @@ const THRESHOLD_BYTES: u64 = 4 << 20;
 
 /// Re-executes the program with the settings if it is `serve` on a small node and the operator has set none. Returns
 /// otherwise, or if the exec fails.
-pub(crate) fn tune() {
-    let is_serve = env::args_os()
-        .nth(1)
-        .is_some_and(|command| command == "serve");
+pub(crate) fn tune(arguments: &[OsString]) {
+    let is_serve = arguments.get(1).is_some_and(|command| command == "serve");
     let is_chosen = |(name, _): (OsString, _)| {
         name == VARIABLE || name.as_encoded_bytes().starts_with(b"MALLOC_")
     };

@@ -9,9 +9,9 @@ mod platform;
 pub(crate) use self::platform::*;
 
 /// Tunes glibc's allocator, which may re-execute the process. Does nothing with other C libraries.
-pub(crate) fn tune_allocator() {
+pub(crate) fn tune_allocator(_arguments: &[std::ffi::OsString]) {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    allocator::tune();
+    allocator::tune(_arguments);
 }
 
 /// Disables transparent huge pages for this process, on a best-effort basis.

@@ -38,8 +38,7 @@ struct Merged {
 }
 
 /// Parses the program's arguments and the file that `serve --config` names. Exits on invalid input.
-pub(crate) fn parse<P: Parser>() -> P {
-    let given = std::env::args_os();
+pub(crate) fn parse<P: Parser>(given: Vec<OsString>) -> P {
     #[cfg(feature = "shell")]
     let given = ferrolite_cli::arguments::in_order(&P::command(), given);
     let given: Vec<OsString> = given.into_iter().collect();
