@@ -9,6 +9,10 @@ use crate::repository::{self, Repository};
 const UNLINTED: &str = include_str!("../../unlinted-scripts");
 const RUFF: &str = "ruff==0.17.8";
 const MYPY: &str = "mypy==2.5.0";
+/// The Python package and its example, whose `pyproject.toml` names the files for mypy.
+const PACKAGE: &str = "products/python";
+/// The package is checked against the types of this library.
+const SQLALCHEMY: &str = "sqlalchemy==2.1.10";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Language {
@@ -64,9 +68,19 @@ impl<'a> Scripts<'a> {
         repository::run(ruff.args(["check", "--no-cache"]).args(&self.python))
     }
 
-    /// Checks the types of the scripts that are not tests. Each is a program of its own.
+    /// Checks the types of the scripts that are not tests. Each is a program of its own, except in the package.
     pub fn mypy(&self) -> Result {
-        for script in self.python.iter().filter(|script| !is_test(script)) {
+        let sources = self.python.iter().filter(|script| !is_test(script));
+        let (package, programs): (Vec<&str>, Vec<&str>) =
+            sources.partition(|it| it.starts_with(PACKAGE));
+        if !package.is_empty() {
+            let mut mypy = self.repository.command("python3");
+            let paths = [self.install(MYPY)?, self.install(SQLALCHEMY)?];
+            mypy.env("PYTHONPATH", std::env::join_paths(paths)?);
+            mypy.current_dir(self.repository.path(PACKAGE));
+            repository::run(mypy.args(["-m", "mypy", "--cache-dir=/dev/null"]))?;
+        }
+        for script in programs {
             let mut mypy = self.repository.command("python3");
             mypy.env("PYTHONPATH", self.install(MYPY)?);
             mypy.args(["-m", "mypy", "--strict", "--cache-dir=/dev/null", script]);
@@ -78,7 +92,8 @@ impl<'a> Scripts<'a> {
     /// Installs a Python package into the target directory, unless it is there, and returns its location.
     fn install(&self, requirement: &str) -> Result<PathBuf> {
         let directory = self.repository.target().join("linters").join(requirement);
-        if !directory.join("bin").exists() {
+        // pip moves the files there only when it has all of them.
+        if !directory.exists() {
             let mut pip = self.repository.command("python3");
             pip.args(["-m", "pip", "install", "--quiet", "--only-binary=:all:"]);
             pip.args(["--disable-pip-version-check", requirement, "--target"]);

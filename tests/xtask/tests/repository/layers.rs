@@ -35,6 +35,7 @@ const CRATES: &[&str] = &[
     "node",
     "products/program",
     "products/c-library",
+    "products/python",
 ];
 
 fn rust_files(directory: &Path) -> Vec<PathBuf> {

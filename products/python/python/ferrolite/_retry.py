@@ -1,0 +1,32 @@
+"""When a whole transaction may be repeated."""
+
+from __future__ import annotations
+
+import time
+
+from ._codes import SQLITE_BUSY
+from ._errors import OperationalError, TransactionAbortedError, UnavailableError
+
+_FIRST_PAUSE = 0.005
+_LONGEST_PAUSE = 0.25
+
+
+class Retries:
+    """Limits the retries of one transaction. The time counts from its first failure."""
+
+    def __init__(self, timeout: float) -> None:
+        self._timeout = timeout
+        self._deadline: float | None = None
+        self._pause = _FIRST_PAUSE
+
+    def pause_after(self, error: BaseException | None) -> float | None:
+        """Returns the seconds to wait before the next attempt, or None if there must be none."""
+        is_busy = isinstance(error, OperationalError) and error.sqlite_errorcode & 0xFF == SQLITE_BUSY
+        if not is_busy and not isinstance(error, (TransactionAbortedError, UnavailableError)):
+            return None
+        if self._deadline is None:
+            self._deadline = time.monotonic() + self._timeout
+        if time.monotonic() >= self._deadline:
+            return None
+        self._pause = min(2 * self._pause, _LONGEST_PAUSE)
+        return self._pause

@@ -1,0 +1,120 @@
+"""The settings of clients and nodes, as the native module reads them, and the URL of a cluster."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from ._native import Function
+
+Location = str | bytes | os.PathLike[str] | os.PathLike[bytes]
+File = str | os.PathLike[str]
+
+SCHEME = "ferrolite://"
+DEFAULT_DATABASE = "main"
+_DEFAULT_PORT = 9001
+_DEFAULT_FAILOVER_TIMEOUT = 10.0
+
+
+class ClientSettings(NamedTuple):
+    database: str
+    servers: list[str]
+    login: tuple[str, str] | None
+    tls_ca: File | None
+    tls_identity: tuple[File, File] | None
+    failover_timeout: float
+    setup: str
+
+
+class NodeSettings(NamedTuple):
+    id: int
+    address: str
+    directory: str
+    is_alone: bool
+    peers: list[str] | None
+    join: list[str]
+    bootstrap: bool
+    non_voter: bool
+    login: tuple[str, str] | None
+    functions: list[Function]
+    options: list[str]
+
+
+class Access(NamedTuple):
+    """The options of connect() that sqlite3 lacks."""
+
+    user: str | None = None
+    password: str | None = None
+    token: str | None = None
+    tls_ca: File | None = None
+    tls_cert: File | None = None
+    tls_key: File | None = None
+    failover_timeout: float | str | None = None
+
+    def login(self) -> tuple[str, str] | None:
+        if self.token is not None:
+            if self.user is not None or self.password is not None:
+                raise ValueError("give either a token, or a user and a password")
+            return "", self.token
+        if self.user is None and self.password is None:
+            return None
+        if not self.user or self.password is None:
+            raise ValueError("user and password must be given together")
+        return self.user, self.password
+
+    def settings(self, database: str, servers: list[str], setup: str) -> ClientSettings:
+        identity = None
+        if self.tls_cert is not None or self.tls_key is not None:
+            if self.tls_cert is None or self.tls_key is None or self.tls_ca is None:
+                raise ValueError("a client certificate requires tls_cert, tls_key and tls_ca")
+            identity = self.tls_cert, self.tls_key
+        timeout = _DEFAULT_FAILOVER_TIMEOUT if self.failover_timeout is None else float(self.failover_timeout)
+        return ClientSettings(database, servers, self.login(), self.tls_ca, identity, timeout, setup)
+
+
+def is_url(location: object) -> bool:
+    return isinstance(location, str) and location[: len(SCHEME)].lower() == SCHEME
+
+
+def parse_url(url: str, access: Access) -> tuple[str, list[str], Access]:
+    """Returns the database, the servers and the options. Those of access take precedence.
+
+    No message quotes the URL, because it may contain a password.
+    """
+    from urllib.parse import unquote
+
+    rest, _, query = url[len(SCHEME) :].partition("?")
+    authority, _, path = rest.partition("/")
+    login, _, hosts = authority.rpartition("@")
+    if "@" in path or not hosts:
+        raise ValueError("expected ferrolite://HOST:PORT,.../DATABASE, with any special characters percent-encoded")
+    pairs = [pair.partition("=") for pair in query.split("&") if pair]
+    options = {name: unquote(value) for name, _, value in pairs}
+    if not options.keys() <= set(Access._fields):
+        raise ValueError(f"the URL has an unknown option; the options are {', '.join(Access._fields)}")
+    if login:
+        user, colon, password = login.partition(":")
+        options |= {"user": unquote(user)} | ({"password": unquote(password)} if colon else {})
+    given = {name: value for name, value in access._asdict().items() if value is not None}
+    servers = [_server(unquote(host).strip()) for host in hosts.split(",")]
+    return unquote(path.removesuffix("/")) or DEFAULT_DATABASE, servers, Access(**(options | given))
+
+
+def with_database(url: str, database: str) -> str:
+    """Returns the URL of another database of the same cluster."""
+    from urllib.parse import quote
+
+    rest, mark, query = url[len(SCHEME) :].partition("?")
+    return f"{SCHEME}{rest.partition('/')[0]}/{quote(database, safe='')}{mark}{query}"
+
+
+def _server(host: str) -> str:
+    if host.startswith(("unix:", "@")):
+        return host
+    name, colon, port = host.rpartition(":")
+    if host and (not colon or host.endswith("]")):
+        return f"{host}:{_DEFAULT_PORT}"
+    if not name or not port.isdigit():
+        raise ValueError("expected each server of the URL as HOST:PORT")
+    return host

@@ -1,0 +1,3 @@
+"""For programs that import sqlite3.dbapi2."""
+
+from . import *

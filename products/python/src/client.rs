@@ -1,0 +1,186 @@
+//! A client of one database: its settings, and the calls that need no SQL session.
+
+use std::io::Seek;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ferrolite_cli::transfer::header;
+use ferrolite_client::{
+    Builder, Certificates, ConversionOptions, ErrorCode, ImportOptions, MigrationOptions,
+};
+use pyo3::prelude::*;
+
+use crate::changes::Changes;
+use crate::errors::create;
+use crate::lease::Lease;
+use crate::process::{Local, runtime};
+use crate::session::Session;
+use crate::users::Users;
+use crate::wait::wait;
+
+/// The attributes of a `ferrolite._settings.ClientSettings`.
+#[derive(FromPyObject)]
+pub(crate) struct Settings {
+    database: String,
+    servers: Vec<String>,
+    /// A user name, which is empty for a token, and the secret.
+    login: Option<(String, String)>,
+    tls_ca: Option<PathBuf>,
+    /// A certificate and its key.
+    tls_identity: Option<(PathBuf, PathBuf)>,
+    failover_timeout: f64,
+    setup: String,
+}
+
+impl Settings {
+    pub(crate) fn apply(self, builder: Builder) -> PyResult<Builder> {
+        let mut builder = builder
+            .servers(self.servers)
+            .database(self.database)
+            .retry_deadline(seconds(self.failover_timeout)?);
+        if !self.setup.is_empty() {
+            builder = builder.connection_setup(self.setup);
+        }
+        if let Some((name, secret)) = self.login {
+            builder = builder.user(name, secret);
+        }
+        Ok(match (self.tls_ca, self.tls_identity) {
+            (Some(trusted), Some((certificate, key))) => builder.certificates(Certificates {
+                certificate,
+                key,
+                trusted,
+            }),
+            (Some(trusted), None) => builder.trusted(trusted),
+            (None, _) => builder,
+        })
+    }
+}
+
+/// Converts a time. An infinite one becomes ten years, which can still be added to a clock.
+pub(crate) fn seconds(seconds: f64) -> PyResult<Duration> {
+    const LONGEST: f64 = 10.0 * 365.0 * 24.0 * 3600.0;
+
+    let capped = if seconds > LONGEST { LONGEST } else { seconds };
+    Duration::try_from_secs_f64(capped).map_err(|_| {
+        pyo3::exceptions::PyValueError::new_err("a time in seconds must not be negative")
+    })
+}
+
+/// See the [module](self).
+#[pyclass(frozen, module = "ferrolite._native")]
+pub(crate) struct Client(Local<ferrolite_client::Client>);
+
+impl Client {
+    pub(crate) fn of(client: ferrolite_client::Client) -> Self {
+        Self(Local::new(client))
+    }
+
+    pub(crate) fn get(&self) -> PyResult<&ferrolite_client::Client> {
+        self.0.get()
+    }
+
+    /// The client without the connection setup, whose settings are meant for the application's own SQL.
+    fn plain(&self) -> PyResult<ferrolite_client::Client> {
+        Ok(self.get()?.without_connection_setup())
+    }
+}
+
+#[pymethods]
+impl Client {
+    /// Connects to a cluster over the network.
+    #[new]
+    fn new(py: Python<'_>, settings: Settings) -> PyResult<Self> {
+        wait(py, settings.apply(Builder::default())?.connect()).map(Self::of)
+    }
+
+    fn session(&self, py: Python<'_>) -> PyResult<Session> {
+        Ok(Session::new(wait(py, self.get()?.driver())?, runtime(py)?))
+    }
+
+    fn users(&self) -> PyResult<Users> {
+        Ok(Users::of(self.plain()?.users()))
+    }
+
+    /// The leader's status in JSON.
+    fn status(&self, py: Python<'_>) -> PyResult<String> {
+        wait(py, self.get()?.status())
+    }
+
+    fn databases(&self, py: Python<'_>) -> PyResult<Vec<String>> {
+        let all = wait(py, self.get()?.databases())?;
+        Ok(all.into_iter().map(|it| it.name).collect())
+    }
+
+    fn drop_database(&self, py: Python<'_>, name: &str) -> PyResult<()> {
+        wait(py, self.get()?.drop_database(name))
+    }
+
+    /// Deletes the client's own database in the background. It is temporary, so a failure is harmless.
+    fn discard_database(&self, py: Python<'_>) -> PyResult<()> {
+        let client = self.get()?.clone();
+        runtime(py)?.spawn(async move { client.drop_database(client.database()).await });
+        Ok(())
+    }
+
+    fn migrate(
+        &self,
+        py: Python<'_>,
+        steps: Vec<(String, String)>,
+        accept_newer_schema: bool,
+    ) -> PyResult<Vec<String>> {
+        let options = MigrationOptions::default().accept_newer_schema(accept_newer_schema);
+        wait(py, self.plain()?.migrate_with(&steps, options))
+    }
+
+    fn lease(&self, py: Python<'_>, name: &str, ttl: f64, waits: bool) -> PyResult<Option<Lease>> {
+        let (client, ttl) = (self.plain()?, seconds(ttl)?);
+        let lease = match waits {
+            true => Some(wait(py, client.lease(name, ttl))?),
+            false => wait(py, client.try_lease(name, ttl))?,
+        };
+        Ok(lease.map(Lease::of))
+    }
+
+    fn changes(
+        &self,
+        py: Python<'_>,
+        start: &str,
+        follows: bool,
+        tables: Vec<String>,
+        columns: Vec<String>,
+    ) -> PyResult<Changes> {
+        let mut options = Changes::options(start)?;
+        (options.until_now, options.tables, options.columns) = (!follows, tables, columns);
+        wait(py, self.get()?.changes(options)).map(Changes::of)
+    }
+
+    /// Writes the database to a new SQLite file, and syncs that.
+    fn export(&self, py: Python<'_>, path: PathBuf) -> PyResult<()> {
+        let client = self.get()?;
+        let file = std::fs::File::create(path)?;
+        let target = tokio::fs::File::from_std(file.try_clone()?);
+        wait(py, client.export_to(client.database(), target, |_| {}))?;
+        Ok(py.detach(|| file.sync_all())?)
+    }
+
+    /// Imports an SQLite file, and returns the server's notes on what it has changed.
+    fn import_file(&self, py: Python<'_>, path: PathBuf, replace: bool) -> PyResult<Vec<String>> {
+        let client = self.get()?;
+        let refused =
+            |error: ferrolite_cli::Error| create("server", &error.to_string(), ErrorCode::NOTADB);
+        let (mut file, header) = py.detach(|| header::open(&path)).map_err(refused)?;
+        file.rewind()?;
+        let options = ImportOptions {
+            database: client.database().to_owned(),
+            page_size: header.page_size.into(),
+            pages: header.pages.into(),
+            replace,
+        };
+        let (source, conversion) = (
+            tokio::fs::File::from_std(file),
+            ConversionOptions::default(),
+        );
+        let import = client.import_with_report(&options, &conversion, false, source, |_| {});
+        Ok(wait(py, import)?.unwrap_or_default())
+    }
+}

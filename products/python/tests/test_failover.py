@@ -1,0 +1,149 @@
+"""What a program learns when a leader or a connection is lost."""
+
+import contextlib
+import threading
+
+import pytest
+from support import one, until
+
+import ferrolite
+
+
+def test_connections_follow_the_leader(cluster):
+    idle, writing, begun = cluster.connect(), cluster.connect(), cluster.connect(autocommit=False)
+    idle.executescript("CREATE TABLE t(a); PRAGMA case_sensitive_like = ON; INSERT INTO t VALUES ('kept')")
+    writing.execute("INSERT INTO t VALUES ('lost')")
+    cluster.kill_leader()
+
+    assert one(idle, "SELECT 'a' LIKE 'A'") == 0
+    with pytest.raises(ferrolite.OperationalError, match="last_insert_rowid"):
+        idle.execute("SELECT last_insert_rowid()")
+    for _ in range(2):
+        with pytest.raises(ferrolite.TransactionAbortedError):
+            writing.execute("INSERT INTO t VALUES ('must not commit on its own')")
+        assert writing.in_transaction
+    with pytest.raises(ferrolite.TransactionAbortedError):
+        writing.commit()
+    assert not writing.in_transaction
+    begun.execute("INSERT INTO t VALUES ('after')")
+    begun.commit()
+    assert writing.execute("SELECT * FROM t").fetchall() == [("kept",), ("after",)]
+
+
+def test_transact_loses_and_repeats_nothing(cluster):
+    cluster.observer.executescript("CREATE TABLE counter(n); INSERT INTO counter VALUES (0)")
+    acknowledged, unknown, stop = [], [], threading.Event()
+
+    def increment(db):
+        value = one(db, "SELECT n FROM counter") + 1
+        db.execute("UPDATE counter SET n = ?", (value,))
+        return value
+
+    def work(db):
+        while not stop.is_set():
+            try:
+                acknowledged.append(db.transact(increment))
+            except ferrolite.OutcomeUnknownError as error:
+                unknown.append(error)
+
+    threads = [threading.Thread(target=work, args=(cluster.connect(check_same_thread=False),)) for _ in range(4)]
+    for thread in threads:
+        thread.start()
+    try:
+        until(lambda: len(acknowledged) > 30)
+        cluster.kill_leader()
+        before = len(acknowledged)
+        until(lambda: len(acknowledged) > before + 30)
+        assert all(thread.is_alive() for thread in threads)
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
+    final = one(cluster.observer, "SELECT n FROM counter")
+    assert len(set(acknowledged)) == len(acknowledged) <= final <= len(acknowledged) + len(unknown)
+    assert max(acknowledged) <= final
+
+
+@pytest.fixture
+def remote(proxy):
+    with contextlib.closing(ferrolite.connect(proxy.url)) as db:
+        db.execute("CREATE TABLE t(a)")
+        yield db
+
+
+def test_a_lost_response_to_a_write_is_an_unknown_outcome(proxy, remote):
+    def insert(db):
+        db.execute("INSERT INTO t VALUES (1)")
+
+    def commit():
+        with remote:
+            insert(remote)
+
+    calls = [
+        ("COMMIT", commit),
+        ("COMMIT", lambda: remote.transact(insert)),
+        ("INSERT", lambda: remote.executescript("INSERT INTO t VALUES (1)")),
+        ("RELEASE", lambda: remote.executescript("SAVEPOINT s; INSERT INTO t VALUES (1); RELEASE s")),
+    ]
+    for count, (marker, call) in enumerate(calls, 1):
+        proxy.lose_response_to(marker)
+        with pytest.raises(ferrolite.OutcomeUnknownError) as raised:
+            call()
+        assert not isinstance(raised.value, ferrolite.OperationalError)
+        assert (remote.in_transaction, one(remote, "SELECT count(*) FROM t")) == (False, count)
+
+
+def test_what_had_no_effect_is_repeated(proxy, remote):
+    for marker in ("SELECT", "BEGIN", "INSERT"):
+        proxy.lose_response_to(marker)
+        with remote:
+            before = one(remote, "SELECT count(*) FROM t")
+            remote.execute("INSERT INTO t VALUES (1)")
+        assert (proxy.marker, one(remote, "SELECT count(*) FROM t")) == (None, before + 1)
+
+
+def test_transact_repeats_a_function_that_ignores_the_loss(proxy, remote):
+    def careless(db):
+        db.execute("INSERT INTO t VALUES (1)")
+        with contextlib.suppress(ferrolite.Error):
+            db.execute("INSERT INTO t VALUES (2)")
+        calls.append(db)
+
+    calls = []
+    proxy.lose_response_to("VALUES (2)")
+    remote.transact(careless)
+    assert (len(calls), remote.execute("SELECT * FROM t").fetchall()) == (2, [(1,), (2,)])
+
+
+@pytest.mark.parametrize("end", [lambda db: db.commit(), lambda db: db.execute("END"), lambda db: db.executescript("")])
+def test_only_transact_ends_its_transaction(db, end):
+    db.execute("CREATE TABLE t(a)")
+    with pytest.raises(ferrolite.ProgrammingError, match="transact"):
+        db.transact(lambda db: (db.execute("INSERT INTO t VALUES (1)"), end(db)))
+    assert (db.in_transaction, one(db, "SELECT count(*) FROM t")) == (False, 0)
+
+
+def test_a_commit_on_a_dead_connection_is_known_to_have_failed(proxy, remote):
+    remote.execute("INSERT INTO t VALUES (1)")
+    proxy.disconnect()
+    with pytest.raises(ferrolite.TransactionAbortedError):
+        remote.commit()
+    assert one(remote, "SELECT count(*) FROM t") == 0
+
+
+def test_the_loss_of_a_temporary_table_is_reported(proxy, remote):
+    remote.execute("CREATE TEMP TABLE t(a)")
+    proxy.disconnect()
+    with pytest.raises(ferrolite.OperationalError, match="temporary objects"):
+        remote.execute("SELECT * FROM t")
+
+
+def test_without_a_leader_nothing_runs_and_rollback_works(node):
+    db = ferrolite.connect(f"ferrolite://{node.address}/app?failover_timeout=0.2")
+    db.executescript("CREATE TABLE t(a); BEGIN; INSERT INTO t VALUES (1)")
+    node.close()
+    db.rollback()
+    with pytest.raises(ferrolite.UnavailableError):
+        db.execute("INSERT INTO t VALUES (1)")
+    assert not db.in_transaction
+    db.close()
