@@ -14,6 +14,14 @@ import ferrolite.aio
 FOREVER = ENDLESS + "SELECT count(*) FROM n WHERE i > 1 OR running()"
 
 
+@pytest.fixture(autouse=True)
+def handled_interrupts():
+    """A shell's background job starts with SIGINT ignored."""
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield
+    signal.signal(signal.SIGINT, before)
+
+
 @pytest.fixture
 def running(tmp_path):
     """A node whose function running() sets an event."""
