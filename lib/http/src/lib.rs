@@ -10,7 +10,7 @@
 //! (`memory`). Responses are streamed (`body`). If a client disconnects, its
 //! response is dropped together with the session that produces it. Requests that need the leader are forwarded
 //! (`forward`), and end when their response can no longer be delivered (`delivery`). A connection can be upgraded to a
-//! WebSocket (`hrana::socket`).
+//! WebSocket (`hrana::socket`). A [`Proxy`] is a server that only forwards.
 
 mod access;
 mod body;
@@ -34,6 +34,7 @@ mod metrics;
 mod node;
 mod permit;
 mod pretty;
+mod proxy;
 mod query_string;
 mod refusal;
 mod reply;
@@ -57,6 +58,7 @@ pub use self::node::{
     Node, ReadConsistency, ResultHeader, Role, Rows, Session, Statement, Status, Subscription,
 };
 pub use self::permit::{Authority, Pending, Permit};
+pub use self::proxy::{Cluster, NoSession, Proxy};
 pub use self::refusal::Refusal;
 pub use self::server::{Options, Server, is_http};
 pub use self::status_page::{

@@ -285,6 +285,11 @@ pub trait Node: Send + Sync + 'static {
         true
     }
 
+    /// Returns whether this is a [proxy](crate::Proxy) instead of a member. By default it is not.
+    fn is_proxy(&self) -> bool {
+        false
+    }
+
     /// Returns, for each database, at least the [`StatementStats::LISTED`] statements with the most total time on this
     /// node. By default there are none.
     fn statements(&self) -> Vec<StatementStats> {

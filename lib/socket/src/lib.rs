@@ -22,6 +22,7 @@ pub mod dial;
 pub mod liveness;
 mod memory;
 mod raw;
+mod resetting;
 mod stream;
 mod sys;
 #[cfg(all(test, feature = "tls"))]
@@ -50,6 +51,7 @@ use tokio::time::timeout;
 use crate::busy_poll::{Backoff, BusyPollPermit};
 pub use crate::memory::{InlineServer, MemoryStream};
 use crate::raw::{RawSocket, read_available};
+pub use crate::resetting::Resetting;
 use crate::tls::TlsState;
 pub use crate::transport::Transport;
 

@@ -7,10 +7,10 @@
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::task::{Context, Poll, Waker, ready};
 
-use ferrolite_socket::Socket;
+use ferrolite_socket::{Resetting, Socket};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
@@ -32,7 +32,7 @@ pub(crate) struct HttpCaller {
 
 /// A connection behind the gate.
 pub(crate) struct Gate {
-    socket: Socket,
+    socket: Resetting,
     /// None once the gate is open.
     state: Option<Arc<Mutex<State>>>,
     /// See [`ferrolite_http::Server::serve_with_reset`].
@@ -130,19 +130,13 @@ impl Gate {
             state.count(received);
             Arc::new(Mutex::new(state))
         });
+        let (socket, reset) = Resetting::new(socket);
         let gate = Self {
             socket,
             state: state.clone(),
-            reset: Arc::default(),
+            reset,
         };
         (gate, HttpCaller { caller, state })
-    }
-
-    /// The socket, prepared for output.
-    fn output(&mut self) -> io::Result<Pin<&mut Socket>> {
-        self.socket
-            .set_reset_on_close(self.reset.load(Ordering::Relaxed))?;
-        Ok(Pin::new(&mut self.socket))
     }
 
     fn poll_limited(
@@ -202,7 +196,7 @@ impl AsyncWrite for Gate {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.output()?.poll_write(context, bytes)
+        Pin::new(&mut self.socket).poll_write(context, bytes)
     }
 
     fn poll_write_vectored(
@@ -210,7 +204,7 @@ impl AsyncWrite for Gate {
         context: &mut Context<'_>,
         pieces: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.output()?.poll_write_vectored(context, pieces)
+        Pin::new(&mut self.socket).poll_write_vectored(context, pieces)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -218,14 +212,10 @@ impl AsyncWrite for Gate {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.output()?.poll_flush(context)
+        Pin::new(&mut self.socket).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        if self.reset.load(Ordering::Relaxed) {
-            // An orderly shutdown would end an incomplete response.
-            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
-        }
-        self.output()?.poll_shutdown(context)
+        Pin::new(&mut self.socket).poll_shutdown(context)
     }
 }

@@ -46,6 +46,9 @@ enum Command {
     Playground(commands::playground::PlaygroundArgs),
     /// Run a node
     Serve(Box<commands::serve::ServeArgs>),
+    /// Give HTTP and WebSocket clients one URL that follows the leader
+    #[cfg(feature = "shell")]
+    Proxy(commands::proxy::ProxyArgs),
     /// Show the contents of a stopped node's data directory
     #[cfg(feature = "shell")]
     Inspect(commands::inspect::InspectArgs),
@@ -101,6 +104,8 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
             #[cfg(feature = "shell")]
             Command::Playground(args) => commands::playground::run(args).await,
             Command::Serve(args) => commands::serve::run(*args).await,
+            #[cfg(feature = "shell")]
+            Command::Proxy(args) => commands::proxy::run(args).await,
             #[cfg(feature = "shell")]
             Command::Inspect(args) => commands::inspect::inspect(&args),
             #[cfg(feature = "shell")]

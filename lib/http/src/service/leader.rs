@@ -7,7 +7,7 @@ use ferrolite_wire::ErrorCode;
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
 use hyper::http::request;
-use hyper::{Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode};
 use tokio::time::Instant;
 
 use super::{AuthorizedRequest, Service};
@@ -101,7 +101,11 @@ impl<N: Node> Service<N> {
                 }
             };
             let answer = answer.map_err(|refusal| {
-                if refusal.is_lost() && forward::only_reads(authorized.route, &body, &self.memory) {
+                let only_reads = || {
+                    matches!(head.method, Method::GET | Method::HEAD)
+                        || forward::only_reads(authorized.route, &body, &self.memory)
+                };
+                if refusal.is_lost() && only_reads() {
                     head.headers.insert(RESENT, HeaderValue::from_static("1"));
                     losses.refusal().unwrap_or_else(Refusal::no_leader)
                 } else {

@@ -38,7 +38,7 @@ use crate::route::{Target, WEBSOCKET};
 use crate::rqlite::foreign_keys::ConnectionSettings;
 use crate::server::Options;
 use crate::upload::{BufferedBody, Upload};
-use crate::{access, changes, health, hrana, rqlite, status_page};
+use crate::{access, changes, health, hrana, proxy, rqlite, status_page};
 
 /// Default timeout for waiting for a leader.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -269,7 +269,7 @@ impl<N: Node> Service<N> {
         // Retries are automatic, so the parameter is only validated.
         parameters.integer("retries")?;
         let (head, body) = request.into_parts();
-        if matches!(route, "/overview" | "/metrics") {
+        if matches!(route, "/overview" | "/metrics") && !self.node.is_proxy() {
             let viewer = status_page::Viewer {
                 node: &*self.node,
                 caller,
@@ -331,7 +331,10 @@ impl<N: Node> Service<N> {
         // This node may have changes that a new leader lacks.
         let resumes =
             reconnects && !changes::needs_leader(changes::last_event_id(&head.headers).as_deref());
-        let lacks_data = forward::uses_data(route) && !self.node.stores_data();
+        let lacks_data = match self.node.is_proxy() {
+            true => !proxy::is_own_route(route),
+            false => forward::uses_data(route) && !self.node.stores_data(),
+        };
         if !lacks_data
             && (resumes || !forward::needs_leader(route, &head.method, &authorized.parameters))
         {

@@ -4,10 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::{HeaderMap, Request, Response};
+use bytes::Bytes;
+use hyper::{HeaderMap, Request, Response, StatusCode};
 
-use super::{AuthorizedRequest, Service};
-use crate::access::{Credentials, Forwarded, Rights};
+use super::{AuthorizedRequest, LEADER_TIMEOUT, Service};
+use crate::access::{Credentials, Forwarded, Rights, unauthorized};
 use crate::body::Body;
 use crate::forward::Sender;
 use crate::node::Node;
@@ -41,6 +42,18 @@ impl<N: Node> Client<N> {
             .service
             .check_access(route, &hyper::Method::POST, &permit)?;
         Ok((permit, needed))
+    }
+
+    /// Lets the leader check the credentials, with an empty pipeline. Other failures are left to the client's requests.
+    pub(crate) async fn log_in_at_leader(&self, route: &'static str) -> Result<(), Refusal> {
+        let body = BufferedBody {
+            bytes: Bytes::from_static(br#"{"requests":[{"type":"close"}]}"#),
+            held: Arc::new(self.service.body_budget.reserve(0)?),
+        };
+        match self.post(route, body, LEADER_TIMEOUT).await {
+            Ok(response) if response.status() == StatusCode::UNAUTHORIZED => Err(unauthorized()),
+            _ => Ok(()),
+        }
     }
 
     /// Posts `body` to a route of the leader, which may be this node.

@@ -15,6 +15,8 @@ pub(crate) mod manual;
 mod notify;
 #[cfg(feature = "shell")]
 pub(crate) mod playground;
+#[cfg(feature = "shell")]
+pub(crate) mod proxy;
 mod recorded;
 pub(crate) mod recover;
 pub(crate) mod serve;

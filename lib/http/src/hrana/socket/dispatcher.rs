@@ -227,6 +227,9 @@ impl<N: Node> Dispatcher<N> {
                 .insert(AUTHORIZATION, header.ok_or_else(access::unauthorized)?);
         }
         let (permit, _) = client.authorize(PIPELINE).await?;
+        if client.service.node.is_proxy() {
+            client.log_in_at_leader(PIPELINE).await?;
+        }
         Ok(Login { client, permit })
     }
 
