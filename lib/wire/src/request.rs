@@ -299,7 +299,7 @@ pub enum Request {
         db: u64,
         /// The statement's text.
         sql: String,
-        /// How often it runs, from 1 to [`MAX_RUNS`](crate::run::MAX_RUNS). Only a single run returns its rows.
+        /// How often it runs, up to [`MAX_RUNS`](crate::run::MAX_RUNS). Only a single run returns its rows. With 0 it is only described.
         runs: u64,
         /// The parameters of each run in turn.
         params: Vec<Value>,

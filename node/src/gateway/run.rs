@@ -10,7 +10,7 @@ use super::rows::{BatchSink, UNCHARGED_BYTES};
 use super::{Connection, find};
 use crate::sessions::client_session::Effect;
 use crate::sessions::failure::Failure;
-use crate::sessions::result_set::{Part, ResultSet};
+use crate::sessions::result_set::{Part, ResultHeader, ResultSet};
 use crate::sessions::streaming::{Client, RowFormat};
 use crate::sessions::text::Text;
 
@@ -45,6 +45,12 @@ impl Connection {
         let (sql, at) = (Arc::from(sql), 0);
         let text = Text::Sql { sql, at };
         database.expect_alone(&text).await?;
+        if runs == 0 {
+            let (head, _) = Box::pin(database.describe(&text)).await?;
+            let mut part = ResultPart::without_rows(Summary::default());
+            part.columns = Some(columns(&head));
+            return self.respond(&Response::Part(part));
+        }
         if runs > 1 {
             let repeated = database.exec_many(text, runs, params, &mut self.has_committed);
             let summary = summary(Box::pin(repeated).await?);
@@ -83,19 +89,20 @@ async fn send_in_pieces(out: &mut Output, mut part: Part) -> Result<(), Failure>
 }
 
 fn take_content(part: &mut Part) -> ResultPart {
-    let columns = part.head.take().map(|head| {
-        let both = head.columns.names.iter().zip(&head.columns.declared);
-        let column = |(name, declared): (&String, &Option<String>)| Column {
-            name: name.clone(),
-            declared_type: declared.clone().unwrap_or_default(),
-        };
-        both.map(column).collect()
-    });
     ResultPart {
-        columns,
+        columns: part.head.take().as_ref().map(columns),
         values: std::mem::take(&mut part.values),
         summary: part.done.map(|done| summary(done.effect)),
     }
+}
+
+fn columns(head: &ResultHeader) -> Vec<Column> {
+    let both = head.columns.names.iter().zip(&head.columns.declared);
+    let column = |(name, declared): (&String, &Option<String>)| Column {
+        name: name.clone(),
+        declared_type: declared.clone().unwrap_or_default(),
+    };
+    both.map(column).collect()
 }
 
 fn summary(effect: Effect) -> Summary {

@@ -18,7 +18,7 @@ mod state;
 use std::io;
 
 use ferrolite_sql_text::transaction::Control;
-use ferrolite_wire::run::{ResultPart, Summary};
+use ferrolite_wire::run::{Column, ResultPart, Summary};
 use ferrolite_wire::{ErrorCode, Request, Value};
 use tokio::time::Instant;
 
@@ -134,6 +134,17 @@ impl Driver {
         }
     }
 
+    /// Compiles one statement without running it, and returns its result columns.
+    ///
+    /// # Errors
+    /// Fails like a query.
+    pub async fn describe(&mut self, text: &str) -> Result<Vec<Column>> {
+        let last_insert_id = self.last_insert_id;
+        let part = self.run(&Sql::inert(text), 0, Vec::new()).await;
+        self.last_insert_id = last_insert_id;
+        Ok(part?.columns.unwrap_or_default())
+    }
+
     /// Returns the next part, after one without a summary. This method is cancel safe.
     ///
     /// # Errors
@@ -175,6 +186,17 @@ impl Driver {
         self.session.connection.close();
     }
 
+    /// Rolls back any transaction, without waiting.
+    pub fn roll_back_now(&mut self) {
+        self.transaction = None;
+        self.session.roll_back_now();
+    }
+
+    /// Whether the last connection is still open, as far as is known without a request.
+    pub fn is_connected(&self) -> bool {
+        !self.session.is_closed()
+    }
+
     /// Rolls back any transaction, and waits until its locks are released.
     pub async fn close(mut self) {
         self.session.roll_back_now();
@@ -182,8 +204,8 @@ impl Driver {
         self.session.connection.drain().await.ok();
     }
 
-    /// Reads abandoned responses, and makes the server's transaction state agree with the caller's.
-    async fn settle(&mut self) {
+    /// Reads abandoned responses, and makes the server's transaction state agree with the caller's. Every statement begins with this.
+    pub async fn settle(&mut self) {
         let is_connected = self.session.connection.drain().await.is_ok();
         let state = is_connected.then(|| self.session.connection.transaction());
         match (state, &mut self.transaction) {

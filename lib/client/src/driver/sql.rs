@@ -53,6 +53,18 @@ impl Sql {
         }))
     }
 
+    /// A statement that will only be compiled.
+    pub(super) fn inert(text: &str) -> Self {
+        Self(Arc::new(Examined {
+            text: text.into(),
+            effect: Effect::Read,
+            control: None,
+            setting: None,
+            creates_state: false,
+            reads_counters: false,
+        }))
+    }
+
     /// The statement as it was given.
     pub fn text(&self) -> &str {
         &self.0.text

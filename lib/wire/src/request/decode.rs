@@ -196,7 +196,7 @@ pub fn decoded_request_bytes(header: Header, body: &Bytes) -> usize {
 fn run(r: &mut Reader) -> Result<Request, WireError> {
     let (db, sql) = (r.u64("a database id")?, r.text()?);
     let (runs, params) = (r.u64("a number of runs")?, decode_values(r)?);
-    if !(1..=MAX_RUNS).contains(&runs) || !(params.len() as u64).is_multiple_of(runs) {
+    if runs > MAX_RUNS || !(params.len() as u64).is_multiple_of(runs) {
         return Err(WireError::CountTooLarge {
             what: "runs",
             count: runs,

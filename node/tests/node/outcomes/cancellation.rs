@@ -1,14 +1,8 @@
 //! Drops the future of every public async method at each of its await points. No lock may be left, and the next write
 //! must commit.
-//!
-//! Each poll gets a cooperative budget of one operation, so that the future also yields where it would not have to wait.
-//! At each point it is dropped twice: at once, while the server still works, and after it has been woken, with the
-//! response unread.
 
-use std::future::poll_fn;
 use std::path::Path;
-use std::pin::{Pin, pin};
-use std::task::Poll;
+use std::pin::Pin;
 use std::time::Duration;
 
 use ferrolite_client::users::{Key, Level, NewUser, rqlite};
@@ -16,14 +10,9 @@ use ferrolite_client::{
     ChangesOptions, Client, ConversionOptions, Error, ImportOptions, MigrationOptions, Result,
     Role, Session, Staleness, Transaction, TransactionMode,
 };
-use tokio::task::coop::poll_proceed;
 
+use super::await_points::{Point, cancel_at, points};
 use super::{Fixture, NEVER, Route, on_each_route};
-
-/// The number of operations that tokio allows a task in one poll.
-const BUDGET: usize = 128;
-/// More await points than any method has.
-const MAX_POINTS: usize = 2000;
 
 /// Each of these leaves the sum of `ledger` at zero, unless it is torn apart.
 const PAIR: &str = "INSERT INTO ledger VALUES (1), (-1)";
@@ -49,37 +38,6 @@ macro_rules! cases {
         }))),*];
         cases
     }};
-}
-
-/// An await point, and whether the future is dropped only after it has been woken there.
-#[derive(Debug, Clone, Copy)]
-struct Point {
-    polls: usize,
-    is_woken: bool,
-}
-
-fn points() -> impl Iterator<Item = Point> {
-    (1..MAX_POINTS).flat_map(|polls| [false, true].map(|is_woken| Point { polls, is_woken }))
-}
-
-/// Returns `None` if the future was dropped at `point`.
-async fn cancel_at<T>(point: Point, future: impl Future<Output = T>) -> Option<T> {
-    let (mut future, mut polls) = (pin!(future), 0);
-    tokio::task::yield_now().await;
-    poll_fn(|context| {
-        if polls == point.polls {
-            return Poll::Ready(None);
-        }
-        for _ in 1..BUDGET {
-            std::task::ready!(poll_proceed(context)).made_progress();
-        }
-        polls += 1;
-        match future.as_mut().poll(context) {
-            Poll::Pending if polls == point.polls && !point.is_woken => Poll::Ready(None),
-            polled => polled.map(Some),
-        }
-    })
-    .await
 }
 
 /// Runs `attempt` at each point, until its future completes. It must then succeed.

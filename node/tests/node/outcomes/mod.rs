@@ -1,5 +1,6 @@
 //! What the Rust client reports is what happened: remotely, embedded, and with a server that sends no state reports.
 
+mod await_points;
 mod cancellation;
 mod driver;
 mod migrations;

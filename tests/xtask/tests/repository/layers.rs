@@ -12,6 +12,7 @@ const CRATES: &[&str] = &[
     "lib/memory",
     "lib/sql-text",
     "lib/search",
+    "sql/describe",
     "sql/bytecode",
     "sql/runtime",
     "sql/functions",
