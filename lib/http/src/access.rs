@@ -12,6 +12,7 @@ use hyper::{HeaderMap, Method, StatusCode};
 
 use crate::forward::{self, FORWARDED};
 use crate::refusal::Refusal;
+use crate::replicas;
 
 /// The unverified credentials of a request.
 #[derive(Clone, PartialEq, Eq)]
@@ -218,6 +219,7 @@ pub(crate) fn check(route: &str, method: &Method, rights: Rights) -> Result<Righ
         // Probes have no credentials, and these routes disclose little.
         "/livez" | "/readyz" | "/health" | "/version" | "/v1" | "/v2" | "/v3" => only(Rights::NONE),
         "/db/query" | "/db/sql" | "/db/backup" | "/db/changes" => only(Rights::READ),
+        route if replicas::handles(route) => only(Rights::READ),
         "/db/execute" | "/db/load" => (rights.write, all),
         "/boot" => (rights.replace, all),
         "/db/request" => (rights.read && rights.write, all),

@@ -37,6 +37,7 @@ mod pretty;
 mod proxy;
 mod query_string;
 mod refusal;
+mod replicas;
 mod reply;
 mod repoll;
 mod route;
@@ -60,6 +61,7 @@ pub use self::node::{
 pub use self::permit::{Authority, Pending, Permit};
 pub use self::proxy::{Cluster, NoSession, Proxy};
 pub use self::refusal::Refusal;
+pub use self::replicas::ReplicaFrames;
 pub use self::server::{Options, Server, is_http};
 pub use self::status_page::{
     AttachedActivity, BackupState, Database, Disk, Load, MemberInfo, Protection, Report, RoundTrip,

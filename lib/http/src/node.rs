@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -17,6 +18,7 @@ use crate::execution::control;
 use crate::metrics::Family;
 use crate::permit::Permit;
 use crate::refusal::Refusal;
+use crate::replicas::ReplicaFrames;
 use crate::status_page::{Protection, Report, StatementStats};
 use crate::upload::Upload;
 
@@ -245,6 +247,36 @@ pub trait Node: Send + Sync + 'static {
         }
     }
 
+    /// Returns a generation that starts with the current state of a database, for a new embedded replica. The database
+    /// need not exist if the client `may_create` it. By default there are no replicas.
+    fn replica_generation(
+        &self,
+        _database: &str,
+        _may_create: bool,
+    ) -> impl Future<Output = Result<u32, Failure>> + Send {
+        async { Err(no_replicas()) }
+    }
+
+    /// Streams the SQLite file at the start of a [generation](Self::replica_generation).
+    fn replica_export(
+        &self,
+        _database: &str,
+        _generation: u32,
+        _file: &mut impl Chunks,
+    ) -> impl Future<Output = Result<(), Failure>> + Send {
+        async { Err(no_replicas()) }
+    }
+
+    /// Returns the first of these frames of a generation, which are counted from 1, and perhaps the following ones.
+    fn replica_frames(
+        &self,
+        _database: &str,
+        _generation: u32,
+        _frames: Range<u32>,
+    ) -> impl Future<Output = Result<ReplicaFrames, Failure>> + Send {
+        async { Err(no_replicas()) }
+    }
+
     /// Returns the readiness checks. The first is whether a leader is known.
     fn checks(&self) -> Vec<Check>;
 
@@ -308,6 +340,13 @@ pub trait Node: Send + Sync + 'static {
         let _ = id;
         async { false }
     }
+}
+
+fn no_replicas() -> Failure {
+    Failure::new(
+        ErrorCode::DQLITE_NOTFOUND,
+        "this node does not support embedded replicas",
+    )
 }
 
 /// A database session, which owns a transaction, temporary tables and the last rowid.

@@ -18,10 +18,10 @@ pub(crate) const NAMESPACE: HeaderName = HeaderName::from_static("x-namespace");
 pub(crate) const WEBSOCKET: &str = "websocket";
 
 /// Database routes that have only one segment.
-const DATABASE_PATHS: [&str; 2] = ["/boot", "/dump"];
+const DATABASE_PATHS: [&str; 3] = ["/boot", "/dump", "/info"];
 
 /// The first segments of database routes.
-const APIS: [&str; 4] = ["db", "v1", "v2", "v3"];
+const APIS: [&str; 6] = ["db", "export", "sync", "v1", "v2", "v3"];
 
 /// Cluster routes that are also accepted after a database name, because some clients append every path to their base
 /// URL.
@@ -32,7 +32,9 @@ const CLUSTER_PATHS: [&str; 6] = [
 /// Routes that match by prefix. A route must precede any route that is a prefix of it.
 ///
 /// rqlite matches only the beginning of a path, and its users rely on that.
-const PREFIXES: [&str; 15] = [
+const PREFIXES: [&str; 17] = [
+    "/export/",
+    "/sync/",
     "/db/changes",
     "/db/execute",
     "/db/query",
@@ -49,9 +51,10 @@ const PREFIXES: [&str; 15] = [
     "/nodes",
     "/readyz",
 ];
-const EXACT: [&str; 19] = [
+const EXACT: [&str; 20] = [
     "/",
     "/dump",
+    "/info",
     "/ui",
     "/console",
     "/console/",
@@ -130,6 +133,11 @@ pub(crate) fn path(database: &str, route: &str) -> String {
 /// Splits `NAME/db/…`.
 fn split(path: &str) -> Option<(&str, &str)> {
     let (name, rest) = path.split_at(path.find('/')?);
+    // Some clients append a path to a base URL that ends with a slash.
+    let rest = rest
+        .strip_prefix('/')
+        .filter(|it| it.starts_with('/'))
+        .unwrap_or(rest);
     let api = rest.split('/').nth(1)?;
     let is_known =
         APIS.contains(&api) || DATABASE_PATHS.contains(&rest) || CLUSTER_PATHS.contains(&rest);

@@ -10,10 +10,13 @@ pub const DATABASE: &str = "ferrolite.users";
 /// The internal database that lists the databases with change data capture, and their delivery positions.
 pub const CHANGES_DATABASE: &str = "ferrolite.changes";
 
+/// The internal database with the pages that libSQL's embedded replicas download.
+pub const REPLICAS_DATABASE: &str = "ferrolite.replicas";
+
 /// Returns whether a database is internal to the cluster. The comparison ignores case, because some file systems do.
 #[must_use]
 pub fn is_internal(database: &str) -> bool {
-    let mut internal = [DATABASE, CHANGES_DATABASE].into_iter();
+    let mut internal = [DATABASE, CHANGES_DATABASE, REPLICAS_DATABASE].into_iter();
     internal.any(|name| name.eq_ignore_ascii_case(database))
 }
 

@@ -19,6 +19,7 @@ use super::Connection;
 use crate::sessions::client_database::require_database;
 use crate::sessions::failure::Failure;
 use crate::sessions::import::check_droppable;
+use crate::sessions::replica_histories;
 
 impl Connection {
     pub(super) async fn drop_database(&mut self, name: String) -> Result<Response, Failure> {
@@ -26,6 +27,7 @@ impl Connection {
         self.wait_until_serving().await?;
         require_database(&self.context.handle, &name).await?;
         let user = self.access.name().await;
+        replica_histories::end(&self.context.handle, &name).await?;
         self.context.handle.delete_database(name, user).await?;
         Ok(Response::Empty)
     }

@@ -131,6 +131,29 @@ impl Export {
         u64::from(self.copy.pages()) * u64::from(self.page_size)
     }
 
+    #[cfg(feature = "http")]
+    pub(crate) fn pages(&self) -> u32 {
+        self.copy.pages()
+    }
+
+    /// Reads one page. Blocks on the disk.
+    #[cfg(feature = "http")]
+    pub(crate) fn read(&self, page_no: u32, page: &mut [u8]) -> Result<(), Failure> {
+        Ok(self.copy.read(page_no, page)?)
+    }
+
+    /// Whether the snapshot can no longer be read.
+    #[cfg(feature = "http")]
+    pub(crate) fn is_closed(&self) -> bool {
+        self.snapshot.database().sql.is_closed() || self.snapshot.is_too_old()
+    }
+
+    /// Whether the database has been written since.
+    #[cfg(feature = "http")]
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.snapshot.database().committed_through().index > self.index
+    }
+
     /// Streams all pages to a client, with backpressure. The header is set to rollback journal mode, so that the file opens
     /// anywhere.
     pub(crate) async fn send(self, client: &mut impl PageSink) -> Result<(), Failure> {

@@ -28,6 +28,7 @@ use ferrolite_pager::format::{RawHeader, set_wal_mode};
 use ferrolite_pager::validate;
 use ferrolite_sql::convert::ConversionOptions;
 use ferrolite_sql::{NEWEST_SCHEMA_FORMAT, SCHEMA_COOKIE, SCHEMA_FORMAT, WriteLock, schema_cookie};
+use ferrolite_users::schema::REPLICAS_DATABASE;
 use ferrolite_wal::frames::PartWriter;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::oneshot;
@@ -39,6 +40,7 @@ pub(crate) use self::upload::FileUpload;
 
 use super::export::run_blocking;
 use super::failure::Failure;
+use super::replica_histories;
 use super::waiting::wait_for_write_lock;
 use crate::databases::live::{LiveDatabase, OpenRefusal};
 use crate::error::Error;
@@ -232,6 +234,11 @@ impl Import {
         };
         import.check_reserved().await?;
         import.check_members().await?;
+        // A restored journal would give its frame numbers to other pages a second time.
+        if import.database.name == REPLICAS_DATABASE {
+            return Ok(());
+        }
+        replica_histories::end(&import.handle, &import.database.name).await?;
         // The last part commits, so all earlier parts must have been accepted.
         import.wait(0).await?;
         if let Some(writer) = import.writer.take() {

@@ -34,6 +34,7 @@ mod linearizable;
 mod meter;
 pub(crate) mod params;
 mod readers;
+pub(crate) mod replica_histories;
 pub(crate) mod result_set;
 pub(crate) mod snapshots;
 pub(crate) mod stale;

@@ -41,6 +41,11 @@ impl HeldSnapshot {
         }
     }
 
+    #[cfg(feature = "http")]
+    pub(super) fn database(&self) -> &LiveDatabase {
+        &self.database
+    }
+
     pub(super) fn with(self, others: Vec<Self>) -> Self {
         Self { others, ..self }
     }

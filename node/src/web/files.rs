@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use ferrolite_http::{Chunks, Failure, ReadConsistency, Refusal, Upload};
+use ferrolite_pager::blank_page;
 
+use super::replicas::Snapshot;
 use super::session::{check_name, http_failure, staleness};
 use crate::changes::resume::export_position;
 use crate::context::Context;
@@ -51,6 +53,22 @@ pub(super) async fn export(
         page_size: handle.store.page_size,
     };
     copied.send(&mut file).await.map_err(http_failure)
+}
+
+/// Sends the file with which an embedded replica begins.
+pub(super) async fn export_for_replica(
+    snapshot: Snapshot,
+    page_size: u32,
+    chunks: &mut impl Chunks,
+) -> Result<(), Failure> {
+    let Some(snapshot) = snapshot else {
+        return chunks.take(blank_page(page_size).into()).await;
+    };
+    let mut file = File { chunks, page_size };
+    snapshot
+        .send_unmodified(&mut file)
+        .await
+        .map_err(http_failure)
 }
 
 pub(super) async fn import(

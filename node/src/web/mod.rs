@@ -23,6 +23,7 @@ mod process;
 mod progress;
 mod protection;
 mod readiness;
+mod replicas;
 mod session;
 mod webhook;
 

@@ -2,20 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus::{Change, Error as Rejection, Role as Given, State};
 use ferrolite_http::{
     ChangeSink, Check, Chunks, Credentials, Failure, Family, Forwarded, Leader, Node, Permit,
-    ReadConsistency, Refusal, Report, Rights, Role, StatementStats, Status, Subscription, Upload,
+    ReadConsistency, Refusal, ReplicaFrames, Report, Rights, Role, StatementStats, Status,
+    Subscription, Upload,
 };
 use ferrolite_wire::ErrorCode;
 
 use super::gate::HttpCaller;
 use super::overview::History;
 use super::pool::Pool;
-use super::session::{WebSession, http_failure};
+use super::replicas::Replicas;
+use super::session::{WebSession, check_name, http_failure};
 use super::{Parts, changes, counter_metrics, files, metrics, permit, process, readiness, webhook};
 use crate::context::Context;
 use crate::error::Error;
@@ -27,6 +30,7 @@ use crate::replica::handle::Handle;
 pub(super) struct NodeAdapter {
     parts: Parts,
     pool: Arc<Pool>,
+    replicas: Replicas,
     started: SystemTime,
     history: Arc<History>,
 }
@@ -34,6 +38,7 @@ pub(super) struct NodeAdapter {
 impl NodeAdapter {
     pub(super) fn new(parts: Parts, pool: Arc<Pool>, history: Arc<History>) -> Self {
         Self {
+            replicas: Replicas::new(parts.context.handle.clone()),
             parts,
             pool,
             started: SystemTime::now(),
@@ -247,6 +252,39 @@ impl Node for NodeAdapter {
         file: &mut impl Chunks,
     ) -> Result<(), Failure> {
         files::export(self.context(), database, reads, file).await
+    }
+
+    async fn replica_generation(&self, database: &str, may_create: bool) -> Result<u32, Failure> {
+        check_name(database)?;
+        Box::pin(self.replicas.generation(database, may_create))
+            .await
+            .map_err(http_failure)
+    }
+
+    async fn replica_export(
+        &self,
+        database: &str,
+        generation: u32,
+        file: &mut impl Chunks,
+    ) -> Result<(), Failure> {
+        let snapshot = Box::pin(self.replicas.start_of(database, generation)).await;
+        files::export_for_replica(
+            snapshot.map_err(http_failure)?,
+            self.context().page_size,
+            file,
+        )
+        .await
+    }
+
+    async fn replica_frames(
+        &self,
+        database: &str,
+        generation: u32,
+        frames: Range<u32>,
+    ) -> Result<ReplicaFrames, Failure> {
+        Box::pin(self.replicas.frames(database, generation, frames))
+            .await
+            .map_err(http_failure)
     }
 
     async fn changes(

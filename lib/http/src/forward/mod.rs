@@ -29,7 +29,7 @@ use crate::node::{Leader, Node};
 use crate::query_string::QueryString;
 use crate::refusal::{self, Refusal};
 use crate::upload::BufferedBody;
-use crate::{changes, hrana, members, route, rqlite};
+use crate::{changes, hrana, members, replicas, route, rqlite};
 
 /// Marks a request as forwarded, so that it is not forwarded again. The value lists the sender's rights.
 pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-ferrolite-forwarded");
@@ -75,7 +75,7 @@ pub(crate) fn needs_leader(route: &str, method: &Method, parameters: &QueryStrin
         "/db/request" | "/db/load" | "/boot" | "/remove" => true,
         "/leader" => method == Method::POST,
         "/v1/execute" | "/v1/batch" | "/v2/pipeline" | "/v3/pipeline" | "/v3/cursor" => true,
-        _ => false,
+        route => replicas::handles(route),
     }
 }
 

@@ -12,7 +12,7 @@ use ferrolite_memory::Account;
 use hyper::body::Incoming;
 use hyper::header::{HeaderValue, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use hyper::http::request;
-use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use tokio::time::Instant;
 
 pub(crate) use self::relay::Client;
@@ -38,7 +38,7 @@ use crate::route::{Target, WEBSOCKET};
 use crate::rqlite::foreign_keys::ConnectionSettings;
 use crate::server::Options;
 use crate::upload::{BufferedBody, Upload};
-use crate::{access, changes, health, hrana, proxy, rqlite, status_page};
+use crate::{access, changes, health, hrana, proxy, replicas, rqlite, status_page};
 
 /// Default timeout for waiting for a leader.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -68,6 +68,7 @@ pub(crate) struct Service<N: Node> {
 pub(crate) struct Call {
     pub(crate) route: &'static str,
     pub(crate) method: Method,
+    pub(crate) uri: Uri,
     pub(crate) database: String,
     /// The sender's rights.
     pub(crate) rights: Rights,
@@ -104,6 +105,7 @@ impl AuthorizedRequest<'_> {
         Call {
             route: self.route,
             method: head.method,
+            uri: head.uri,
             database: self.database.to_owned(),
             rights: self.sender.rights,
             user: self.sender.user.clone(),
@@ -398,6 +400,7 @@ impl<N: Node> Service<N> {
             }
             "/db/changes" => changes::answer(self, call).await,
             route if status_page::handles(route) => status_page::answer(self, call).await,
+            route if replicas::handles(route) => replicas::answer(self, call).await,
             route if hrana::handles(route) => hrana::answer(self, call).await,
             _ => rqlite::answer(self, call).await,
         }

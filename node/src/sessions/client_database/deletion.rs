@@ -6,6 +6,7 @@ use ferrolite_wire::ErrorCode;
 use super::{ClientDatabase, SessionState};
 use crate::sessions::failure::Failure;
 use crate::sessions::import::check_droppable;
+use crate::sessions::replica_histories;
 use crate::sessions::text::Text;
 
 impl ClientDatabase {
@@ -55,11 +56,14 @@ impl ClientDatabase {
         }
         // The write lock is held until the deletion completes, so that no other write intervenes.
         let (name, user) = (self.name.clone(), self.user().cloned());
-        let deleted = self.handle.delete_database(name, user).await;
+        let deleted = match replica_histories::end(&self.handle, &name).await {
+            Ok(()) => (self.handle.delete_database(name, user).await).map_err(Failure::from),
+            failed => failed,
+        };
         self.deletes = false;
         if let Err(error) = deleted {
             self.run(|session| session.sql.roll_back()).await?;
-            return Err(error.into());
+            return Err(error);
         }
         self.park_without_abort();
         Ok(end)

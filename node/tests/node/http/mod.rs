@@ -11,6 +11,7 @@ mod handover;
 mod outcomes;
 mod page;
 mod parameters;
+mod replicas;
 mod sql;
 mod state;
 mod statements;

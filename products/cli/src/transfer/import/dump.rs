@@ -22,7 +22,7 @@ use crate::sql::{Statement, classify, literal};
 use crate::transfer::{HEADER_PRAGMAS, rate, warn};
 
 /// The server checks a replacement of these databases only if it is an SQLite file.
-const SYSTEM_DATABASES: [&str; 2] = ["ferrolite.users", "ferrolite.changes"];
+const SYSTEM_DATABASES: [&str; 3] = ["ferrolite.users", "ferrolite.changes", "ferrolite.replicas"];
 
 /// The amount of SQL between two updates of the progress bar.
 const PROGRESS_BYTES: usize = 64 << 10;

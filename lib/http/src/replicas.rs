@@ -1,0 +1,91 @@
+//! The routes of libSQL's embedded replicas: `/info`, `/export/GENERATION` and `/sync/GENERATION/FROM/TO`.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ferrolite_memory::Purpose;
+use hyper::{Method, Response, StatusCode};
+
+use crate::body::{self, Body};
+use crate::memory::Footprint;
+use crate::node::Node;
+use crate::refusal::Refusal;
+use crate::reply::{self, reply};
+use crate::service::{Call, Service};
+
+const BINARY: &str = "application/octet-stream";
+
+/// The response to a replica's request for frames.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ReplicaFrames {
+    /// One or more frames in the format of SQLite's WAL.
+    Some(Vec<u8>),
+    /// The generation has no more frames.
+    End {
+        /// The client continues with the next generation until it has reached this one.
+        newest: u32,
+    },
+}
+
+pub(crate) fn handles(route: &str) -> bool {
+    matches!(route, "/info" | "/export/" | "/sync/")
+}
+
+pub(crate) async fn answer<N: Node>(
+    service: &Service<N>,
+    call: Call,
+) -> Result<Response<Body>, Refusal> {
+    if call.method != Method::GET {
+        let message = "a replica cannot push pages; turn off offline writes, so that the client sends its SQL";
+        return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, message));
+    }
+    respond(service, call).await.map_err(|mut refusal| {
+        // Clients take both for the end of a generation.
+        refusal.status = match refusal.status {
+            StatusCode::BAD_REQUEST => StatusCode::CONFLICT,
+            StatusCode::INTERNAL_SERVER_ERROR => StatusCode::SERVICE_UNAVAILABLE,
+            other => other,
+        };
+        refusal
+    })
+}
+
+async fn respond<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>, Refusal> {
+    let (node, database) = (Arc::clone(&service.node), call.database);
+    let (_, numbers) = call.uri.path().rsplit_once(call.route).unwrap_or_default();
+    let numbers: Option<Vec<u32>> = numbers
+        .split_terminator('/')
+        .map(|it| it.parse().ok())
+        .collect();
+    match (call.route, numbers.as_deref()) {
+        ("/info", _) => {
+            let generation = node
+                .replica_generation(&database, call.rights.write)
+                .await?;
+            Ok(reply::json(format!(
+                r#"{{"current_generation":{generation}}}"#
+            )))
+        }
+        ("/export/", Some(&[generation])) => {
+            let file = body::produce(&service.memory, move |mut out| async move {
+                node.replica_export(&database, generation, &mut out).await?;
+                Ok(out)
+            });
+            Ok(reply(StatusCode::OK, BINARY, file.await?))
+        }
+        ("/sync/", Some(&[generation, from, to])) if (1..to).contains(&from) => Ok(
+            match node.replica_frames(&database, generation, from..to).await? {
+                ReplicaFrames::Some(frames) => {
+                    let mut memory = Footprint::new(&service.memory, Purpose::Responses);
+                    memory.grow(frames.capacity())?;
+                    reply(StatusCode::OK, BINARY, Body::Whole(memory.attach(frames)))
+                }
+                ReplicaFrames::End { newest } => {
+                    let end = Bytes::from(format!(r#"{{"generation":{newest}}}"#));
+                    reply(StatusCode::BAD_REQUEST, reply::JSON, Body::Whole(end))
+                }
+            },
+        ),
+        _ => Err(Refusal::new(StatusCode::NOT_FOUND, "")),
+    }
+}

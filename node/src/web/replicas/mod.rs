@@ -1,0 +1,200 @@
+//! Serves libSQL's embedded replicas, on the leader.
+//!
+//! A client downloads the file at the start of a generation, and then asks for WAL frames by their numbers. When one has read all
+//! frames, the leader takes a snapshot and [appends](updates) the pages that have [`changed`] since the last one to the [`journal`].
+//! That is a replicated database, so the numbers survive failovers and snapshots. It costs nothing while no client asks.
+//!
+//! **The end of a sync.** A client asks until it is told that there are no frames, which under constant writes is never. But it
+//! must not be told so if its request begins a new sync. A response that reaches the current state of a busy database therefore
+//! ends with an uncommitted frame. The client then asks for the second frame of a batch, which no other request does. It is told
+//! that there are no more, and discards that frame.
+
+mod changed;
+mod journal;
+mod tickets;
+mod updates;
+
+use std::ops::Range;
+
+use ferrolite_http::ReplicaFrames;
+use ferrolite_memory::{Charge, Purpose};
+use ferrolite_users::schema::is_internal;
+use ferrolite_wire::ErrorCode;
+use tokio::sync::Semaphore;
+
+use self::journal::{BATCH_FRAMES, Batch, FRAME_BYTES, History, Journal, PAGE_BYTES};
+use self::tickets::Tickets;
+pub(super) use self::updates::Snapshot;
+use self::updates::Updaters;
+use crate::replica::handle::Handle;
+use crate::sessions::client_database::require_database;
+use crate::sessions::export::Export;
+use crate::sessions::failure::Failure;
+
+/// The most frames of a response.
+const MAX_FRAMES: u32 = 128;
+/// The memory of a snapshot that waits for its client.
+const SNAPSHOT_BYTES: usize = 128 << 10;
+/// The number of requests that read the journal at once.
+const READERS: usize = 4;
+
+/// See the [module](self).
+pub(super) struct Replicas {
+    handle: Handle,
+    updaters: Updaters,
+    /// The states at the start of generations, until their clients download them.
+    starts: Tickets<u32, (Snapshot, Charge)>,
+    /// The generation and the frame with which a client will end its sync.
+    ends: Tickets<(u32, u32), ()>,
+    readers: Semaphore,
+}
+
+fn gone(reason: &str) -> Failure {
+    let message = format!(
+        "{reason}; delete the local file with its -info, -wal and -shm files, and open the replica again"
+    );
+    Failure::new(ErrorCode::RANGE_CHANGES, message)
+}
+
+fn other_history() -> Failure {
+    gone("this replica is too far behind, or its database was dropped, replaced or restored")
+}
+
+/// A client before libsql 0.9.16 does not discard an uncommitted frame, and gets this error from then on.
+fn interrupted() -> Failure {
+    let message = "the sync was interrupted; repeat it. If this persists, upgrade the client and delete the local files";
+    Failure::new(ErrorCode::MISUSE, message)
+}
+
+impl Replicas {
+    pub(super) fn new(handle: Handle) -> Self {
+        Self {
+            handle,
+            updaters: Updaters::default(),
+            starts: Tickets::default(),
+            ends: Tickets::default(),
+            readers: Semaphore::new(READERS),
+        }
+    }
+
+    /// Returns a generation that starts with the current state, and keeps that state for [`start_of`](Self::start_of).
+    pub(super) async fn generation(&self, name: &str, may_create: bool) -> Result<u32, Failure> {
+        if is_internal(name) || self.handle.store.page_size as usize != PAGE_BYTES {
+            let message = "embedded replicas need pages of 4096 bytes, and a database that is not a system database";
+            return Err(Failure::new(ErrorCode::MISUSE, message));
+        }
+        // Otherwise a client that can only read could fill the journal with names.
+        if !may_create {
+            require_database(&self.handle, name).await?;
+        }
+        let account = &self.handle.store.memory.account;
+        let mut charge = account.reserve(Purpose::Responses, SNAPSHOT_BYTES)?;
+        charge.settle(SNAPSHOT_BYTES);
+        Journal::open(&self.handle, name).create_tables().await?;
+        let updater = self.updaters.of(name);
+        let (generation, snapshot) = updater.start_generation(&self.handle, name).await?;
+        self.starts.issue(name, generation, (snapshot, charge));
+        Ok(generation)
+    }
+
+    /// Returns the state at the start of a generation.
+    pub(super) async fn start_of(&self, name: &str, generation: u32) -> Result<Snapshot, Failure> {
+        self.read(name, generation, 1..1).await?;
+        let kept = self.starts.redeem(name, generation).map(|(it, _)| it);
+        if let Some(snapshot) = kept.filter(|it| !it.as_ref().is_some_and(Export::is_closed)) {
+            return Ok(snapshot);
+        }
+        let updater = self.updaters.of(name);
+        match updater.start_generation(&self.handle, name).await? {
+            (current, snapshot) if current == generation => Ok(snapshot),
+            _ => Err(Failure::new(
+                ErrorCode::RANGE_CHANGES,
+                "the start of this generation is no longer available; open the replica again",
+            )),
+        }
+    }
+
+    /// Returns frames from the start of `wanted`. A client that asks until the end has every write that preceded its first request.
+    pub(super) async fn frames(
+        &self,
+        name: &str,
+        generation: u32,
+        wanted: Range<u32>,
+    ) -> Result<ReplicaFrames, Failure> {
+        let from = wanted.start;
+        let to = wanted.end.min(from.saturating_add(MAX_FRAMES));
+        let takes_batches = to - from >= BATCH_FRAMES;
+        if takes_batches && self.ends.redeem(name, (generation, from)).is_some() {
+            return Ok(ReplicaFrames::End { newest: generation });
+        }
+        let (mut history, _) = self.read(name, generation, from..from).await?;
+        let mut is_busy = false;
+        if generation == history.generation && to > history.frames {
+            match from.saturating_sub(history.frames) {
+                0 | 1 => {}
+                2 => return Err(interrupted()),
+                _ => return Err(other_history()),
+            }
+            let update = self.updaters.of(name).update(&self.handle, name).await?;
+            (history, is_busy) = (update.history, update.busy_until.is_some());
+        }
+        // Later frames stay unread, so that the response can end with this state.
+        let end = (generation == history.generation).then_some(history.frames + 1);
+        let to = end.map_or(to, |end| to.min(end));
+        let batches = match from < to {
+            true => self.read(name, generation, from..to).await?.1,
+            false => Vec::new(),
+        };
+        let (Some(first), Some(last)) = (batches.first(), batches.last()) else {
+            let newest = history.generation;
+            return Ok(ReplicaFrames::End { newest });
+        };
+        if takes_batches && first.first != from {
+            return Err(interrupted());
+        }
+        let mut frames = join(&batches, from..to);
+        let next = last.first + last.frames;
+        if is_busy && takes_batches && end == Some(next) {
+            journal::push_uncommitted_copy(&mut frames);
+            self.ends.issue(name, (generation, next + 1), ());
+        }
+        Ok(ReplicaFrames::Some(frames))
+    }
+
+    /// Returns the history, which must have this generation, and the batches with these frames.
+    async fn read(
+        &self,
+        name: &str,
+        generation: u32,
+        frames: Range<u32>,
+    ) -> Result<(History, Vec<Batch>), Failure> {
+        let _reader = self.readers.acquire().await;
+        let mut journal = Journal::open(&self.handle, name);
+        let batches = match frames.is_empty() {
+            true => Vec::new(),
+            false => journal.batches(generation, frames).await?,
+        };
+        // In this order, the batches cannot have been deleted before they were read.
+        let Some(history) = journal.existing_history().await? else {
+            self.updaters.forget(name);
+            return Err(other_history());
+        };
+        match (history.oldest..=history.generation).contains(&generation) {
+            true => Ok((history, batches)),
+            false => Err(other_history()),
+        }
+    }
+}
+
+/// Concatenates these frames of the batches, with room for one more.
+fn join(batches: &[Batch], wanted: Range<u32>) -> Vec<u8> {
+    let bytes: usize = batches.iter().map(|it| it.content.len()).sum();
+    let mut joined = Vec::with_capacity(bytes + FRAME_BYTES);
+    for batch in batches {
+        let frames = (batch.first..).zip(batch.content.chunks(FRAME_BYTES));
+        for (_, frame) in frames.filter(|(number, _)| wanted.contains(number)) {
+            joined.extend_from_slice(frame);
+        }
+    }
+    joined
+}

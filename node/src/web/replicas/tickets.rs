@@ -1,0 +1,58 @@
+//! What one request of a replica leaves for its next one. Clients have no identity, so equal tickets are interchangeable.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::task::AbortHandle;
+
+/// How long a ticket waits for its client.
+const LIFETIME: Duration = Duration::from_secs(10);
+const MAX_TICKETS: usize = 1024;
+
+struct Ticket<K, V> {
+    database: String,
+    key: K,
+    value: V,
+    /// The task that removes the ticket when it expires.
+    expiry: AbortHandle,
+}
+
+/// See the [module](self).
+pub(super) struct Tickets<K, V>(Arc<Mutex<Vec<Ticket<K, V>>>>);
+
+impl<K, V> Default for Tickets<K, V> {
+    fn default() -> Self {
+        Self(Arc::default())
+    }
+}
+
+impl<K: PartialEq + Send + 'static, V: Send + 'static> Tickets<K, V> {
+    /// Keeps a value. At the limit, the oldest ticket is dropped.
+    pub(super) fn issue(&self, database: &str, key: K, value: V) {
+        let (all, mut tickets) = (Arc::downgrade(&self.0), self.0.lock());
+        if tickets.len() == MAX_TICKETS {
+            tickets.remove(0).expiry.abort();
+        }
+        let expiry = tokio::spawn(async move {
+            tokio::time::sleep(LIFETIME).await;
+            if let Some(all) = all.upgrade() {
+                all.lock().retain(|it| it.expiry.id() != tokio::task::id());
+            }
+        });
+        tickets.push(Ticket {
+            database: database.to_owned(),
+            key,
+            value,
+            expiry: expiry.abort_handle(),
+        });
+    }
+
+    pub(super) fn redeem(&self, database: &str, key: K) -> Option<V> {
+        let mut tickets = self.0.lock();
+        let at = (tickets.iter()).rposition(|it| it.key == key && it.database == database)?;
+        let ticket = tickets.remove(at);
+        ticket.expiry.abort();
+        Some(ticket.value)
+    }
+}

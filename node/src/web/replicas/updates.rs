@@ -1,0 +1,178 @@
+//! Brings a database's history up to date. Requests that arrive during an update share the next one.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use ferrolite_consensus::Index;
+use ferrolite_wire::ErrorCode;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::journal::{History, Journal};
+use super::{changed, other_history};
+use crate::replica::handle::Handle;
+use crate::sessions::export::{Export, run_blocking};
+use crate::sessions::failure::Failure;
+use crate::sessions::replica_histories;
+
+/// A history begins at a random generation up to this one, so that a replica of another history does not find its own.
+const MAX_FIRST_GENERATION: u64 = 1 << 31;
+/// While a database is written, an update is followed by a pause of this many times its duration, up to a limit.
+const PAUSE_FACTOR: u32 = 9;
+const MAX_PAUSE: Duration = Duration::from_millis(250);
+/// How often an update checks whether this node's log has caught up with the quorum's.
+const LOG_POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// The content of a database at one moment. `None` if it does not exist yet.
+pub(in crate::web) type Snapshot = Option<Export>;
+
+/// The updaters of the databases that have had requests.
+#[derive(Default)]
+pub(super) struct Updaters(Mutex<HashMap<String, Arc<Updater>>>);
+
+impl Updaters {
+    pub(super) fn of(&self, name: &str) -> Arc<Updater> {
+        Arc::clone(self.0.lock().entry(name.to_owned()).or_default())
+    }
+
+    pub(super) fn forget(&self, name: &str) {
+        self.0.lock().remove(name);
+    }
+}
+
+/// See the [module](self).
+#[derive(Default)]
+pub(super) struct Updater {
+    begun: AtomicU64,
+    last: tokio::sync::Mutex<Option<Update>>,
+}
+
+/// The outcome of an update.
+#[derive(Clone, Copy)]
+pub(super) struct Update {
+    number: u64,
+    pub(super) history: History,
+    /// The database is unchanged from the history's index up to this one.
+    checked: Index,
+    /// Set if the database was written during the update. The next one waits until then.
+    pub(super) busy_until: Option<Instant>,
+}
+
+impl Updater {
+    /// Returns a history that has every write that preceded the call.
+    pub(super) async fn update(&self, handle: &Handle, name: &str) -> Result<Update, Failure> {
+        let arrived = self.begun.load(Ordering::SeqCst);
+        let mut last = self.last.lock().await;
+        match *last {
+            Some(shared) if shared.number > arrived => Ok(shared),
+            _ => Ok(self.run(handle, name, &mut last, false).await?.0),
+        }
+    }
+
+    /// Returns a generation that starts with the current state, and that state. Begins a history if there is none.
+    pub(super) async fn start_generation(
+        &self,
+        handle: &Handle,
+        name: &str,
+    ) -> Result<(u32, Snapshot), Failure> {
+        let (update, snapshot) = self
+            .run(handle, name, &mut *self.last.lock().await, true)
+            .await?;
+        Ok((update.history.generation, snapshot))
+    }
+
+    async fn run(
+        &self,
+        handle: &Handle,
+        name: &str,
+        last: &mut Option<Update>,
+        starts: bool,
+    ) -> Result<(Update, Snapshot), Failure> {
+        // A new replica does not wait: its own download takes much longer.
+        if let Some(until) = last.and_then(|it| it.busy_until).filter(|_| !starts) {
+            sleep_until(until).await;
+        }
+        let (number, begun) = (
+            self.begun.fetch_add(1, Ordering::SeqCst) + 1,
+            Instant::now(),
+        );
+        let mut journal = Journal::open(handle, name);
+        let mut known = journal.history().await?;
+        let (snapshot, index) = snapshot(handle, name).await?;
+        let mut pages = BTreeSet::new();
+        if let Some(history) = known {
+            let checked = last.filter(|it| it.history.log_index == history.log_index);
+            let after = checked.map_or(history.log_index, |it| it.checked);
+            pages = changed_pages(handle, name, after, index).await?;
+            // A leader of an earlier release has dropped the database.
+            if !pages.is_empty() && snapshot.is_none() {
+                replica_histories::end(handle, name).await?;
+                known = None;
+            }
+        }
+        let mut history = match known {
+            Some(history) => history,
+            None if starts => History::new(first_generation(handle)?, index),
+            None => return Err(other_history()),
+        };
+        let snapshot = snapshot.map(Arc::new);
+        let changed = snapshot
+            .as_ref()
+            .filter(|_| known.is_some() && !pages.is_empty());
+        if known.is_none() || changed.is_some() || starts && history.frames > 0 {
+            journal.begin(known).await?;
+            if let Some(snapshot) = changed {
+                journal.append(&mut history, snapshot, pages).await?;
+            }
+            if starts && history.frames > 0 {
+                history.next_generation();
+            }
+            journal.commit(history).await?;
+        }
+        let is_busy = snapshot.as_ref().is_some_and(|it| it.is_outdated());
+        let pause = (begun.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE);
+        let update = Update {
+            number,
+            history,
+            checked: index.max(history.log_index),
+            busy_until: is_busy.then(|| Instant::now() + pause),
+        };
+        *last = Some(update);
+        let snapshot = snapshot.map(|it| Arc::into_inner(it).ok_or_else(Failure::engine_failed));
+        Ok((update, snapshot.transpose()?))
+    }
+}
+
+fn first_generation(handle: &Handle) -> Result<u32, Failure> {
+    let random = handle.store.random().next()? % MAX_FIRST_GENERATION;
+    Ok(u32::try_from(random).unwrap_or(0) + 1)
+}
+
+/// Also returns the log index of the snapshot.
+async fn snapshot(handle: &Handle, name: &str) -> Result<(Snapshot, Index), Failure> {
+    let before = handle.status.borrow().applied;
+    match Export::newest(handle, name).await {
+        Ok(export) => {
+            let index = export.index;
+            Ok((Some(export), index))
+        }
+        Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => Ok((None, before)),
+        Err(failure) => Err(failure),
+    }
+}
+
+async fn changed_pages(
+    handle: &Handle,
+    name: &str,
+    after: Index,
+    through: Index,
+) -> Result<BTreeSet<u32>, Failure> {
+    while handle.store.log.last_index() < through {
+        handle.confirm().await?;
+        sleep(LOG_POLL_INTERVAL).await;
+    }
+    let (store, name) = (Arc::clone(&handle.store), name.to_owned());
+    Ok(run_blocking(move || changed::pages(&store, &name, after, through)).await??)
+}
