@@ -3,12 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ferrolite_memory::Purpose;
 use hyper::{Method, Response, StatusCode};
 
 use crate::body::{self, Body};
-use crate::memory::Footprint;
-use crate::node::Node;
+use crate::node::{Chunks, Node};
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
 use crate::service::{Call, Service};
@@ -18,8 +16,8 @@ const BINARY: &str = "application/octet-stream";
 /// The response to a replica's request for frames.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplicaFrames {
-    /// One or more frames in the format of SQLite's WAL.
-    Some(Vec<u8>),
+    /// One or more frames in the format of SQLite's WAL, in chunks that responses may share.
+    Some(Vec<Bytes>),
     /// The generation has no more frames.
     End {
         /// The client continues with the next generation until it has reached this one.
@@ -75,10 +73,14 @@ async fn respond<N: Node>(service: &Service<N>, call: Call) -> Result<Response<B
         }
         ("/sync/", Some(&[generation, from, to])) if (1..to).contains(&from) => Ok(
             match node.replica_frames(&database, generation, from..to).await? {
-                ReplicaFrames::Some(frames) => {
-                    let mut memory = Footprint::new(&service.memory, Purpose::Responses);
-                    memory.grow(frames.capacity())?;
-                    reply(StatusCode::OK, BINARY, Body::Whole(memory.attach(frames)))
+                ReplicaFrames::Some(chunks) => {
+                    let frames = body::produce(&service.memory, move |mut out| async move {
+                        for chunk in chunks {
+                            out.take(chunk).await?;
+                        }
+                        Ok(out)
+                    });
+                    reply(StatusCode::OK, BINARY, frames.await?)
                 }
                 ReplicaFrames::End { newest } => {
                     let end = Bytes::from(format!(r#"{{"generation":{newest}}}"#));

@@ -47,7 +47,8 @@ async fn compare(
     println!("| {name} | {sqlx:.0} | {own:.0} | {ratio:.2} |");
 }
 
-#[tokio::main]
+// A service calls from a worker of its runtime, where the pool returns a connection without waking another thread.
+#[tokio::main(flavor = "current_thread")]
 async fn main() {
     let url = std::env::var("DATABASE_URL").expect("DATABASE_URL");
     let pool = FerrolitePoolOptions::new().max_connections(16);

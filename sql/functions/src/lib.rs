@@ -121,12 +121,14 @@ pub fn expr(function: &str, arguments: Vec<Expr>) -> Expr {
     }
 }
 
-/// Returns the arity of an aggregate that is not one of the engine's own: a [percentile], or one of the [application]
-/// or the [library].
+/// Returns the arity of an aggregate that the engine does not resolve as one of its own: a [percentile], its extension
+/// `stddev()`, or one of the [application] or the [library].
 pub fn added_aggregate(name: &str) -> Option<RangeInclusive<usize>> {
     percentile::arity(name).or_else(|| match application::find(name) {
         Some(function) => function.is_aggregate().then(|| function.0.arity.clone()),
-        None => (library::is_aggregate(name) || name == application::session::DISPATCHER)
+        None => (library::is_aggregate(name)
+            || name.eq_ignore_ascii_case("stddev")
+            || name == application::session::DISPATCHER)
             .then_some(1..=1),
     })
 }

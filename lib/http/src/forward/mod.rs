@@ -239,6 +239,8 @@ impl Forwarder {
             };
             // hyper returns the request if the connection was closed before it was sent.
             let Some(unsent) = error.take_message() else {
+                // The node's other connections may not have closed yet, and would make the next outcome unknown too.
+                self.pool.clear();
                 return Err(lost(error.error()));
             };
             request = unsent;

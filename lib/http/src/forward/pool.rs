@@ -96,6 +96,10 @@ impl ConnectionPool {
         Some(links.remove(free))
     }
 
+    pub(super) fn clear(&self) {
+        self.0.lock().links.clear();
+    }
+
     /// Keeps a connection for the next request. Its current response may still be arriving, and is not cut off if it is dropped.
     pub(crate) fn keep(&self, mut link: PooledConnection) {
         link.last_used = Instant::now();

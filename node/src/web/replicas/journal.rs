@@ -18,7 +18,7 @@ use crate::sessions::replica_histories;
 /// The only page size that the clients support.
 pub(super) const PAGE_BYTES: usize = 4096;
 const HEADER_BYTES: usize = 24;
-pub(super) const FRAME_BYTES: usize = HEADER_BYTES + PAGE_BYTES;
+const FRAME_BYTES: usize = HEADER_BYTES + PAGE_BYTES;
 /// The most frames of a batch. It has at least two, and only its last one can commit.
 pub(super) const BATCH_FRAMES: u32 = 64;
 /// A generation ends once it has this many frames. A client then checkpoints its WAL.
@@ -57,11 +57,26 @@ impl History {
 }
 
 /// Consecutive frames.
+#[derive(Clone)]
 pub(super) struct Batch {
     /// The number of its first frame, from 1.
     pub(super) first: u32,
     pub(super) frames: u32,
-    pub(super) content: Bytes,
+    content: Bytes,
+}
+
+impl Batch {
+    /// Returns those of these frames that it has.
+    pub(super) fn slice(&self, wanted: Range<u32>) -> Bytes {
+        let offset =
+            |number: u32| number.saturating_sub(self.first).min(self.frames) as usize * FRAME_BYTES;
+        self.content.slice(offset(wanted.start)..offset(wanted.end))
+    }
+
+    /// Returns its first frame again, which never commits.
+    pub(super) fn uncommitted_frame(&self) -> Bytes {
+        self.slice(self.first..self.first + 1)
+    }
 }
 
 /// A session on the journal, for one database. Dropping it rolls back its transaction.
@@ -200,7 +215,7 @@ impl<'a> Journal<'a> {
             history.next_generation();
         }
         let size = snapshot.pages();
-        let mut pages: Vec<u32> = pages.range(1..=size).copied().collect();
+        let mut pages: Vec<u32> = pages.into_iter().take_while(|it| *it <= size).collect();
         while pages.is_empty() || pages.len() % BATCH_FRAMES as usize == 1 {
             pages.push(1);
         }
@@ -275,12 +290,4 @@ fn encode(snapshot: &Export, pages: &[u32], size: u32) -> Result<Bytes, Failure>
         snapshot.read(*page_no, page)?;
     }
     Ok(frames.freeze())
-}
-
-/// Repeats the last frame, without its commit.
-pub(super) fn push_uncommitted_copy(frames: &mut Vec<u8>) {
-    let end = frames.len();
-    frames.extend_from_within(end.saturating_sub(FRAME_BYTES)..);
-    let size = frames.iter_mut().skip(end + size_of::<u32>());
-    size.take(size_of::<u32>()).for_each(|byte| *byte = 0);
 }

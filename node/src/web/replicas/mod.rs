@@ -11,6 +11,7 @@
 
 mod changed;
 mod journal;
+mod recent;
 mod tickets;
 mod updates;
 
@@ -22,7 +23,8 @@ use ferrolite_users::schema::is_internal;
 use ferrolite_wire::ErrorCode;
 use tokio::sync::Semaphore;
 
-use self::journal::{BATCH_FRAMES, Batch, FRAME_BYTES, History, Journal, PAGE_BYTES};
+use self::journal::{BATCH_FRAMES, Batch, History, Journal, PAGE_BYTES};
+use self::recent::Recent;
 use self::tickets::Tickets;
 pub(super) use self::updates::Snapshot;
 use self::updates::Updaters;
@@ -47,6 +49,7 @@ pub(super) struct Replicas {
     /// The generation and the frame with which a client will end its sync.
     ends: Tickets<(u32, u32), ()>,
     readers: Semaphore,
+    recent: Recent,
 }
 
 fn gone(reason: &str) -> Failure {
@@ -74,6 +77,7 @@ impl Replicas {
             starts: Tickets::default(),
             ends: Tickets::default(),
             readers: Semaphore::new(READERS),
+            recent: Recent::default(),
         }
     }
 
@@ -127,7 +131,16 @@ impl Replicas {
         if takes_batches && self.ends.redeem(name, (generation, from)).is_some() {
             return Ok(ReplicaFrames::End { newest: generation });
         }
-        let (mut history, _) = self.read(name, generation, from..from).await?;
+        // A request near the known end leads to an update, which reads the history.
+        let is_near_end =
+            |it: &History| it.generation == generation && (from - 1..to).contains(&it.frames);
+        let mut history = match self.updaters.last_history(name).filter(is_near_end) {
+            Some(history) => history,
+            None => {
+                let _reader = self.readers.acquire().await;
+                self.read(name, generation, from..from).await?.0
+            }
+        };
         let mut is_busy = false;
         if generation == history.generation && to > history.frames {
             match from.saturating_sub(history.frames) {
@@ -141,10 +154,9 @@ impl Replicas {
         // Later frames stay unread, so that the response can end with this state.
         let end = (generation == history.generation).then_some(history.frames + 1);
         let to = end.map_or(to, |end| to.min(end));
-        let batches = match from < to {
-            true => self.read(name, generation, from..to).await?.1,
-            false => Vec::new(),
-        };
+        let batches = self
+            .batches(name, generation, from..to, end.is_some())
+            .await?;
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else {
             let newest = history.generation;
             return Ok(ReplicaFrames::End { newest });
@@ -152,13 +164,38 @@ impl Replicas {
         if takes_batches && first.first != from {
             return Err(interrupted());
         }
-        let mut frames = join(&batches, from..to);
+        let mut frames: Vec<_> = batches.iter().map(|it| it.slice(from..to)).collect();
         let next = last.first + last.frames;
         if is_busy && takes_batches && end == Some(next) {
-            journal::push_uncommitted_copy(&mut frames);
+            frames.push(last.uncommitted_frame());
             self.ends.issue(name, (generation, next + 1), ());
         }
         Ok(ReplicaFrames::Some(frames))
+    }
+
+    /// `is_current` means that the request has found this generation to be the current one.
+    async fn batches(
+        &self,
+        name: &str,
+        generation: u32,
+        frames: Range<u32>,
+        is_current: bool,
+    ) -> Result<Vec<Batch>, Failure> {
+        let recent = || {
+            self.recent
+                .get(name, generation, frames.clone())
+                .filter(|_| is_current)
+        };
+        if let Some(batches) = recent() {
+            return Ok(batches);
+        }
+        let _reader = self.readers.acquire().await;
+        if let Some(batches) = recent() {
+            return Ok(batches);
+        }
+        let (_, batches) = self.read(name, generation, frames).await?;
+        self.recent.keep(name, generation, &batches);
+        Ok(batches)
     }
 
     /// Returns the history, which must have this generation, and the batches with these frames.
@@ -168,7 +205,6 @@ impl Replicas {
         generation: u32,
         frames: Range<u32>,
     ) -> Result<(History, Vec<Batch>), Failure> {
-        let _reader = self.readers.acquire().await;
         let mut journal = Journal::open(&self.handle, name);
         let batches = match frames.is_empty() {
             true => Vec::new(),
@@ -184,17 +220,4 @@ impl Replicas {
             false => Err(other_history()),
         }
     }
-}
-
-/// Concatenates these frames of the batches, with room for one more.
-fn join(batches: &[Batch], wanted: Range<u32>) -> Vec<u8> {
-    let bytes: usize = batches.iter().map(|it| it.content.len()).sum();
-    let mut joined = Vec::with_capacity(bytes + FRAME_BYTES);
-    for batch in batches {
-        let frames = (batch.first..).zip(batch.content.chunks(FRAME_BYTES));
-        for (_, frame) in frames.filter(|(number, _)| wanted.contains(number)) {
-            joined.extend_from_slice(frame);
-        }
-    }
-    joined
 }

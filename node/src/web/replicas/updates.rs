@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use ferrolite_consensus::Index;
@@ -19,9 +19,11 @@ use crate::sessions::replica_histories;
 
 /// A history begins at a random generation up to this one, so that a replica of another history does not find its own.
 const MAX_FIRST_GENERATION: u64 = 1 << 31;
-/// While a database is written, an update is followed by a pause of this many times its duration, up to a limit.
+/// While a database is written, a pause follows each update: a multiple of its duration, and more for each request that has waited for
+/// it. Every replica downloads a hot page once per update, so many replicas need fewer updates.
 const PAUSE_FACTOR: u32 = 9;
-const MAX_PAUSE: Duration = Duration::from_millis(250);
+const PAUSE_PER_REQUEST: Duration = Duration::from_millis(10);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 /// How often an update checks whether this node's log has caught up with the quorum's.
 const LOG_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
@@ -37,6 +39,11 @@ impl Updaters {
         Arc::clone(self.0.lock().entry(name.to_owned()).or_default())
     }
 
+    /// The history after this node's last update. It may be outdated.
+    pub(super) fn last_history(&self, name: &str) -> Option<History> {
+        *self.0.lock().get(name)?.history.lock()
+    }
+
     pub(super) fn forget(&self, name: &str) {
         self.0.lock().remove(name);
     }
@@ -46,6 +53,10 @@ impl Updaters {
 #[derive(Default)]
 pub(super) struct Updater {
     begun: AtomicU64,
+    /// The requests that have arrived since the last update began.
+    requests: AtomicU32,
+    /// That of `last`, for those who must not wait.
+    history: Mutex<Option<History>>,
     last: tokio::sync::Mutex<Option<Update>>,
 }
 
@@ -56,7 +67,7 @@ pub(super) struct Update {
     pub(super) history: History,
     /// The database is unchanged from the history's index up to this one.
     checked: Index,
-    /// Set if the database was written during the update. The next one waits until then.
+    /// Set if the database was written during the update, or has changed and has several replicas waiting. The next one waits until then.
     pub(super) busy_until: Option<Instant>,
 }
 
@@ -64,6 +75,7 @@ impl Updater {
     /// Returns a history that has every write that preceded the call.
     pub(super) async fn update(&self, handle: &Handle, name: &str) -> Result<Update, Failure> {
         let arrived = self.begun.load(Ordering::SeqCst);
+        self.requests.fetch_add(1, Ordering::Relaxed);
         let mut last = self.last.lock().await;
         match *last {
             Some(shared) if shared.number > arrived => Ok(shared),
@@ -98,8 +110,9 @@ impl Updater {
             self.begun.fetch_add(1, Ordering::SeqCst) + 1,
             Instant::now(),
         );
+        let others = self.requests.swap(0, Ordering::Relaxed).saturating_sub(1);
         let mut journal = Journal::open(handle, name);
-        let mut known = journal.history().await?;
+        let mut known = journal.existing_history().await?;
         let (snapshot, index) = snapshot(handle, name).await?;
         let mut pages = BTreeSet::new();
         if let Some(history) = known {
@@ -121,6 +134,7 @@ impl Updater {
         let changed = snapshot
             .as_ref()
             .filter(|_| known.is_some() && !pages.is_empty());
+        let is_in_demand = changed.is_some() && others > 0;
         if known.is_none() || changed.is_some() || starts && history.frames > 0 {
             journal.begin(known).await?;
             if let Some(snapshot) = changed {
@@ -131,15 +145,15 @@ impl Updater {
             }
             journal.commit(history).await?;
         }
-        let is_busy = snapshot.as_ref().is_some_and(|it| it.is_outdated());
-        let pause = (begun.elapsed() * PAUSE_FACTOR).min(MAX_PAUSE);
+        let is_busy = is_in_demand || snapshot.as_ref().is_some_and(|it| it.is_outdated());
+        let pause = (begun.elapsed() * PAUSE_FACTOR + PAUSE_PER_REQUEST * others).min(MAX_PAUSE);
         let update = Update {
             number,
             history,
             checked: index.max(history.log_index),
             busy_until: is_busy.then(|| Instant::now() + pause),
         };
-        *last = Some(update);
+        (*last, *self.history.lock()) = (Some(update), Some(history));
         let snapshot = snapshot.map(|it| Arc::into_inner(it).ok_or_else(Failure::engine_failed));
         Ok((update, snapshot.transpose()?))
     }

@@ -35,6 +35,7 @@ fn aggregates_ignore_null() {
         CREATE TABLE t(k, v)
         INSERT INTO t VALUES (1, NULL), (1, 2), (1, 4.0), (1, '6'), (2, 5), (3, NULL)
         SELECT variance(v) = 4, var_samp(v) = 4, stdev(v) = 2, stddev_samp(v) = stddev(v) FROM t WHERE k = 1 => 1|1|1|1
+        SELECT avg(v) + STDDEV(v) = 6, stddev(v) FILTER (WHERE v <> 4) > 2 FROM t WHERE k = 1 HAVING avg(v) > stddev(v) => 1|1
         SELECT var_pop(v) = 0, stddev_pop(v) = 0, variance(v) IS NULL FROM t WHERE k = 2 => 1|1|1
         SELECT var_pop(v) IS NULL, bit_or(v) IS NULL, any_value(v) IS NULL FROM t WHERE k >= 3 => 1|1|1
         SELECT bit_and(v), bit_or(v), bit_xor(v), any_value(v) FROM t WHERE k = 1 => 0|6|0|2
