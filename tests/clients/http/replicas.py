@@ -34,6 +34,13 @@ DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 NUMBERS = itertools.count()
 
 
+class FixedRoles(Nodes):
+    """The standby never replaces a voter that is down."""
+
+    def start(self, node, *how):
+        super().start(node, *how, *(["--non-voter"] if node == STANDBY else []))
+
+
 class Replica:
     def __init__(self, kind, url, file=None):
         self.kind, self.url, self.file = kind, url, file or WORK / f"{kind}-{next(NUMBERS)}.db"
@@ -240,7 +247,7 @@ def another_history_is_an_error():
 
 with contextlib.ExitStack() as CLEANUP:
     WORK = Path(CLEANUP.enter_context(tempfile.TemporaryDirectory()))
-    NODES = CLEANUP.enter_context(Nodes())
+    NODES = CLEANUP.enter_context(FixedRoles())
     for check in (a_new_database_and_own_writes_through_each_node, random_writes_and_faults, syncs_end_and_are_current_under_constant_writes,
                   only_changes_are_transferred, another_history_is_an_error, the_journal_is_bounded):
         try:

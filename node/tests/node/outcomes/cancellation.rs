@@ -5,10 +5,11 @@ use std::path::Path;
 use std::pin::Pin;
 use std::time::Duration;
 
+use ferrolite_client::driver::{Driver, Sql};
 use ferrolite_client::users::{Key, Level, NewUser, rqlite};
 use ferrolite_client::{
-    ChangesOptions, Client, ConversionOptions, Error, ImportOptions, MigrationOptions, Result,
-    Role, Session, Staleness, Transaction, TransactionMode,
+    ChangesOptions, Client, ConversionOptions, Error, ImportOptions, Lease, MigrationOptions,
+    Result, Role, Session, Staleness, Transaction, TransactionMode,
 };
 
 use super::await_points::{Point, cancel_at, points};
@@ -426,6 +427,65 @@ async fn user_management() {
         })
         .await;
     }
+}
+
+async fn run_on(driver: &mut Driver, sql: &str) -> Result<()> {
+    let mut part = driver.run(&Sql::new(sql), 1, Vec::new()).await?;
+    while part.summary.is_none() {
+        part = driver.next().await?;
+    }
+    Ok(())
+}
+
+/// After a cancelled call, the caller ends the transaction that it knows of, if any.
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_of_a_driver() {
+    on_each_route(async |fixture| {
+        // Every server that has RUN reports its state.
+        if fixture.route == Route::Unreported {
+            return;
+        }
+        create_ledger(fixture).await;
+        let db = fixture.client().await;
+        let lease = db.lease("driver", Duration::from_secs(600)).await.unwrap();
+        let mut kept = (db.driver().await.unwrap(), lease);
+        let cases = cases! { it: (Driver, Lease);
+            it.0.client().driver().await?.close().await;
+            run_on(&mut it.0, RETURNING).await?;
+            run_on(&mut it.0, ROWS).await?;
+            it.0.describe(ROWS).await?;
+            {
+                run_on(&mut it.0, "BEGIN IMMEDIATE").await?;
+                it.1.fence_driver(&mut it.0).await?;
+                for sql in [DEBIT, ROWS, CREDIT, "COMMIT"] {
+                    run_on(&mut it.0, sql).await?;
+                }
+            };
+            {
+                it.0.interrupt().raise();
+                it.0.interrupt().raised().await;
+                it.0.interrupt().clear()
+            };
+        };
+        for (name, call) in cases {
+            at_each_point(name, async |point, context| {
+                let result = cancel_at(point, call(&mut kept)).await;
+                let driver = &mut kept.0;
+                driver.interrupt().clear();
+                if driver.in_transaction() {
+                    driver.roll_back_now();
+                }
+                driver.settle().await;
+                drop(fixture.observer.transaction().await.expect(context));
+                check_ledger(fixture, context).await;
+                run_on(driver, PAIR).await.expect(context);
+                assert!(!driver.in_transaction(), "{context}");
+                result
+            })
+            .await;
+        }
+    })
+    .await;
 }
 
 #[test]
