@@ -145,7 +145,7 @@ impl Follower {
         let servers = self.members.iter().chain(&self.seeds);
         let client = self.builder.clone().servers(servers).connect().await?;
         if self.members.is_empty() {
-            // A login that cannot list the members is reported at startup, and not at the first failover.
+            // The leader may fail before it is watched.
             self.members = addresses(client.cluster().await?);
         }
         let address = client.session().await?.address().to_owned();
