@@ -4,10 +4,10 @@
 //! frames, the leader takes a snapshot and [appends](updates) the pages that have [`changed`] since the last one to the [`journal`].
 //! That is a replicated database, so the numbers survive failovers and snapshots. It costs nothing while no client asks.
 //!
-//! **The end of a sync.** A client asks until it is told that there are no frames, which under constant writes is never. But it
-//! must not be told so if its request begins a new sync. A response that reaches the current state of a busy database therefore
-//! ends with an uncommitted frame. The client then asks for the second frame of a batch, which no other request does. It is told
-//! that there are no more, and discards that frame.
+//! **The end of a sync.** A client repeats its request until the response has no frames, which never happens under constant writes.
+//! But the first request of a new sync must get the newest frames. A response that reaches the current state of a busy database
+//! therefore ends with an uncommitted frame. The client then requests the second frame of a batch, which no other request does. That
+//! response has no frames, and the client discards the uncommitted one.
 
 mod changed;
 mod journal;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ferrolite_client::driver::run;
 use ferrolite_sql_describe::{Catalog, Column, Inferred, Relation, RelationName, describe};
+use ferrolite_sql_text::literal::identifier;
 use sqlx_core::describe::Describe;
 use sqlx_core::query_as::query_as;
 use sqlx_core::query_scalar::query_scalar;
@@ -85,7 +86,7 @@ impl FerroliteConnection {
         for schema in searched {
             let definition = format!(
                 "SELECT iif(type = 'view', sql, NULL) FROM {}.sqlite_master WHERE type IN ('table', 'view') AND lower(name) = ?",
-                quoted(schema)
+                identifier(schema)
             );
             let definition = query_scalar(AssertSqlSafe(definition)).persistent(false);
             match definition.bind(name).fetch_optional(&mut *self).await? {
@@ -94,10 +95,10 @@ impl FerroliteConnection {
                 None => {}
             }
         }
-        let prefix = schema.as_deref().map(|it| quoted(it) + ".");
+        let prefix = schema.as_deref().map(|it| identifier(it) + ".");
         let pragma = |kind| {
             let prefix = prefix.as_deref().unwrap_or_default();
-            AssertSqlSafe(format!("PRAGMA {prefix}{kind}({})", quoted(name)))
+            AssertSqlSafe(format!("PRAGMA {prefix}{kind}({})", identifier(name)))
         };
         // A primary key without an index is the rowid, which is never NULL.
         let indexes = query_as(pragma("index_list")).persistent(false);
@@ -116,8 +117,4 @@ impl FerroliteConnection {
         let listed = listed.fetch_all(&mut *self).await?;
         Ok(Relation::Table(listed.into_iter().map(column).collect()))
     }
-}
-
-fn quoted(identifier: &str) -> String {
-    format!("\"{}\"", identifier.replace('"', "\"\""))
 }
