@@ -1,7 +1,7 @@
 //! The node state that all front ends share.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use crate::backup::progress::Progress;
@@ -9,6 +9,7 @@ use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
 use crate::replica::handle::Handle;
 use crate::settings_record::SettingsRecord;
+use crate::shutdown::Shutdown;
 use crate::users::Users;
 
 /// The node's handle, limits and services, as a connection needs them.
@@ -28,8 +29,7 @@ pub(crate) struct Context {
     pub(crate) weight: AtomicU64,
     /// The number of requests in the dqlite protocol, by which a connection sees whether others are active.
     pub(crate) requests: AtomicU64,
-    /// A graceful shutdown is closing the connections.
-    pub(crate) is_shutting_down: AtomicBool,
+    pub(crate) shutdown: Shutdown,
     pub(crate) page_size: u32,
     pub(crate) dqlite_parameters: bool,
     pub(crate) certificates: Option<Arc<Certificates>>,

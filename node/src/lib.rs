@@ -138,6 +138,8 @@ mod users;
 
 mod changes;
 
+mod shutdown;
+
 mod context;
 
 mod gateway;

@@ -125,6 +125,9 @@ async fn serve_connection(
         is_idle: true,
     };
     while let Some(message) = connection.next_authorized(&mut inbox, &mut watch).await {
+        let Some(_running) = context.shutdown.admit() else {
+            break;
+        };
         notice.is_idle = false;
         if matches!(&message, Ok(it) if heartbeat::is_request(it.header, &it.body)) {
             heartbeats.enable(senders);

@@ -5,7 +5,6 @@
 //! is a [farewell](ferrolite_wire::heartbeat::FAREWELL) instead.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::BytesMut;
 use ferrolite_wire::{ErrorCode, NO_STATEMENT_RUN};
@@ -14,7 +13,7 @@ use super::heartbeats::Heartbeats;
 use crate::context::Context;
 use crate::sessions::failure::Failure;
 
-/// Sends the notice when a shutdown drops the connection's task.
+/// Sends the notice when a shutdown ends the connection's task.
 pub(super) struct ShutdownNotice {
     pub(super) context: Arc<Context>,
     pub(super) heartbeats: Arc<Heartbeats>,
@@ -24,7 +23,7 @@ pub(super) struct ShutdownNotice {
 
 impl Drop for ShutdownNotice {
     fn drop(&mut self) {
-        if !self.context.is_shutting_down.load(Ordering::Acquire) {
+        if !self.context.shutdown.has_begun() {
             return;
         }
         if !self.is_idle {

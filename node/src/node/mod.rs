@@ -27,7 +27,6 @@ mod spare;
 mod start;
 
 use std::path::PathBuf;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -341,7 +340,9 @@ impl Node {
             log::warn!("closing the remaining HTTP connections");
         }
         if let Some(Endpoint { context, .. }) = self.endpoint.get() {
-            context.is_shutting_down.store(hand_over, Ordering::Release);
+            if hand_over && let Ok(network) = self.network.handle() {
+                network.block_on(context.shutdown.begin());
+            }
             context.backup_health.save();
         }
         self.calls.forbid();

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::AtomicU64;
 
 use ferrolite_consensus::Role;
 use tokio::sync::watch;
@@ -29,6 +29,7 @@ use crate::replica::LogRunner;
 use crate::replica::handle::Handle;
 use crate::replica::work_queue::WorkQueue;
 use crate::settings_record::{Setting, SettingsRecord};
+use crate::shutdown::Shutdown;
 use crate::storage::identity::{self, RolePolicy};
 use crate::storage::log_writer::LogWriter;
 use crate::storage::{dqlite_migration, recovered_members};
@@ -203,7 +204,7 @@ impl NodeBuilder {
         runtime.spawn(Arc::clone(&users).keep());
         let context = Arc::new(Context {
             requests: AtomicU64::new(0),
-            is_shutting_down: AtomicBool::new(false),
+            shutdown: Shutdown::default(),
             handle: handle.clone(),
             max_body_bytes: self.options.max_message_bytes,
             busy_timeout: self.options.busy_timeout,

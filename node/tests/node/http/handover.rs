@@ -1,15 +1,17 @@
 //! Planned leadership transfers, as clients of all three protocols see them.
 
+use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
 use ferrolite_client::{Client, Role};
 use ferrolite_node::Node;
+use ferrolite_node::functions::FunctionKind;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::client::{ask, post};
-use super::{alone, three};
+use super::{alone, ready, three};
 use crate::support::eventually;
 
 async fn pipeline(at: &str, baton: &Value, sql: &str) -> Value {
@@ -95,6 +97,37 @@ async fn a_shutdown_refuses_the_next_request_of_an_idle_client() {
     let insert = session.execute("INSERT INTO t VALUES (1)", ()).await;
     let error = insert.unwrap_err();
     assert!(error.is_not_leader(), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_shutdown_answers_a_running_request() {
+    let root = tempfile::tempdir().unwrap();
+    let (entered, mut has_entered) = tokio::sync::mpsc::unbounded_channel();
+    let (release, released) = mpsc::channel::<()>();
+    let released = Mutex::new(released);
+    let builder = Node::builder(1, "127.0.0.1:0", root.path()).bootstrap();
+    let builder = builder.function("hold", 0, FunctionKind::Volatile, move |_| {
+        entered.send(()).unwrap();
+        assert!(released.lock().unwrap().recv().is_err());
+        Ok(0_i64)
+    });
+    let node = ready(builder).await;
+    let client = Client::connect([node.address()]).await.unwrap();
+    client.execute("CREATE TABLE t(a)", ()).await.unwrap();
+    let mut other = client.session().await.unwrap();
+    let insert = client.execute("INSERT INTO t VALUES (hold())", ());
+    let (inserted, ()) = tokio::join!(insert, async {
+        has_entered.recv().await.unwrap();
+        let (stopped, ()) = tokio::join!(node.shutdown(), async {
+            eventually("requests are refused", async || {
+                other.execute("SELECT 1", ()).await.err()
+            })
+            .await;
+            drop(release);
+        });
+        stopped.unwrap();
+    });
+    assert_eq!(inserted.unwrap().rows_affected, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
