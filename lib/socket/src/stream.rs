@@ -32,6 +32,19 @@ impl AsyncWrite for Socket {
         self.poll_writing(context, || self.try_write(&[IoSlice::new(bytes)]))
     }
 
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        pieces: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_writing(context, || self.try_write(pieces))
+    }
+
+    /// Otherwise an HTTP connection copies each response into a buffer, which it keeps while it is idle.
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
     fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.poll_writing(context, || self.try_flush())
     }

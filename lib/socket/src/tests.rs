@@ -218,6 +218,19 @@ async fn pieces_arrive_in_order() {
     }
 }
 
+#[tokio::test]
+async fn a_stream_takes_several_pieces_at_once() {
+    for (mut one, mut other) in pairs().await {
+        assert!(tokio::io::AsyncWrite::is_write_vectored(&one));
+        let pieces = [b"head".as_slice(), b"", b"body"].map(IoSlice::new);
+        assert_eq!(one.write_vectored(&pieces).await.unwrap(), 8);
+        one.flush().await.unwrap();
+        let mut received = [0; 8];
+        other.read_exact(&mut received).await.unwrap();
+        assert_eq!(&received, b"headbody");
+    }
+}
+
 /// `write_now` reports success only if all bytes were sent.
 #[tokio::test]
 async fn at_once_or_not_at_all() {
