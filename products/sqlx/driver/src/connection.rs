@@ -23,7 +23,8 @@ const PING_VALIDITY: Duration = Duration::from_secs(1);
 
 /// A connection to a database. Outside a transaction it moves to a new leader by itself.
 pub struct FerroliteConnection {
-    pub(crate) driver: Driver,
+    /// The pool moves a connection, and the futures of its methods, many times for each query. Both must be small.
+    pub(crate) driver: Box<Driver>,
     pub(crate) levels: Levels,
     pub(crate) log_settings: LogSettings,
     scripts: HashMap<SqlStr, Arc<Script>>,
@@ -34,7 +35,7 @@ pub struct FerroliteConnection {
 impl FerroliteConnection {
     pub(crate) fn new(driver: Driver, log_settings: LogSettings, max_scripts: usize) -> Self {
         Self {
-            driver,
+            driver: Box::new(driver),
             levels: Levels::default(),
             log_settings,
             scripts: HashMap::new(),
@@ -77,7 +78,7 @@ impl Connection for FerroliteConnection {
     type Options = FerroliteConnectOptions;
 
     async fn close(self) -> Result<()> {
-        self.driver.close().await;
+        Box::pin(self.driver.close()).await;
         Ok(())
     }
 
@@ -93,7 +94,7 @@ impl Connection for FerroliteConnection {
             return Err(Error::Protocol(message.to_owned()));
         }
         if !self.driver.is_connected() || self.last_response.elapsed() > PING_VALIDITY {
-            self.run(&Sql::new("SELECT 1"), Vec::new()).await?;
+            Box::pin(self.run(&Sql::new("SELECT 1"), Vec::new())).await?;
         }
         Ok(())
     }

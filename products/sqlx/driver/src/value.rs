@@ -63,7 +63,7 @@ impl<'r> FerroliteValueRef<'r> {
     pub(crate) fn text(self) -> Result<Cow<'r, str>, BoxDynError> {
         Ok(match self.value {
             Value::Integer(integer) => integer.to_string().into(),
-            Value::Float(real) => format!("{real:?}").into(),
+            Value::Float(real) => ferrolite_sql_text::literal::format_real(*real).into(),
             _ => self.str()?.into(),
         })
     }

@@ -32,7 +32,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, Args)]
 #[command(
     after_help = "Examples:\n  ferrolite proxy --servers db-1:9001,db-2:9001,db-3:9001\n  ferrolite proxy --servers db-1:9001 \
-                        --tls-ca ca.pem --user proxy"
+                        --tls-ca ca.pem"
 )]
 pub(crate) struct ProxyArgs {
     /// Address for HTTP and WebSocket clients

@@ -178,7 +178,8 @@ impl ConnectOptions for FerroliteConnectOptions {
     }
 
     async fn connect(&self) -> Result<FerroliteConnection> {
-        let driver = self.client().await?.driver().await.map_err(convert)?;
+        let client = Box::pin(self.client()).await?;
+        let driver = Box::pin(client.driver()).await.map_err(convert)?;
         let log_settings = self.log_settings.clone();
         let mut connection = FerroliteConnection::new(driver, log_settings, self.cache_capacity);
         for (name, value) in &self.pragmas {
