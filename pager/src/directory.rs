@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ferrolite_wal::backend::{Backend, BackendFile};
+use ferrolite_wal::backend::{Backend, BackendFile, Layer, Layout};
 
 use crate::blank::is_blank_page;
 use crate::checksums::CHECKSUMS_SUFFIX;
@@ -30,6 +30,7 @@ pub struct Directory {
     is_real: bool,
     /// The prefix of all file names, which emulates a subdirectory in a backend that has none.
     prefix: String,
+    layer: Layer,
 }
 
 impl Directory {
@@ -44,6 +45,7 @@ impl Directory {
             path: path.to_path_buf(),
             is_real: true,
             prefix: String::new(),
+            layer: Layer::default(),
         }
     }
 
@@ -58,6 +60,7 @@ impl Directory {
             path: path.to_path_buf(),
             is_real: false,
             prefix: String::new(),
+            layer: Layer::default(),
         }
     }
 
@@ -69,14 +72,25 @@ impl Directory {
             path: path.to_path_buf(),
             is_real: false,
             prefix: String::new(),
+            layer: Layer::default(),
         }
+    }
+
+    /// Stores the files of this directory and its subdirectories through `layer`.
+    #[must_use]
+    pub fn through(self, layer: Layer) -> Directory {
+        Directory { layer, ..self }
+    }
+
+    pub(crate) fn layer(&self) -> &Layer {
+        &self.layer
     }
 
     /// Returns the subdirectory `name`, which need not exist yet.
     #[must_use]
     pub fn subdirectory(&self, name: &str) -> Directory {
         if self.is_real {
-            return Directory::at(&self.path.join(name));
+            return Directory::at(&self.path.join(name)).through(self.layer.clone());
         }
         Directory {
             path: self.path.join(name),
@@ -85,8 +99,9 @@ impl Directory {
         }
     }
 
-    pub(crate) fn backend(&self) -> &dyn Backend {
-        self.backend.as_ref()
+    pub(crate) fn backend(&self) -> Arc<dyn Backend> {
+        let stored = Arc::clone(&self.backend);
+        self.layer.directory(stored, Layout::Records)
     }
 
     /// Returns the path of the directory.
@@ -100,23 +115,38 @@ impl Directory {
         self.path.join(name)
     }
 
-    /// Opens a file. Returns `None` if it does not exist and `create` is false.
-    pub(crate) fn open(
+    /// Opens a file of records. Returns `None` if it does not exist.
+    pub(crate) fn open(&self, name: &str) -> Result<Option<Arc<dyn BackendFile>>, Error> {
+        self.open_as(name, Layout::Records)
+    }
+
+    /// Like [`open`](Self::open), for any layout.
+    pub(crate) fn open_as(
         &self,
         name: &str,
-        create: bool,
+        layout: Layout,
     ) -> Result<Option<Arc<dyn BackendFile>>, Error> {
-        match self.backend.open(&self.own(name), create) {
-            Ok(file) => Ok(Some(file)),
-            Err(e) if e.kind() == io::ErrorKind::NotFound && !create => Ok(None),
+        match self.backend.open(&self.own(name), false) {
+            Ok(file) => Ok(Some(self.layer.file(file, layout))),
+            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(e) => Err(Error::io("open", &self.path_of(name), e)),
         }
     }
 
-    /// Opens a file, creating it if necessary.
+    /// Opens a file of records, creating it if necessary.
     pub(crate) fn create(&self, name: &str) -> Result<Arc<dyn BackendFile>, Error> {
+        self.create_as(name, Layout::Records)
+    }
+
+    /// Like [`create`](Self::create), for any layout.
+    pub(crate) fn create_as(
+        &self,
+        name: &str,
+        layout: Layout,
+    ) -> Result<Arc<dyn BackendFile>, Error> {
         self.backend
             .open(&self.own(name), true)
+            .map(|file| self.layer.file(file, layout))
             .map_err(|e| Error::io("create", &self.path_of(name), e))
     }
 
@@ -125,7 +155,7 @@ impl Directory {
     /// # Errors
     /// Returns [`Error::Io`] if the file cannot be opened or measured.
     pub fn len_of(&self, name: &str) -> Result<Option<u64>, Error> {
-        let Some(file) = self.open(name, false)? else {
+        let Some(file) = self.open(name)? else {
             return Ok(None);
         };
         file.len()
@@ -209,14 +239,17 @@ impl Directory {
     /// Returns [`Error::Io`] if reading fails.
     pub fn is_blank_file(&self, name: &str, page_size: u32) -> Result<bool, Error> {
         let mut page = vec![0; usize::try_from(page_size).unwrap_or(0)];
-        let Some(file) = self.open(name, false)? else {
+        let Some(file) = self.open(name)? else {
             return Ok(true);
         };
         let mut read = |file: Arc<dyn BackendFile>| {
             Ok(file.len()? == u64::from(page_size) && file.read_at(0, &mut page)? == page.len())
         };
-        let is_one_page = read(file).map_err(|e| Error::io("read", &self.path_of(name), e))?;
-        Ok(is_one_page && is_blank_page(&page))
+        match read(file) {
+            Err(e) if is_corrupt_block(&e) => Ok(false),
+            Err(e) => Err(Error::io("read", &self.path_of(name), e)),
+            Ok(is_one_page) => Ok(is_one_page && is_blank_page(&page)),
+        }
     }
 
     /// Durably creates the directory unless it exists. Its parent must exist.
@@ -279,6 +312,11 @@ impl Directory {
     }
 }
 
+/// Whether a read has failed because the [layer](Layout::Pages) has found a page corrupt or torn.
+pub(crate) fn is_corrupt_block(error: &io::Error) -> bool {
+    error.kind() == io::ErrorKind::InvalidData
+}
+
 fn sync_parent(path: &Path) -> Result<(), Error> {
     let parent = match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -327,7 +365,7 @@ impl Backend for RealDirectory {
             .create(create)
             .truncate(false)
             .open(sys::entry_path(&self.path, name)?)?;
-        Ok(Arc::new(RealFile(file)))
+        Ok(Arc::new(RealFile(Arc::new(file))))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -349,7 +387,7 @@ impl Backend for RealDirectory {
 }
 
 #[derive(Debug)]
-pub(crate) struct RealFile(pub(crate) File);
+pub(crate) struct RealFile(pub(crate) Arc<File>);
 
 impl BackendFile for RealFile {
     fn len(&self) -> io::Result<u64> {

@@ -72,6 +72,7 @@ pub mod mark;
 pub mod naming;
 pub mod page_file;
 mod parallel;
+mod scratch;
 pub mod scrub;
 pub mod snapshot;
 mod sys;
@@ -85,6 +86,7 @@ pub use error::Error;
 pub use mark::CheckpointMark;
 pub use naming::{FileNames, database_name, file_name};
 pub use page_file::{PageFile, write_outcome, write_transaction, write_transaction_at};
+pub use scratch::{FileCursor, ScratchPath};
 pub use scrub::{ScrubReport, Scrubber};
 pub use snapshot::{
     PendingInstall, SnapshotSink, SnapshotSource, discard, pending_install, pending_install_in,

@@ -29,7 +29,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use ferrolite_wal::backend::BackendFile;
+use ferrolite_wal::backend::{BackendFile, Layer, Layout};
 use parking_lot::Mutex;
 
 use crate::checksums::CHECKSUMS_SUFFIX;
@@ -46,6 +46,7 @@ pub use transaction::{write_outcome, write_transaction, write_transaction_at};
 pub struct PageFile {
     path: PathBuf,
     file: Arc<dyn BackendFile>,
+    layer: Layer,
     /// The checksum state of a checked file.
     checked: Option<Checked>,
     /// The checksum file of an unchecked file. It must be removed before the first write.
@@ -94,19 +95,19 @@ impl PageFile {
     /// # Errors
     /// See [`open`](PageFile::open).
     pub fn open_in(directory: &Directory, name: &str) -> Result<PageFile, Error> {
-        let file = match directory.open(name, false)? {
+        let file = match directory.open_as(name, Layout::TEMPORARY)? {
             Some(file) => file,
             None => {
-                let file = directory.create(name)?;
+                let file = directory.create_as(name, Layout::TEMPORARY)?;
                 directory.sync()?;
                 file
             }
         };
         let checksums = format!("{name}{CHECKSUMS_SUFFIX}");
-        let has_checksums = directory.open(&checksums, false)?.is_some();
+        let has_checksums = directory.open(&checksums)?.is_some();
         Ok(PageFile {
             stale_checksums: Mutex::new(has_checksums.then(|| (directory.clone(), checksums))),
-            ..PageFile::new(directory.path_of(name), file, None)
+            ..PageFile::new(directory, name, file, None)
         })
     }
 
@@ -142,7 +143,7 @@ impl PageFile {
         if is_new {
             directory.sync()?;
         }
-        Ok(PageFile::new(directory.path_of(name), file, Some(checked)))
+        Ok(PageFile::new(directory, name, file, Some(checked)))
     }
 
     /// Like [`open_checked_in`](PageFile::open_checked_in), but does not sync the directory, so that one sync can cover
@@ -157,7 +158,7 @@ impl PageFile {
         mark: Arc<CheckpointMark>,
     ) -> Result<PageFile, Error> {
         let (file, checked, _) = Checked::open(directory, name, page_size, Some(mark))?;
-        Ok(PageFile::new(directory.path_of(name), file, Some(checked)))
+        Ok(PageFile::new(directory, name, file, Some(checked)))
     }
 
     /// Opens a file with its checksums to install snapshot pages. The caller must sync the directory.
@@ -167,13 +168,18 @@ impl PageFile {
         page_size: u32,
     ) -> Result<PageFile, Error> {
         let (file, checked, _) = Checked::open(directory, name, page_size, None)?;
-        let path = directory.path_of(name);
-        Ok(PageFile::new(path, file, Some(checked)))
+        Ok(PageFile::new(directory, name, file, Some(checked)))
     }
 
-    fn new(path: PathBuf, file: Arc<dyn BackendFile>, checked: Option<Checked>) -> PageFile {
+    fn new(
+        directory: &Directory,
+        name: &str,
+        file: Arc<dyn BackendFile>,
+        checked: Option<Checked>,
+    ) -> PageFile {
         PageFile {
-            path,
+            path: directory.path_of(name),
+            layer: directory.layer().clone(),
             file,
             checked,
             stale_checksums: Mutex::default(),
@@ -186,6 +192,12 @@ impl PageFile {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Returns the layer through which the file is stored. Temporary files with its data need the same one.
+    #[must_use]
+    pub fn layer(&self) -> &Layer {
+        &self.layer
     }
 
     /// Reads from offset `pos` until `buf` is full or the file ends, and returns the number of bytes read. In a checked
@@ -361,7 +373,7 @@ impl PageFile {
 }
 
 /// Splits a path into its directory and file name.
-fn split(path: &Path) -> Result<(Directory, &str), Error> {
+pub(crate) fn split(path: &Path) -> Result<(Directory, &str), Error> {
     let name = path
         .file_name()
         .and_then(|name| name.to_str())

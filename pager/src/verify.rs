@@ -29,10 +29,10 @@ use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use ferrolite_wal::backend::BackendFile;
+use ferrolite_wal::backend::{BackendFile, Layer};
 
 use crate::checksums::{ChecksumReader, UNKNOWN_INDEX, page_checksum};
-use crate::directory::Directory;
+use crate::directory::{Directory, is_corrupt_block};
 use crate::error::Error;
 use crate::mark::CheckpointMark;
 use crate::naming;
@@ -208,7 +208,7 @@ fn written_by(f: &mut fmt::Formatter<'_>, index: u64) -> fmt::Result {
 /// Returns [`Error::Io`] if reading fails. Returns [`Error::Damaged`], [`Error::Wal`] or [`Error::NewerFormat`] if the
 /// mark, a snapshot's commit record or a checksum file cannot be decoded.
 pub fn inspect(dir: &Path) -> Result<Inspection, Error> {
-    inspect_in(&Files::real(dir))
+    inspect_in(&Files::read_only(dir, &Layer::default()))
 }
 
 /// Verifies everything in the data directory `dir`, and passes each finding to `on_damage`.
@@ -216,7 +216,7 @@ pub fn inspect(dir: &Path) -> Result<Inspection, Error> {
 /// # Errors
 /// Returns [`Error::Io`] if an operation other than reading a page fails. All other problems are reported as damage.
 pub fn verify(dir: &Path, mut on_damage: impl FnMut(Damage)) -> Result<VerifyReport, Error> {
-    verify_in(&Files::real(dir), &mut on_damage)
+    verify_in(&Files::read_only(dir, &Layer::default()), &mut on_damage)
 }
 
 /// The directories of a node.
@@ -228,11 +228,14 @@ pub struct Files {
 }
 
 impl Files {
-    fn real(dir: &Path) -> Files {
+    /// Refers to the data directory `dir`, whose files are stored through `layer`.
+    #[must_use]
+    pub fn read_only(dir: &Path, layer: &Layer) -> Files {
+        let directory = |path: &Path| Directory::read_only(path).through(layer.clone());
         Files {
-            root: Directory::read_only(dir),
-            databases: Directory::read_only(&dir.join(DATABASES)),
-            incoming: Directory::read_only(&dir.join(INCOMING)),
+            root: directory(dir),
+            databases: directory(&dir.join(DATABASES)),
+            incoming: directory(&dir.join(INCOMING)),
         }
     }
 
@@ -265,7 +268,7 @@ impl Files {
 /// # Errors
 /// See [`inspect`].
 pub fn inspect_in(files: &Files) -> Result<Inspection, Error> {
-    let mark = CheckpointMark::peek(files.root.backend())?;
+    let mark = CheckpointMark::peek(&*files.root.backend())?;
     let mut databases = Vec::new();
     for (name, file) in files.list()? {
         databases.push(inspect_database(&files.databases, name, file)?);
@@ -359,7 +362,7 @@ pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Ver
         })
     };
     // Without a mark, nothing was interrupted. With an unreadable mark, a checkpoint may have been.
-    let is_interrupted = match CheckpointMark::peek(files.root.backend()) {
+    let is_interrupted = match CheckpointMark::peek(&*files.root.backend()) {
         Ok(mark) => mark.is_some_and(|(done, target)| done < target),
         Err(error) => {
             let damage = unreadable(&files.root.path_of("checkpoint"), error)?;
@@ -425,7 +428,7 @@ pub fn verify_in(files: &Files, on_damage: &mut dyn FnMut(Damage)) -> Result<Ver
 
 /// Opens a database file for validation.
 fn open(directory: &Directory, name: &str) -> Result<Option<validate::OpenFile>, Error> {
-    let file = directory.open(name, false)?;
+    let file = directory.open(name)?;
     Ok(file.map(|file| validate::OpenFile {
         file,
         path: directory.path_of(name),
@@ -483,6 +486,7 @@ impl PageCheck<'_> {
             let position = u64::from(page_no - 1) * u64::from(page_size);
             let read = match self.file.read_at(position, &mut page) {
                 Ok(read) => read,
+                Err(error) if is_corrupt_block(&error) => 0,
                 Err(error) => {
                     let damage = Damage {
                         file: self.path.display().to_string(),

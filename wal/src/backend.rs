@@ -16,7 +16,8 @@
 //! # Implementations
 //!
 //! [`DirBackend`] uses a real directory, [`ReadOnlyDir`] opens one read-only, and [`MemBackend`] keeps files in memory.
-//! The `testing` feature adds `FaultBackend`, a simulated disk that loses, tears and corrupts writes on request.
+//! The `testing` feature adds `FaultBackend`, a simulated disk that loses, tears and corrupts writes on request. A [`Layer`]
+//! transforms the files of any of them.
 
 use std::io;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ mod descriptors;
 mod dir;
 #[cfg(any(test, feature = "testing"))]
 mod fault;
+mod layer;
 mod mem;
 mod read_only;
 
@@ -32,6 +34,7 @@ pub use descriptors::{is_out_of_descriptors, wait_for_descriptor};
 pub use dir::{DirBackend, sync_directory};
 #[cfg(any(test, feature = "testing"))]
 pub use fault::{FaultBackend, FaultKind, Operation, SECTOR_BYTES};
+pub use layer::{Layer, Layout, Transform};
 pub use mem::MemBackend;
 pub use read_only::ReadOnlyDir;
 

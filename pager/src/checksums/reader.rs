@@ -32,7 +32,7 @@ impl ChecksumReader {
     pub(crate) fn open(directory: &Directory, name: &str) -> Result<Option<ChecksumReader>, Error> {
         let name = format!("{name}{CHECKSUMS_SUFFIX}");
         let path = directory.path_of(&name);
-        let Some(file) = directory.open(&name, false)? else {
+        let Some(file) = directory.open(&name)? else {
             return Ok(None);
         };
         let page_size = match read_header(&file, &path)? {

@@ -7,13 +7,16 @@
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 use std::fs::File;
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use std::sync::Arc;
 
+use ferrolite_wal::backend::BackendFile;
+
 use super::record::{Value, value};
+use crate::directory::RealFile;
 use crate::error::Error;
 use crate::format::record::{value_bytes, varint};
-use crate::sys;
+use crate::scratch::FileCursor;
 
 /// A collation for strings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -169,7 +172,7 @@ pub struct Sorter {
     /// The start and end of each record in `records`.
     ranges: Vec<(usize, usize)>,
     memory_bytes: usize,
-    spill: Arc<File>,
+    spill: Arc<dyn BackendFile>,
     /// The start and end of each sorted run in the spill file.
     runs: Vec<(u64, u64)>,
 }
@@ -179,6 +182,16 @@ impl Sorter {
     /// lifetime, and overwrites the file's content.
     #[must_use]
     pub fn new(columns: &[Column], memory_bytes: usize, spill: Arc<File>) -> Self {
+        Self::spilling_to(columns, memory_bytes, Arc::new(RealFile(spill)))
+    }
+
+    /// Like [`new`](Self::new), for any kind of file.
+    #[must_use]
+    pub fn spilling_to(
+        columns: &[Column],
+        memory_bytes: usize,
+        spill: Arc<dyn BackendFile>,
+    ) -> Self {
         Self {
             columns: columns.into(),
             records: Vec::new(),
@@ -218,16 +231,15 @@ impl Sorter {
     fn spill_run(&mut self) -> io::Result<()> {
         self.sort();
         let begin = self.runs.last().map_or(0, |(_, end)| *end);
-        let mut out = BufWriter::new(RunFile {
-            file: Arc::clone(&self.spill),
-            at: begin,
-            end: u64::MAX,
-        });
+        let mut out = BufWriter::with_capacity(
+            RUN_BUFFER_BYTES,
+            FileCursor::new(Arc::clone(&self.spill), begin),
+        );
         for record in self.sorted() {
             out.write_all(&(record.len() as u64).to_le_bytes())?;
             out.write_all(record)?;
         }
-        let end = out.into_inner().map_err(io::IntoInnerError::into_error)?.at;
+        let end = out.stream_position()?;
         self.runs.push((begin, end));
         self.records.clear();
         self.ranges.clear();
@@ -246,11 +258,7 @@ impl Sorter {
         self.spill_run().map_err(failed)?;
         let mut heads = BinaryHeap::new();
         for (begin, end) in &self.runs {
-            let run = RunFile {
-                file: Arc::clone(&self.spill),
-                at: *begin,
-                end: *end,
-            };
+            let run = FileCursor::new(Arc::clone(&self.spill), *begin).take(end - begin);
             let mut head = MergeCursor {
                 record: Vec::new(),
                 rest: BufReader::with_capacity(RUN_BUFFER_BYTES, run),
@@ -277,48 +285,18 @@ fn failed(error: io::Error) -> Error {
     Error::io("sort", "an index".as_ref(), error)
 }
 
-/// A byte range of the spill file.
-#[derive(Debug)]
-struct RunFile {
-    file: Arc<File>,
-    at: u64,
-    end: u64,
-}
-
-impl Read for RunFile {
-    fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        let left = usize::try_from(self.end - self.at).unwrap_or(usize::MAX);
-        let len = buf.len().min(left);
-        let read = sys::read_at(&self.file, buf.get_mut(..len).unwrap_or_default(), self.at)?;
-        self.at += read as u64;
-        Ok(read)
-    }
-}
-
-impl Write for RunFile {
-    fn write(&mut self, buf: &[u8]) -> io::Result<usize> {
-        let written = sys::write_at(&self.file, buf, self.at)?;
-        self.at += written as u64;
-        Ok(written)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
 /// The next record of a run. The ordering is reversed, so that a max-heap yields the smallest record.
 #[derive(Debug)]
 struct MergeCursor {
     record: Vec<u8>,
-    rest: BufReader<RunFile>,
+    rest: BufReader<io::Take<FileCursor>>,
     columns: Arc<[Column]>,
 }
 
 impl MergeCursor {
     /// Reads the next record. Returns `false` at the end of the run.
     fn advance(&mut self) -> io::Result<bool> {
-        if self.rest.buffer().is_empty() && self.rest.get_ref().at == self.rest.get_ref().end {
+        if self.rest.buffer().is_empty() && self.rest.get_ref().limit() == 0 {
             return Ok(false);
         }
         let mut len = [0; 8];

@@ -10,7 +10,7 @@ use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use ferrolite_wal::backend::BackendFile;
+use ferrolite_wal::backend::{BackendFile, Layout};
 use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use super::PageFile;
@@ -18,7 +18,7 @@ use crate::checksums::{
     CHECKSUMS_SUFFIX, ChecksumFile, PageChecksum, UNKNOWN_INDEX, page_checksum,
 };
 use crate::corruption::CorruptPage;
-use crate::directory::Directory;
+use crate::directory::{Directory, is_corrupt_block};
 use crate::error::Error;
 use crate::format::is_page_size;
 use crate::mark::CheckpointMark;
@@ -63,17 +63,17 @@ impl Checked {
             });
         }
         let checksums_name = format!("{name}{CHECKSUMS_SUFFIX}");
-        let existing = directory.open(name, false)?;
+        let existing = directory.open_as(name, Layout::Pages(page_size))?;
         if existing.is_none() && directory.remove(&checksums_name)? {
             // These checksums belonged to an earlier database. Their removal must be durable before the new file
             // exists.
             directory.sync()?;
         }
-        let is_new = directory.open(&checksums_name, false)?.is_none();
+        let is_new = directory.open(&checksums_name)?.is_none();
         let checksums = ChecksumFile::open(directory, &checksums_name, page_size, is_new)?;
         let file = match existing {
             Some(ref file) => Arc::clone(file),
-            None => directory.create(name)?,
+            None => directory.create_as(name, Layout::Pages(page_size))?,
         };
         let checked = Checked {
             page_size,
@@ -140,10 +140,11 @@ impl Checked {
         page: &mut [u8],
     ) -> io::Result<(usize, Option<PageChecksum>)> {
         let position = self.position(page_no);
-        let read = file.read_raw(position, page)?;
-        let entry = self.lookup(page_no)?;
-        if matches_checksum(page_no, page, read, entry) {
-            return Ok((read, entry));
+        if let Some(read) = file.read_unless_corrupt(position, page)? {
+            let entry = self.lookup(page_no)?;
+            if matches_checksum(page_no, page, read, entry) {
+                return Ok((read, entry));
+            }
         }
         self.read_exclusive(file, page_no, page)
     }
@@ -157,28 +158,29 @@ impl Checked {
     ) -> io::Result<(usize, Option<PageChecksum>)> {
         let position = self.position(page_no);
         let _no_writer = self.writing.lock();
-        let read = file.read_raw(position, page)?;
+        let read = file.read_unless_corrupt(position, page)?;
         let entry = self.lookup(page_no)?;
-        match entry {
-            Some(known) if !matches_checksum(page_no, page, read, entry) => {
-                if self.mark.as_ref().is_some_and(|mark| mark.is_interrupted()) {
-                    return Ok((read, None));
-                }
-                let corrupt = CorruptPage {
-                    path: file.path.display().to_string(),
-                    page_no,
-                    index: known.index,
-                    expected: known.sum,
-                    found: (read == page.len()).then(|| page_checksum(page_no, page)),
-                };
-                let mut corrupt_pages = self.corrupt_pages.lock();
-                if corrupt_pages.len() < MAX_CORRUPT_PAGES {
-                    corrupt_pages.insert(page_no, corrupt.clone());
-                }
-                Err(corrupt.into_io())
-            }
-            _ => Ok((read, entry)),
+        if let Some(read) = read.filter(|read| matches_checksum(page_no, page, *read, entry)) {
+            return Ok((read, entry));
         }
+        if self.mark.as_ref().is_some_and(|mark| mark.is_interrupted()) {
+            if read.is_none() {
+                page.fill(0);
+            }
+            return Ok((read.unwrap_or(page.len()), None));
+        }
+        let corrupt = CorruptPage {
+            path: file.path.display().to_string(),
+            page_no,
+            index: entry.map_or(UNKNOWN_INDEX, |known| known.index),
+            expected: entry.map_or(0, |known| known.sum),
+            found: (read == Some(page.len())).then(|| page_checksum(page_no, page)),
+        };
+        let mut corrupt_pages = self.corrupt_pages.lock();
+        if corrupt_pages.len() < MAX_CORRUPT_PAGES {
+            corrupt_pages.insert(page_no, corrupt.clone());
+        }
+        Err(corrupt.into_io())
     }
 
     pub(super) fn read_at(&self, file: &PageFile, pos: u64, buf: &mut [u8]) -> io::Result<usize> {
@@ -189,8 +191,11 @@ impl Checked {
         let Ok(pages) = self.pages(pos, buf.len()) else {
             return Ok(0); // The offset is beyond the end of any file.
         };
-        if pos.is_multiple_of(self.page_size.into()) && buf.len().is_multiple_of(page_bytes) {
-            let (total, mut done) = (file.read_raw(pos, buf)?, 0);
+        if pos.is_multiple_of(self.page_size.into())
+            && buf.len().is_multiple_of(page_bytes)
+            && let Some(total) = file.read_unless_corrupt(pos, buf)?
+        {
+            let mut done = 0;
             for (page_no, page) in pages.zip(buf.chunks_exact_mut(page_bytes)) {
                 let mut read = total.saturating_sub(done).min(page_bytes);
                 if !matches_checksum(page_no, page, read, self.lookup(page_no)?) {
@@ -287,11 +292,11 @@ impl Checked {
         written
     }
 
-    /// Computes the checksum of a page as it is in the file. Returns `None` if the page is incomplete.
+    /// Computes the checksum of a page as it is in the file. Returns `None` if the page is incomplete or unreadable.
     fn checksum_on_disk(&self, file: &PageFile, page_no: u32) -> io::Result<Option<u32>> {
         let mut page = vec![0; self.page_size as usize];
-        let read = file.read_raw(self.position(page_no), &mut page)?;
-        Ok((read == page.len()).then(|| page_checksum(page_no, &page)))
+        let read = file.read_unless_corrupt(self.position(page_no), &mut page)?;
+        Ok((read == Some(page.len())).then(|| page_checksum(page_no, &page)))
     }
 
     pub(super) fn truncate(&self, file: &PageFile, len: u64) -> io::Result<()> {
@@ -347,6 +352,14 @@ impl PageFile {
     #[must_use]
     pub fn page_size(&self) -> Option<u32> {
         self.checked.as_ref().map(|checked| checked.page_size)
+    }
+
+    /// Returns `None` if the file's layer has found one of the pages corrupt.
+    fn read_unless_corrupt(&self, pos: u64, buf: &mut [u8]) -> io::Result<Option<usize>> {
+        match self.read_raw(pos, buf) {
+            Err(error) if is_corrupt_block(&error) => Ok(None),
+            read => read.map(Some),
+        }
     }
 
     fn checked(&self) -> Result<&Checked, Error> {
@@ -524,7 +537,11 @@ impl PageFile {
         mut visit: impl FnMut(u32, u64, &[u8]),
     ) -> io::Result<()> {
         let position = u64::from(first.saturating_sub(1)) * page_bytes as u64;
-        let mut read = self.read_raw(position, run)?;
+        let mut read = match self.read_unless_corrupt(position, run)? {
+            Some(read) => read,
+            // This finds the page, which is no error during the replay of a checkpoint.
+            None => self.read_at(position, run)?,
+        };
         run.get_mut(read..).unwrap_or_default().fill(0);
         for (page_no, page) in (first..).zip(run.chunks_exact_mut(page_bytes)) {
             let there = read.min(page_bytes);

@@ -180,7 +180,7 @@ pub fn pending_install(dir: &Path) -> Result<Option<PendingInstall>, Error> {
 /// See [`pending_install`].
 pub fn pending_install_in(directory: &Directory) -> Result<Option<PendingInstall>, Error> {
     let path = directory.path_of(COMPLETE);
-    let Some(file) = directory.open(COMPLETE, false)? else {
+    let Some(file) = directory.open(COMPLETE)? else {
         return Ok(None);
     };
     let failed = |e| Error::io("read", &path, e);
@@ -213,7 +213,7 @@ pub fn discard(dir: &Path) -> Result<(), Error> {
 /// # Errors
 /// See [`discard`].
 pub fn discard_in(directory: &Directory) -> Result<(), Error> {
-    if directory.open(COMPLETE, false)?.is_some() {
+    if directory.open(COMPLETE)?.is_some() {
         return Err(Error::InstallPending {
             path: directory.path().display().to_string(),
         });
@@ -295,7 +295,7 @@ impl PendingInstall {
             let Some(file) = files.get(&database.name) else {
                 // Moved before a crash.
                 let file = live.peek(&database.name)?;
-                if databases.open(&file, false)?.is_none() {
+                if databases.open(&file)?.is_none() {
                     return Err(Error::damaged(&self.directory.path_of(&file), "it is gone"));
                 }
                 continue;

@@ -8,7 +8,7 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ferrolite_wal::backend::BackendFile;
+use ferrolite_wal::backend::{BackendFile, Layout};
 
 use super::format::{Database, PageRecord, STREAM_VERSION, StreamHeader, page_record_bytes};
 use super::writeback::Writeback;
@@ -64,7 +64,11 @@ impl Incoming {
         } else {
             (format!("{name}{PAGES_SUFFIX}"), None)
         };
-        let file = directory.create(&file_name)?;
+        let layout = match checksums {
+            Some(_) => Layout::Pages(header.page_size),
+            None => Layout::Records,
+        };
+        let file = directory.create_as(&file_name, layout)?;
         let path = directory.path_of(&file_name);
         if checksums.is_none() {
             file.write_at(0, &bytes::prefix(MAGIC, VERSION))
@@ -269,7 +273,7 @@ impl ChangedPages<'_> {
         let file_name = format!("{name}{PAGES_SUFFIX}");
         let path = directory.path_of(&file_name);
         let file = directory
-            .open(&file_name, false)?
+            .open(&file_name)?
             .ok_or_else(|| Error::damaged(&path, "it is gone"))?;
         let changed = ChangedPages {
             file,
@@ -369,7 +373,7 @@ impl ChangedPages<'_> {
 /// go to the unlinked original.
 fn replace_checksums(incoming: &Directory, databases: &Directory, name: &str) -> Result<(), Error> {
     let name = format!("{name}{CHECKSUMS_SUFFIX}");
-    let Some(from) = databases.open(&name, false)? else {
+    let Some(from) = databases.open(&name)? else {
         return Ok(());
     };
     let to = incoming.create(&name)?;

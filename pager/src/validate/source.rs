@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use ferrolite_wal::backend::BackendFile;
 
-use crate::directory::RealFile;
 use crate::error::Error;
 use crate::page_file::PageFile;
+use crate::scratch::ScratchPath;
 
 /// Bytes that can be validated: a path, a [`PageFile`], a [`PageReader`], or a slice.
 pub trait Source: sealed::Open {}
@@ -66,7 +66,7 @@ pub struct Opened<'a> {
 
 #[derive(Debug)]
 enum Bytes<'a> {
-    File(RealFile),
+    File(Arc<dyn BackendFile>),
     PageFile(&'a PageFile),
     Open(&'a dyn BackendFile),
     Pages(&'a dyn PageReader),
@@ -151,13 +151,24 @@ mod sealed {
     }
 }
 
+fn open_path(location: &ScratchPath) -> Result<Opened<'static>, Error> {
+    let path = location.path();
+    let file = File::open(path).map_err(|e| Error::io("open", path, e))?;
+    Ok(Opened {
+        bytes: Bytes::File(location.wrap(file)),
+        path: path.to_owned(),
+    })
+}
+
+impl sealed::Open for ScratchPath {
+    fn open(&self) -> Result<Opened<'_>, Error> {
+        open_path(self)
+    }
+}
+
 impl sealed::Open for Path {
     fn open(&self) -> Result<Opened<'_>, Error> {
-        let file = File::open(self).map_err(|e| Error::io("open", self, e))?;
-        Ok(Opened {
-            bytes: Bytes::File(RealFile(file)),
-            path: self.to_path_buf(),
-        })
+        open_path(&self.into())
     }
 }
 
