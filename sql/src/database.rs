@@ -160,6 +160,10 @@ impl Database {
         self.limits.lock().clone()
     }
 
+    pub(crate) fn layer(&self) -> &ferrolite_wal::backend::Layer {
+        self.io.file.layer()
+    }
+
     /// An upper bound of the database's size, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.io.database_bytes()

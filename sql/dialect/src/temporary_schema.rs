@@ -455,7 +455,10 @@ pub(crate) fn refresh_copy(
     stmt: &Stmt,
 ) -> Result {
     if !temporary.is_used.load(Ordering::Relaxed) {
-        temporary.is_used.store(creates(stmt), Ordering::Relaxed);
+        if creates(stmt) {
+            keep_off_the_disk(connection)?;
+            temporary.is_used.store(true, Ordering::Relaxed);
+        }
         return Ok(());
     }
     // Reading the schema table takes a snapshot, and a transaction that takes one too early cannot write. A transaction
@@ -471,6 +474,18 @@ pub(crate) fn refresh_copy(
         return Ok(());
     }
     read_copy(temporary, connection)
+}
+
+/// The engine opens the files of temporary tables itself, where no layer can encrypt them, so they stay in memory instead. The same setting
+/// keeps the session's sorts there, which is why it waits for the first temporary object. It discards the temporary database, still empty.
+fn keep_off_the_disk(connection: &Connection) -> Result {
+    let io = ferrolite_sql_runtime::virtual_tables::State::of(connection)?
+        .io
+        .get();
+    if io.is_some_and(|io| io.file.layer().is_active()) {
+        connection.set_temp_store(limbo_core::TempStore::Memory);
+    }
+    Ok(())
 }
 
 pub(crate) fn read_copy(temporary: &Temporary, connection: &Arc<Connection>) -> Result {

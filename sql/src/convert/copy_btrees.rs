@@ -2,17 +2,17 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use std::fs::File;
 use std::io::{Seek, Write};
-use std::path::Path;
 use std::sync::Arc;
 
+use ferrolite_pager::ScratchPath;
 use ferrolite_pager::content::{
     Builder, Content, Encoding, Kind, Sorter, Tree, TreeBuilder, Value, compare_keys, encode,
     values,
 };
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
+use ferrolite_wal::backend::BackendFile;
 
 use super::layout::Layout;
 use super::plan::{Object, Order, Plan, Rows};
@@ -50,7 +50,7 @@ pub(super) struct TreeCopier<'a> {
     is_old: bool,
     progress: &'a Progress,
     /// Spill files for the sorters, of which two may exist at a time.
-    pub(super) spill: (Arc<File>, Arc<File>),
+    pub(super) spill: (Arc<dyn BackendFile>, Arc<dyn BackendFile>),
     pub(super) texts: TextConverter,
     /// The indexes that the engine must rebuild.
     pub(super) to_rebuild: Vec<String>,
@@ -63,15 +63,13 @@ impl<'a> TreeCopier<'a> {
         plan: &'a Plan,
         target: &Target,
         options: &ConversionOptions,
-        spill: &Path,
+        spill: &ScratchPath,
         progress: &'a Progress,
     ) -> Result<Self, Stop> {
         let file = || -> std::io::Result<_> {
-            let mut options = ferrolite_sql_runtime::sys::private_file_options();
-            let options = options.read(true).write(true).create_new(true);
-            let file = options.open(spill)?;
-            std::fs::remove_file(spill)?;
-            Ok(Arc::new(file))
+            let file = spill.create()?;
+            std::fs::remove_file(spill.path())?;
+            Ok(file)
         };
         Ok(Self {
             content,
@@ -270,7 +268,7 @@ impl<'a> TreeCopier<'a> {
         &self,
         object: &Object,
         order: &Order,
-        spill: &Arc<File>,
+        spill: &Arc<dyn BackendFile>,
     ) -> Result<Sorter, Stop> {
         if order.has_custom_collation {
             return Err(Stop::Unsupported(crate::import_check::unsupported_index(
@@ -278,7 +276,11 @@ impl<'a> TreeCopier<'a> {
                 "it uses an application-defined collation",
             )));
         }
-        Ok(Sorter::new(&order.columns, SORT_BYTES, Arc::clone(spill)))
+        Ok(Sorter::spilling_to(
+            &order.columns,
+            SORT_BYTES,
+            Arc::clone(spill),
+        ))
     }
 
     pub(super) fn write_sorted<W: Write + Seek>(

@@ -2,9 +2,9 @@
 //!
 //! These are the edits that a session makes when it runs a CREATE statement, so a file imports like its dump.
 
-use std::path::Path;
 use std::sync::Arc;
 
+use ferrolite_pager::ScratchPath;
 use ferrolite_pager::validate::{self, SchemaEntry};
 use ferrolite_sql_dialect as dialect;
 use ferrolite_sql_dialect::ddl;
@@ -27,7 +27,7 @@ pub(super) struct Definitions {
 }
 
 impl Definitions {
-    pub(super) fn read(path: &Path) -> Result<Self, Stop> {
+    pub(super) fn read(path: &ScratchPath) -> Result<Self, Stop> {
         let mut this = Self {
             entries: validate::schema(path)?,
             changes: Vec::new(),

@@ -29,17 +29,17 @@ mod rowid_indexes;
 mod vector_indexes;
 mod virtual_tables;
 
-use std::fs::File;
 use std::io::BufWriter;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use ferrolite_pager::content::{Builder, Content, Encoding, Settings};
 use ferrolite_pager::validate::SchemaEntry;
+use ferrolite_pager::{FileCursor, ScratchPath};
 use ferrolite_sql_runtime::error::Error;
 
 use crate::apply::NEWEST_SCHEMA_FORMAT;
-use crate::import_check::{Unsupported, examine};
+use crate::import_check::{Unsupported, examine_at};
 use definitions::Definitions;
 use plan::Plan;
 
@@ -157,6 +157,14 @@ pub fn convert(
 /// # Errors
 /// Returns an I/O error if the file cannot be read.
 pub fn is_needed(path: &Path) -> Result<bool, Error> {
+    is_needed_at(&path.into())
+}
+
+/// Like [`is_needed`], for a file that may be stored through a layer.
+///
+/// # Errors
+/// Same as [`is_needed`].
+pub fn is_needed_at(path: &ScratchPath) -> Result<bool, Error> {
     let look = || {
         let content = Content::open(path)?;
         let definitions = Definitions::read(path)?;
@@ -169,8 +177,8 @@ pub fn is_needed(path: &Path) -> Result<bool, Error> {
 /// A conversion that can skip unsupported objects, and reports its changes.
 #[derive(Debug)]
 pub struct Conversion<'c> {
-    from: &'c Path,
-    to: &'c Path,
+    from: ScratchPath,
+    to: ScratchPath,
     target: &'c Target,
     options: &'c ConversionOptions,
     progress: &'c Progress,
@@ -183,6 +191,18 @@ impl<'c> Conversion<'c> {
     pub fn new(
         from: &'c Path,
         to: &'c Path,
+        target: &'c Target,
+        options: &'c ConversionOptions,
+        progress: &'c Progress,
+    ) -> Self {
+        Self::between(from.into(), to.into(), target, options, progress)
+    }
+
+    /// Like [`new`](Self::new), for files that may be stored through a layer.
+    #[must_use]
+    pub fn between(
+        from: ScratchPath,
+        to: ScratchPath,
         target: &'c Target,
         options: &'c ConversionOptions,
         progress: &'c Progress,
@@ -222,21 +242,21 @@ impl<'c> Conversion<'c> {
             user_version: 0,
             application_id: 0,
         };
-        let mut builder = Builder::new(BufWriter::new(create(self.to)?), page_size)?;
+        let mut builder = Builder::new(BufWriter::new(create(&self.to)?), page_size)?;
         let roots = copy_btrees::empty(plan, &mut builder)?;
         let out = builder.finish(plan.schema(&roots), &settings)?;
         out.into_inner()
             .map_err(std::io::IntoInnerError::into_error)?;
-        if let Some(unsupported) = examine(self.to, page_size, NEWEST_SCHEMA_FORMAT)? {
+        if let Some(unsupported) = examine_at(&self.to, page_size, NEWEST_SCHEMA_FORMAT)? {
             return Err(Stop::Unsupported(unsupported));
         }
-        plan.load_index_orders(self.to, page_size)
+        plan.load_index_orders(&self.to, page_size)
     }
 
     fn write(&self) -> Result<Vec<String>, Stop> {
         let Self {
-            from,
-            to,
+            ref from,
+            ref to,
             target,
             options,
             progress,
@@ -285,10 +305,8 @@ fn format_notes(content: &Content<'_>, page_size: u32) -> impl Iterator<Item = S
 /// The size of the write buffer.
 const WRITE_BYTES: usize = 1 << 20;
 
-fn create(path: &Path) -> std::io::Result<File> {
-    ferrolite_sql_runtime::sys::private_file_options()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .open(path)
+fn create(path: &ScratchPath) -> std::io::Result<FileCursor> {
+    let file = path.create()?;
+    file.set_len(0)?;
+    Ok(FileCursor::new(file, 0))
 }

@@ -21,8 +21,8 @@ pub(super) fn label(entry: &SchemaEntry) -> String {
 impl Conversion<'_> {
     /// Adds objects to `self.skipped` until the rest of the schema loads, and returns the reasons.
     pub(super) fn skip_obstacles(&mut self) -> Result<Vec<Unsupported>, Stop> {
-        let content = Content::open(self.from)?;
-        let definitions = Definitions::read(self.from)?;
+        let content = Content::open(&self.from)?;
+        let definitions = Definitions::read(&self.from)?;
         let order = creation_order(&definitions.entries);
         let mut obstacles = Vec::new();
         loop {

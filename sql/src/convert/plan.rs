@@ -1,10 +1,9 @@
 //! The conversion plan: the objects of the new schema, and the source of each B-tree's rows.
 
 use std::collections::{HashMap, HashSet};
-use std::path::Path;
 use std::sync::Arc;
 
-use ferrolite_pager::PageFile;
+use ferrolite_pager::ScratchPath;
 use ferrolite_pager::content::{Collation, Column, Content, Encoding, Kind, Value};
 use ferrolite_pager::validate::SchemaEntry;
 use ferrolite_sql_dialect::connections::connect;
@@ -260,10 +259,14 @@ impl Plan {
     }
 
     /// Loads the sort orders of the indexes from the engine. The file at `path` contains the new schema.
-    pub(super) fn load_index_orders(&mut self, path: &Path, page_size: u32) -> Result<(), Stop> {
-        let file = Arc::new(PageFile::open(path)?);
+    pub(super) fn load_index_orders(
+        &mut self,
+        path: &ScratchPath,
+        page_size: u32,
+    ) -> Result<(), Stop> {
+        let file = Arc::new(path.page_file()?);
         let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
-        let database = Database::open(&path.display().to_string(), file, view)?;
+        let database = Database::open(&path.path().display().to_string(), file, view)?;
         let connection = connect(database.engine()?).map_err(Error::from)?;
         dependents::check(&self.users, &database.connect()?)?;
         let schema = connection.current_schema();

@@ -4,10 +4,9 @@
 //! index's condition. When the encoding changes, the old entries are wrong. Such an index is left empty, and the engine
 //! fills it once the rows are in place.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use ferrolite_pager::{PageFile, write_transaction};
+use ferrolite_pager::{ScratchPath, write_transaction};
 use ferrolite_sql_runtime::error::Error;
 use ferrolite_sql_text::literal;
 use ferrolite_wal::view::{NoPages, WalView};
@@ -21,17 +20,17 @@ use crate::session::Step;
 const MAX_REINDEX_BYTES: u64 = 256 << 20;
 
 /// Rebuilds these indexes of the database at `path`.
-pub(super) fn rebuild(path: &Path, page_size: u32, indexes: &[String]) -> Result<(), Stop> {
+pub(super) fn rebuild(path: &ScratchPath, page_size: u32, indexes: &[String]) -> Result<(), Stop> {
     if indexes.is_empty() {
         return Ok(());
     }
-    let file = Arc::new(PageFile::open(path)?);
+    let file = Arc::new(path.page_file()?);
     let view = Arc::new(WalView::new(
         page_size,
         MAX_REINDEX_BYTES,
         Box::new(NoPages),
     ));
-    let database = Database::open(&path.display().to_string(), Arc::clone(&file), view)?;
+    let database = Database::open(&path.path().display().to_string(), Arc::clone(&file), view)?;
     let mut transactions = Vec::new();
     for index in indexes {
         let made = make(&database, index, |transaction| {

@@ -3,9 +3,12 @@
 
 use std::sync::Arc;
 
+use ferrolite_pager::ScratchPath;
 use ferrolite_sql_runtime::context::SessionContext;
+use ferrolite_sql_runtime::engine::scratch_io::ScratchIo;
 use ferrolite_sql_runtime::error::Error;
-use limbo_core::{CheckpointMode, Database as Engine, PlatformIO, SyncMode};
+use ferrolite_wal::backend::Layer;
+use limbo_core::{CheckpointMode, Database as Engine, SyncMode};
 use tempfile::TempDir;
 
 /// The size of the WAL at which it is checkpointed.
@@ -20,16 +23,15 @@ pub(crate) struct PrivateDatabase {
 }
 
 impl PrivateDatabase {
-    pub(crate) fn create() -> Result<Self, Error> {
+    pub(crate) fn create(layer: Layer) -> Result<Self, Error> {
         let failed = |error| Error::io(&format!("cannot create a temporary database: {error}"));
         let directory = tempfile::tempdir().map_err(failed)?;
         let path = directory.path().join("attached").display().to_string();
         for path in [&path, &format!("{path}-wal")] {
-            let mut options = ferrolite_sql_runtime::sys::private_file_options();
-            let created = options.write(true).create_new(true).open(path);
-            created.map_err(failed)?;
+            let path = ScratchPath::new(path.into(), layer.clone());
+            path.create().map_err(failed)?;
         }
-        let engine = Engine::open(Arc::new(PlatformIO::new()?), &path, super::options())?;
+        let engine = Engine::open(Arc::new(ScratchIo::new(layer)?), &path, super::options())?;
         let connection = ferrolite_sql_dialect::connections::connect(&engine)?;
         connection.set_sync_mode(SyncMode::Off);
         // This writes the first page.

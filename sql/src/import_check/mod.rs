@@ -19,7 +19,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ferrolite_pager::validate::{self, SchemaEntry};
-use ferrolite_pager::{PageFile, auto_vacuum};
+use ferrolite_pager::{PageFile, ScratchPath, auto_vacuum};
 use ferrolite_sql_dialect::connections::{connect, open_engine};
 use ferrolite_sql_dialect::ddl;
 use ferrolite_sql_runtime::MAIN;
@@ -79,8 +79,20 @@ pub fn examine(
     page_size: u32,
     schema_format: u32,
 ) -> Result<Option<Unsupported>, Error> {
+    examine_at(&path.into(), page_size, schema_format)
+}
+
+/// Like [`examine`], for a file that may be stored through a layer.
+///
+/// # Errors
+/// Same as [`examine`].
+pub fn examine_at(
+    path: &ScratchPath,
+    page_size: u32,
+    schema_format: u32,
+) -> Result<Option<Unsupported>, Error> {
     let unreadable = |error: &dyn fmt::Display| Error::io(&error.to_string());
-    let file = Arc::new(PageFile::open(path).map_err(|error| unreadable(&error))?);
+    let file = Arc::new(path.page_file().map_err(|error| unreadable(&error))?);
     let entries = validate::schema(&file).map_err(|error| unreadable(&error))?;
     let found = find_unsafe_definition(&entries)
         .or_else(|| virtual_tables::find_unloadable(&entries))
@@ -89,7 +101,7 @@ pub fn examine(
         return Ok(found);
     }
     let view = Arc::new(WalView::new(page_size, NO_LOG_BYTES, Box::new(NoPages)));
-    let database = match Database::open(&path.display().to_string(), file, view) {
+    let database = match Database::open(&path.path().display().to_string(), file, view) {
         Ok(database) => database,
         Err(error) if is_unrelated_to_schema(&error) => return Err(error),
         Err(error) => return Ok(Some(explain(&entries, &error))),

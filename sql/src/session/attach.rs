@@ -202,7 +202,7 @@ impl Session {
     }
 
     fn attach_private(&self, alias: &str) -> Result<(), Error> {
-        let database = PrivateDatabase::create()?;
+        let database = PrivateDatabase::create(self.database.layer().clone())?;
         let companion = Arc::clone(&database.companion);
         let path = database.path.clone();
         let source = Source::Private {

@@ -7,7 +7,7 @@
 //! The page is not synced, so a crash may lose all or part of it while the file keeps its length. A file that contains
 //! only such remains gets the page again.
 
-use ferrolite_pager::{PageFile, blank_page};
+use ferrolite_pager::{CorruptPage, PageFile, blank_page};
 
 /// The state of a file with respect to its first page.
 #[derive(Debug, PartialEq, Eq)]
@@ -30,7 +30,16 @@ fn first_page_state(file: &PageFile, whole: &[u8]) -> std::io::Result<FirstPage>
         });
     }
     let mut page = vec![0; whole.len()];
-    file.read_at(0, &mut page)?;
+    if let Err(error) = file.read_at(0, &mut page) {
+        // The file's layer rejects a torn page as a whole. A page that was ever synced has a checksum.
+        let is_torn =
+            CorruptPage::of(&error).is_some() && matches!(file.page_checksum(1), Ok(None));
+        return if is_torn {
+            Ok(FirstPage::Torn)
+        } else {
+            Err(error)
+        };
+    }
     let is_left = |(is, was): (&u8, &u8)| is == was || *is == 0;
     Ok(if page == whole {
         FirstPage::Blank

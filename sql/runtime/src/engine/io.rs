@@ -3,7 +3,7 @@
 //!
 //! The engine opens files by path through an `IO`. Two paths are special and matched exactly: the database file, which
 //! is a [`PageFile`], and its `-wal`, which is a [`WalView`]. Temporary tables and sorters
-//! open their own files, some of which also end in `-wal`; those are passed to the platform and [counted](temp_files).
+//! open their own files, some of which also end in `-wal`; those are [passed on](ScratchIo) and [counted](temp_files).
 //!
 //! All I/O completes before the call returns: a page comes from memory, the log or a file, and a write goes to memory.
 //! Only a checkpoint writes to the database file. The gate enforces that: outside [`Gate::open`] the engine cannot
@@ -20,13 +20,14 @@ use ferrolite_wal::view::{ViewError, WalView};
 use limbo_core::io::{Clock, FileSyncType};
 use limbo_core::{
     Buffer, Completion, CompletionError, File, IO, LimboError, MonotonicInstant, OpenFlags,
-    PlatformIO, WallClockInstant,
+    WallClockInstant,
 };
 use parking_lot::Mutex;
 
 use super::environment::Environment;
 use super::reader;
 use super::savepoints::{self, Writer};
+use super::scratch_io::ScratchIo;
 use super::spills::Spill;
 use crate::budget::{self, held_files, long_instructions, temp_files};
 
@@ -37,13 +38,6 @@ const REGISTERED: &str = "ferrolite-registry/";
 
 /// The number of databases that this process has opened.
 static OPENED: AtomicU64 = AtomicU64::new(0);
-
-/// Creates a temporary file with mode 0600 before the engine would create it with a wider mode.
-fn create_private(path: &str) {
-    let mut options = crate::sys::private_file_options();
-    // The engine opens the file next, and reports any error.
-    drop(options.write(true).create_new(true).open(path));
-}
 
 /// Whether the engine may write to the database file: only while a checkpoint runs.
 #[derive(Debug, Default)]
@@ -73,7 +67,7 @@ pub(super) fn failure(kind: ErrorKind, what: &'static str) -> LimboError {
     LimboError::CompletionError(CompletionError::IOError(kind, what))
 }
 
-fn from_io(error: &std::io::Error, what: &'static str) -> LimboError {
+pub(super) fn from_io(error: &std::io::Error, what: &'static str) -> LimboError {
     failure(error.kind(), what)
 }
 
@@ -89,7 +83,7 @@ pub fn from_view(error: &ViewError) -> LimboError {
 
 /// Reports a failed read to both the caller and the completion. The engine may already have added the completion to a
 /// group, and would otherwise wait for it forever.
-fn failed(read: &Completion, error: LimboError) -> LimboError {
+pub(super) fn failed(read: &Completion, error: LimboError) -> LimboError {
     if let LimboError::CompletionError(error) = &error {
         read.error(*error);
     }
@@ -103,7 +97,7 @@ fn account_for(read: &Completion) -> Result<()> {
     noted.map_err(|_| temp_files::refuse(read))
 }
 
-fn count(n: usize) -> Result<i32> {
+pub(super) fn count(n: usize) -> Result<i32> {
     i32::try_from(n).map_err(|_| failure(ErrorKind::InvalidInput, "length of a transfer"))
 }
 
@@ -119,7 +113,7 @@ pub struct EngineIo {
     /// What the commit of the open transaction will need, once it has [spilled](super::spills).
     pub commit_charge: Arc<Mutex<Option<Charge>>>,
     pub writer: Arc<Writer>,
-    platform: PlatformIO,
+    platform: ScratchIo,
     /// Replaces the platform's time and random numbers.
     environment: Option<Arc<dyn Environment>>,
 }
@@ -135,12 +129,12 @@ impl EngineIo {
             wal_path: format!("{path}-wal"),
             path,
             registry_path: format!("{REGISTERED}{}", OPENED.fetch_add(1, Ordering::Relaxed)),
+            platform: ScratchIo::new(file.layer().clone())?,
             file,
             view,
             gate: Arc::default(),
             commit_charge: Arc::default(),
             writer: Arc::default(),
-            platform: PlatformIO::new()?,
             environment,
         })
     }
@@ -215,9 +209,6 @@ impl IO for EngineIo {
                 false => limbo_core::MemoryIO::new().open_file(path, OpenFlags::Create, direct),
             }
         } else {
-            if flags.contains(OpenFlags::Create) {
-                create_private(path);
-            }
             let file = self.platform.open_file(path, flags, direct)?;
             let file = temp_files::counted(file, self.database_bytes());
             Ok(held_files::held(file))

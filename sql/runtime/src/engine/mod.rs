@@ -7,6 +7,7 @@ pub mod packed;
 pub mod page_caches;
 pub mod reader;
 pub mod savepoints;
+pub mod scratch_io;
 pub mod spills;
 pub mod subquery;
 pub mod write_lock;
