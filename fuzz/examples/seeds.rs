@@ -427,6 +427,22 @@ fn tapes() -> Outcome {
     seed("dqlite_directory", "packed", &packed)?;
     let flipped = [&packed[..], &[3, 90, 0, 0, 0, 1, 7]].concat();
     seed("dqlite_directory", "flipped", &flipped)?;
+    seed("encrypted_file", "intact", &[0, 1, 0, 8, 0])?;
+    seed(
+        "encrypted_file",
+        "modified",
+        &[1, 2, 0, 32, 1, 0, 0, 0, 3, 0, 0, 3, 1, 2, 3],
+    )?;
+    seed(
+        "encrypted_file",
+        "truncated",
+        &[0, 0, 0, 8, 1, 0, 1, 200, 3, 0, 0],
+    )?;
+    seed(
+        "encrypted_file",
+        "forged",
+        &[0, 1, 0, 8, 1, 0, 2, 41, 0, 0, 0, 4],
+    )?;
     // Three pages: unchanged, corrupt, truncated, with corrupt checksums, and with a forged block.
     let pages = [2, 1, 2, 3, 9, 0, 0, 0];
     let damaged = |change: &[u8]| [&pages[..], change].concat();

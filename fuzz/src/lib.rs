@@ -23,6 +23,8 @@ pub mod backup;
 pub mod consensus;
 #[cfg(feature = "dqlite")]
 pub mod dqlite;
+#[cfg(feature = "encryption")]
+pub mod encryption;
 #[cfg(feature = "sql")]
 pub mod functions;
 #[cfg(feature = "http")]
@@ -54,6 +56,8 @@ pub fn targets() -> Vec<(&'static str, Target)> {
         consensus::TARGETS,
         #[cfg(feature = "dqlite")]
         dqlite::TARGETS,
+        #[cfg(feature = "encryption")]
+        encryption::TARGETS,
         #[cfg(feature = "sql")]
         functions::TARGETS,
         #[cfg(feature = "http")]

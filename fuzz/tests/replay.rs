@@ -162,6 +162,7 @@ replays! {
     "consensus" consensus_simulation
     "consensus" consensus_storm
     "dqlite" dqlite_directory
+    "encryption" encrypted_file
     "http" http_connection
     "pager" pager_changes
     "pager" pager_content

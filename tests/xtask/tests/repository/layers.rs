@@ -32,6 +32,7 @@ const CRATES: &[&str] = &[
     "lib/http",
     "lib/backup",
     "lib/dqlite-files",
+    "lib/encryption",
     "products/cli",
     "node",
     "products/program",

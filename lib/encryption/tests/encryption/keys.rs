@@ -1,0 +1,129 @@
+//! Key sources, and what a keyring does with wrong keys and damaged files.
+
+use ferrolite_encryption::{Error, KEYRING_FILE, Keyring};
+
+use super::*;
+
+/// The key of 32 bytes 0xab.
+const HEX: &str = "abababababababababababababababababababababababababababababababab";
+const BASE64: &str = "q6urq6urq6urq6urq6urq6urq6urq6urq6urq6urq6s=";
+
+fn encrypted() -> (FaultBackend, Keyring) {
+    let disk = plain_directory();
+    let keyring = Keyring::encrypt(&disk, &keys(0xab), Cipher::fastest(), &stored_files(&disk));
+    (disk, keyring.unwrap())
+}
+
+fn load(text: &[u8]) -> Result<Keys, Error> {
+    let root = tempfile::tempdir().unwrap();
+    std::fs::write(root.path().join("key"), text).unwrap();
+    KeySource::file(root.path().join("key")).load()
+}
+
+#[test]
+fn every_spelling_is_the_same_key() {
+    let (disk, _) = encrypted();
+    let utf16 = format!("\u{feff}{HEX}\r\n")
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
+    let texts = [
+        HEX.to_owned(),
+        format!("{}\n", HEX.to_uppercase()),
+        format!("\u{feff} {BASE64}\r\n\r\n"),
+        format!("# new\n{}\n# old\n{HEX}\n", "1".repeat(64)),
+    ];
+    for text in texts
+        .map(String::into_bytes)
+        .into_iter()
+        .chain([vec![0xab; 32], utf16])
+    {
+        assert!(
+            Keyring::unlock(&disk, &load(&text).unwrap())
+                .unwrap()
+                .is_some(),
+            "{text:?}"
+        );
+    }
+}
+
+#[test]
+fn other_text_is_refused_and_not_repeated() {
+    let texts = [
+        "",
+        "\n# abab\n",
+        &HEX[..32],
+        &HEX[..62],
+        &format!("{HEX}ab"),
+        &format!("{HEX}\nabab"),
+        &HEX.repeat(1000),
+    ];
+    for text in texts {
+        let error = load(text.as_bytes()).unwrap_err().to_string();
+        assert!(
+            error.contains("openssl rand") && !error.contains("abab"),
+            "{error}"
+        );
+    }
+    let error = KeySource::file(HEX).load().unwrap_err().to_string();
+    assert!(!error.contains("abab"), "{error}");
+}
+
+#[cfg(unix)]
+#[test]
+fn a_command_must_succeed() {
+    let (disk, _) = encrypted();
+    let keys = KeySource::command(format!("echo {HEX} | cat"))
+        .load()
+        .unwrap();
+    assert!(Keyring::unlock(&disk, &keys).unwrap().is_some());
+    for (command, reason) in [
+        (format!("echo {HEX}; exit 3"), "exit status: 3"),
+        ("true".to_owned(), "empty"),
+        ("yes 2>/dev/null".to_owned(), "too long"),
+    ] {
+        let source = KeySource::command(command);
+        let shown = format!("{source:?} {}", source.load().unwrap_err());
+        assert!(shown.contains(reason) && !shown.contains("abab"), "{shown}");
+    }
+}
+
+#[test]
+fn a_wrong_key_and_a_damaged_keyring_differ_and_change_nothing() {
+    let (disk, _) = encrypted();
+    let attempt = |key| {
+        let before = disk.changes();
+        let error = Keyring::encrypt(&disk, &keys(key), Cipher::fastest(), &stored_files(&disk))
+            .unwrap_err();
+        assert_eq!(disk.changes(), before);
+        error
+    };
+    assert!(matches!(attempt(1), Error::WrongKey));
+    write(&disk, KEYRING_FILE, 0, &[1; 16384]);
+    assert!(matches!(attempt(0xab), Error::Keyring(error) if error.is_damaged()));
+    disk.remove(KEYRING_FILE).unwrap();
+    assert!(matches!(attempt(0xab), Error::NoKeyring));
+}
+
+#[test]
+fn a_new_data_key_does_not_make_a_corrupt_page_authentic() {
+    let (disk, old) = encrypted();
+    disk.flip_bit("pages", (HEADER + 100) as u64 * 8);
+    let stale = read(&disk, "records");
+    let new = old
+        .clone()
+        .replace_data_key(&disk, Cipher::fastest(), &stored_files(&disk))
+        .unwrap();
+    assert_ne!(new.data_key_id(), old.data_key_id());
+    let directory = new
+        .layer()
+        .unwrap()
+        .directory(Arc::new(disk.clone()), PAGES);
+    let (file, mut page) = (directory.open("pages", false).unwrap(), [0; 1024]);
+    assert!(file.read_at(0, &mut page).is_err());
+    assert_eq!(file.read_at(1024, &mut page).unwrap(), 1024);
+    assert_eq!(page, pattern(2048)[1024..]);
+    write(&disk, "records", 0, &stale);
+    let error = directory.open("records", false).unwrap().len().unwrap_err();
+    assert!(error.to_string().contains("data key"), "{error}");
+}
