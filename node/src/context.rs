@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use ferrolite_wal::backend::Backend;
+
 use crate::backup::progress::Progress;
 use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
+use crate::encryption::Encryption;
 use crate::replica::handle::Handle;
 use crate::settings_record::SettingsRecord;
 use crate::shutdown::Shutdown;
@@ -33,6 +36,9 @@ pub(crate) struct Context {
     pub(crate) page_size: u32,
     pub(crate) dqlite_parameters: bool,
     pub(crate) certificates: Option<Arc<Certificates>>,
+    /// The keys of an encrypted node, and its data directory without the layer.
+    pub(crate) encryption: Option<(Encryption, Arc<dyn Backend>)>,
+    pub(crate) has_plain_backup: bool,
     pub(crate) users: Arc<Users>,
     /// The backup status, if a backup is configured.
     pub(crate) backup: Option<Arc<Progress>>,

@@ -33,6 +33,18 @@ pub enum Error {
     #[cfg(feature = "tls")]
     #[error("cannot load the node's certificates: {0}")]
     Certificates(#[from] ferrolite_tls::Error),
+    /// The data directory at this path is encrypted, and no key was given.
+    #[error("{} is encrypted: pass its key with --encryption-key-file or --encryption-key-command, or `encryption_key` in a program", .0.display())]
+    NoEncryptionKey(PathBuf),
+    /// The data directory cannot be unlocked or converted.
+    #[cfg(feature = "encryption")]
+    #[error("{}: {source}", .directory.display())]
+    Encryption {
+        /// The data directory.
+        directory: PathBuf,
+        /// The reason.
+        source: ferrolite_encryption::Error,
+    },
     /// The options are invalid or inconsistent.
     #[error("{0}")]
     Options(String),

@@ -107,6 +107,12 @@ mod liveness;
 
 mod scheduling;
 
+#[cfg(feature = "encryption")]
+pub mod encryption;
+#[cfg(not(feature = "encryption"))]
+#[path = "encryption/disabled.rs"]
+mod encryption;
+
 mod environment;
 
 mod metrics;
@@ -159,6 +165,7 @@ pub mod simulation;
 #[cfg(feature = "webhook")]
 pub use changes::webhook::WebhookConfig;
 pub use embedded::{ClusterState, ClusterWatch};
+pub use environment::data_directory::DataDirectory;
 pub use environment::machine::memory_limit;
 pub use error::Error;
 pub use ferrolite_client::{self as client, Client};

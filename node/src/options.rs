@@ -218,6 +218,14 @@ impl Options {
         }
     }
 
+    /// Whether a backup is configured without a key.
+    pub(crate) fn has_plain_backup(&self) -> bool {
+        cfg_select! {
+            feature = "backup" => self.backup.as_ref().is_some_and(|it| it.key_file.is_none()),
+            _ => false,
+        }
+    }
+
     /// The interval between a leader's heartbeats.
     #[must_use]
     pub fn heartbeat(&self) -> Duration {

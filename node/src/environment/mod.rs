@@ -4,6 +4,7 @@
 //! numbers and the same disk results, produce the same messages and the same bytes. In production they come from the
 //! operating system ([`Environment::system`]). The simulator supplies its own, to run many nodes on one thread.
 
+pub(crate) mod data_directory;
 pub(crate) mod machine;
 
 use std::fmt;
@@ -13,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ferrolite_pager::Directory;
-use ferrolite_wal::backend::{Backend, DirBackend};
+use ferrolite_wal::backend::{Backend, DirBackend, Layer};
 use tokio::time::Instant;
 
 use crate::error::Error;
@@ -64,8 +65,18 @@ pub(crate) trait Disk: fmt::Debug + Send + Sync {
     /// A subdirectory, created if it does not exist.
     fn part(&self, name: &str) -> Result<Arc<dyn Backend>, Error>;
 
+    /// Like [`part`](Self::part), for files that need not survive a crash.
+    fn temporary_part(&self, name: &str) -> Result<Arc<dyn Backend>, Error> {
+        self.part(name)
+    }
+
     /// The parent of the directories of database files.
     fn pages(&self) -> Directory;
+
+    /// The layer through which all these files are stored.
+    fn layer(&self) -> Layer {
+        Layer::default()
+    }
 
     /// Whether the directory still exists. Returns true if that cannot be determined.
     fn exists(&self) -> bool {

@@ -208,6 +208,14 @@ impl Connection {
         if let Some(state) = state.as_object_mut().filter(|_| self.context.is_non_voter) {
             state.insert("non_voter".to_owned(), true.into());
         }
+        if let (Some(state), Some((encryption, _))) =
+            (state.as_object_mut(), &self.context.encryption)
+        {
+            state.insert(
+                "encryption".to_owned(),
+                encryption.to_json(self.context.has_plain_backup),
+            );
+        }
         for pointer in ERROR_TEXTS.into_iter().filter(|_| !rights.cluster) {
             if let Some(text) = state.pointer_mut(pointer).filter(|text| text.is_string()) {
                 *text = "only administrators can see the reason".into();

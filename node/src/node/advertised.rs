@@ -3,8 +3,8 @@
 use ferrolite_socket::address;
 
 use super::NodeBuilder;
+use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
-use crate::storage::recovery;
 
 impl NodeBuilder {
     /// Whether addresses are names that only the application interprets. A node with a plain name that does not listen
@@ -17,7 +17,7 @@ impl NodeBuilder {
     }
 
     /// Refuses an invalid address, unless the node may be a member under it already.
-    pub(super) fn check_address(&self) -> Result<(), Error> {
+    pub(super) fn check_address(&self, directory: &DataDirectory) -> Result<(), Error> {
         let checked = match self.address.strip_suffix(":0") {
             _ if self.has_opaque_addresses() => Ok(()),
             // The system chooses the port.
@@ -27,7 +27,7 @@ impl NodeBuilder {
         let Err(fault) = checked else {
             return Ok(());
         };
-        if !self.may_be_known_by_address()? {
+        if !self.may_be_known_by_address(directory)? {
             return Err(Error::Options(fault));
         }
         let fault = fault.trim_start_matches("cannot advertise ");
@@ -35,11 +35,11 @@ impl NodeBuilder {
         Ok(())
     }
 
-    fn may_be_known_by_address(&self) -> Result<bool, Error> {
-        if recovery::owner(&self.directory)?.is_none() {
+    fn may_be_known_by_address(&self, directory: &DataDirectory) -> Result<bool, Error> {
+        if directory.owner()?.is_none() {
             return Ok(false);
         }
-        let members = recovery::members(&self.directory)?;
+        let members = directory.members()?;
         Ok(match members.iter().find(|(id, _)| *id == self.id) {
             Some((_, known)) => *known == self.address,
             // A spare need not have the membership. The leader checks its address.

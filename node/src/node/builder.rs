@@ -10,6 +10,7 @@ use super::join::Joining;
 use super::{Node, single_voter};
 use crate::certificates::CertificateSource;
 use crate::changes::webhook::{self, WebhookConfig};
+use crate::encryption;
 use crate::environment::Environment;
 use crate::error::Error;
 use crate::options::Options;
@@ -40,6 +41,7 @@ pub struct NodeBuilder {
     pub(super) any_addresses: bool,
     pub(crate) functions: Vec<ferrolite_sql::Function>,
     pub(super) certificates: Option<CertificateSource>,
+    pub(super) encryption: encryption::Settings,
     pub(super) tls_optional: bool,
     pub(super) tls_choice: Choice,
     pub(super) backup_choice: Choice,
@@ -66,6 +68,7 @@ impl NodeBuilder {
             any_addresses: false,
             functions: Vec::new(),
             certificates: None,
+            encryption: Default::default(),
             tls_optional: false,
             tls_choice: Choice::default(),
             backup_choice: Choice::default(),
@@ -258,6 +261,21 @@ impl NodeBuilder {
     /// all nodes or on none, because the others forward HTTP requests to the leader. Webhooks are still delivered.
     pub fn without_http(mut self) -> Self {
         self.serves_http = false;
+        self
+    }
+
+    /// [Encrypts](encryption) everything that the node stores. An unencrypted directory is converted before the node starts, and a new
+    /// first key of the source replaces the previous one.
+    #[cfg(feature = "encryption")]
+    pub fn encryption_key(mut self, key: encryption::KeySource) -> Self {
+        self.encryption.key = Some(key);
+        self
+    }
+
+    /// Selects the cipher for a directory that is not yet encrypted. The default is the fastest on this processor.
+    #[cfg(feature = "encryption")]
+    pub fn encryption_cipher(mut self, cipher: encryption::Cipher) -> Self {
+        self.encryption.cipher = Some(cipher);
         self
     }
 

@@ -207,6 +207,22 @@ impl Node {
         }
     }
 
+    /// Loads the node's [encryption key](NodeBuilder::encryption_key) again, and switches to it if it is new. No data is rewritten.
+    /// Returns whether the key has changed; the previous one is then no longer needed.
+    ///
+    /// # Errors
+    /// Returns an error if the key cannot be loaded or stored. The node keeps running, and the previous key must be kept.
+    #[cfg(feature = "encryption")]
+    pub async fn reload_encryption_key(&self) -> Result<bool, Error> {
+        let context = Arc::clone(&self.endpoint.get().ok_or(Error::Stopped)?.context);
+        let reload = move || match &context.encryption {
+            Some((encryption, root)) => encryption.reload(&**root),
+            None => Ok(false),
+        };
+        let reloading = self.network.handle()?.spawn_blocking(reload);
+        reloading.await.unwrap_or(Err(Error::Stopped))
+    }
+
     /// Reloads the node's [certificates](NodeBuilder::certificates) now if they have changed. The node also checks by
     /// itself once a minute, or every two seconds if a revocation list is configured.
     pub fn reload_certificates(&self) {

@@ -22,6 +22,7 @@ use crate::databases::checkpoint::Checkpointer;
 use crate::databases::follower_reads;
 use crate::embedded::{Endpoint, NodeHost};
 use crate::environment::Environment;
+use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::gateway::HeartbeatSenders;
 use crate::peers::{Addresses, Connector, Identity, Peers};
@@ -48,7 +49,10 @@ impl NodeBuilder {
     /// node's tasks again.
     pub(super) fn begin(&self, open: OpenEnvironment<'_>) -> Result<Node, Error> {
         self.check()?;
-        self.check_address()?;
+        let (layer, encryption) = self.encryption.apply(&self.directory)?;
+        let path = self.directory.clone();
+        let directory = DataDirectory { path, layer };
+        self.check_address(&directory)?;
         let functions = ferrolite_sql::Functions::new(self.functions.clone())
             .map_err(|error| Error::Options(error.to_string()))?;
         let http = web::Settings::new(&self.options, self.serves_http)?;
@@ -65,15 +69,11 @@ impl NodeBuilder {
             has_peers: self.has_peers,
         };
         let awaited = functions.provide(|| {
-            dqlite_migration::prepare(
-                &self.directory,
-                own,
-                &self.take_over,
-                formation,
-                &self.options,
-            )
+            dqlite_migration::prepare(&directory, own, &self.take_over, formation, &self.options)
         })?;
-        let promised = recovered_members::promised(&self.directory)?;
+        let promised = recovered_members::promised(&directory)?;
+        let environment = open(&self.directory)?;
+        let encryption = encryption.map(|it| (it, environment.disk.root()));
         let (writes, to_write) = WorkQueue::new();
         let (jobs, to_do) = WorkQueue::new();
         let NodeCore {
@@ -84,7 +84,7 @@ impl NodeBuilder {
             id: self.id,
             address: &address,
             options: &self.options,
-            environment: open(&self.directory)?,
+            environment: environment.through(&directory.layer),
             bootstraps: self.bootstrap && awaited.is_none(),
             discovers_first: joins,
             writes,
@@ -202,7 +202,13 @@ impl NodeBuilder {
             users.resume_as_spare(record.has_users);
         }
         runtime.spawn(Arc::clone(&users).keep());
+        let has_plain_backup = self.options.has_plain_backup();
+        if encryption.is_some() && has_plain_backup {
+            log::warn!("the data directory is encrypted, but the backup is not; add --backup-key");
+        }
         let context = Arc::new(Context {
+            encryption,
+            has_plain_backup,
             requests: AtomicU64::new(0),
             shutdown: Shutdown::default(),
             handle: handle.clone(),

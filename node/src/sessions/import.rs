@@ -255,7 +255,7 @@ impl Import {
             return Ok(());
         };
         let path = self.staging.path().to_owned();
-        let schema = run_blocking(move || validate::schema(path.as_path())).await?;
+        let schema = run_blocking(move || validate::schema(&path)).await?;
         let mut entries = schema.map_err(Error::from)?.into_iter();
         let Some(table) = entries.find(|entry| entry.kind == "table" && entry.root == 0) else {
             return Ok(());

@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ferrolite_encryption::{Cipher, is_encrypted, layer_with_key};
 use ferrolite_pager::Directory;
-use ferrolite_wal::backend::{Backend, FaultBackend};
+use ferrolite_wal::backend::{Backend, FaultBackend, Layer, Layout};
 
 use crate::environment::{Disk, Space};
 use crate::error::Error;
@@ -38,10 +39,31 @@ const PAGES: &str = "pages";
 #[must_use]
 pub fn database_file(disk: &FaultBackend, database: &str) -> Option<Vec<u8>> {
     let name = ferrolite_pager::file_name(database).ok()?;
-    let pages = disk.directory(PAGES);
-    let file = pages.open(&format!("databases/{name}"), false).ok()?;
+    contents(&disk.directory(PAGES), &format!("databases/{name}"))
+}
+
+/// The layer of all [encrypted](super::SimNode::start_encrypted) nodes.
+pub(super) fn encryption() -> Layer {
+    layer_with_key(Cipher::fastest(), &[7; 32])
+}
+
+/// Reads a file as its node sees it. A page that fails authentication reads as zeros.
+fn contents(directory: &FaultBackend, name: &str) -> Option<Vec<u8>> {
+    let mut file = directory.open(name, false).ok()?;
+    let mut start = [0; 512];
+    file.read_at(0, &mut start).ok()?;
+    if is_encrypted(&start) {
+        file = encryption().file(file, Layout::Records);
+    }
     let mut bytes = vec![0; usize::try_from(file.len().ok()?).ok()?];
-    file.read_at(0, &mut bytes).ok()?;
+    if file.read_at(0, &mut bytes).is_err() {
+        for (offset, page) in (0..).step_by(4096).zip(bytes.chunks_mut(4096)) {
+            match file.read_at(offset, page) {
+                Err(error) if error.kind() == std::io::ErrorKind::InvalidData => page.fill(0),
+                read => drop(read.ok()?),
+            }
+        }
+    }
     Some(bytes)
 }
 
@@ -63,13 +85,7 @@ pub fn log_place(disk: &FaultBackend) -> FaultBackend {
 pub fn log_has(disk: &FaultBackend, wanted: &[u8]) -> bool {
     let log = log_place(disk);
     log.list().unwrap_or_default().iter().any(|name| {
-        let read = || {
-            let file = log.open(name, false)?;
-            let mut bytes = vec![0; usize::try_from(file.len()?).unwrap_or(0)];
-            file.read_at(0, &mut bytes)?;
-            std::io::Result::Ok(bytes)
-        };
-        let bytes = read().unwrap_or_default();
+        let bytes = contents(&log, name).unwrap_or_default();
         bytes.windows(wanted.len()).any(|part| part == wanted)
     })
 }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use ferrolite_backup::Bucket;
 use ferrolite_consensus::{Body, Change, Configuration, Member, NodeId, Role};
-use ferrolite_wal::backend::FaultBackend;
+use ferrolite_wal::backend::{FaultBackend, Layer};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -173,6 +173,18 @@ impl SimNode {
     /// As for a real node: returns an error if the data directory belongs to another node or is corrupt, or if the disk
     /// fails.
     pub fn start(setup: Setup) -> Result<Self, Error> {
+        Self::start_through(setup, &Layer::default())
+    }
+
+    /// Like [`start`](Self::start), with encryption at rest. The disk must be empty or encrypted.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start).
+    pub fn start_encrypted(setup: Setup) -> Result<Self, Error> {
+        Self::start_through(setup, &super::disk::encryption())
+    }
+
+    fn start_through(setup: Setup, layer: &Layer) -> Result<Self, Error> {
         let Setup {
             id,
             address,
@@ -215,7 +227,7 @@ impl SimNode {
             id,
             address: &address,
             options: &options,
-            environment,
+            environment: environment.through(layer),
             bootstraps,
             discovers_first: false,
             writes,

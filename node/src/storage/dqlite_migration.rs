@@ -21,6 +21,7 @@ use std::path::{Path, PathBuf};
 
 use ferrolite_consensus::Role;
 
+use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::options::Options;
 use crate::storage::identity::is_data_directory;
@@ -52,7 +53,7 @@ pub(crate) struct Formation {
 /// that was recovered for [several nodes](recovered_members). If the node must receive its data from the
 /// bootstrapping node, returns the role that it waits for; it then does not bootstrap a cluster.
 pub(crate) fn prepare(
-    directory: &Path,
+    data: &DataDirectory,
     (id, address): (u64, &str),
     migration: &DqliteMigration,
     Formation {
@@ -62,8 +63,9 @@ pub(crate) fn prepare(
     }: Formation,
     options: &Options,
 ) -> Result<Option<Role>, Error> {
+    let directory = data.path();
     finish(directory)?;
-    let successors = recovered_members::named(directory)?;
+    let successors = recovered_members::named(data)?;
     let decided = successors.map(|members| recovered_members::is_founder(&members, id));
     // A build that cannot migrate also refuses dqlite's files if it only might bootstrap.
     let examines = !joins || bootstraps && cfg!(not(feature = "dqlite-import"));
@@ -77,9 +79,9 @@ pub(crate) fn prepare(
     }
     if decided.unwrap_or(examines) && !is_data_directory(directory) {
         let is_chosen = migration.alone || decided.is_some();
-        import::migrate(from, directory, (id, address), is_chosen, options)?;
+        import::migrate(from, data, (id, address), is_chosen, options)?;
     }
-    recovered_members::claim(directory, id)
+    recovered_members::claim(data, id)
 }
 
 /// Fails with `reason` if `from` contains a dqlite server's files.

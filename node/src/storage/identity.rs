@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use ferrolite_consensus::HardState;
-use ferrolite_wal::backend::{Backend, DirBackend};
+use ferrolite_wal::backend::Backend;
 use ferrolite_wal::slot::{SlotFile, SlotKind};
 
 use crate::environment::Random;
+use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 
 pub(crate) const IDENTITY: SlotKind = SlotKind {
@@ -49,12 +50,12 @@ pub(crate) fn identity_of(payload: &[u8]) -> Option<(u64, u64)> {
 }
 
 /// The id of the node that owns this data directory; `None` if it is not a data directory.
-pub(crate) fn owner(directory: &Path) -> Result<Option<u64>, Error> {
+pub(crate) fn owner(directory: &DataDirectory) -> Result<Option<u64>, Error> {
     // Opening would create a missing directory, which a query must not do.
-    if !is_data_directory(directory) {
+    if !is_data_directory(directory.path()) {
         return Ok(None);
     }
-    Ok(identity(&DirBackend::open(directory)?)?.map(|(id, _)| id))
+    Ok(identity(&*directory.lock()?)?.map(|(id, _)| id))
 }
 
 /// Whether the directory holds the data of a node.

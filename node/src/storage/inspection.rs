@@ -11,6 +11,7 @@ use ferrolite_wal::backend::ReadOnlyDir;
 use ferrolite_wal::inspect::{self as log, LogReport, SlotReport};
 use ferrolite_wal::slot::SlotKind;
 
+use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::storage::identity::{HARD_STATE, IDENTITY, identity_of, is_data_directory};
 use crate::storage::membership;
@@ -91,19 +92,22 @@ pub struct Verified {
     pub damaged: u64,
 }
 
-fn open(directory: &Path) -> Result<ReadOnlyDir, Error> {
+fn open(directory: &DataDirectory) -> Result<ReadOnlyDir, Error> {
+    let directory = directory.path();
     if !is_data_directory(directory) {
         return Err(Error::NoDataDirectory(directory.to_owned()));
     }
     Ok(ReadOnlyDir::open(directory)?)
 }
 
-fn read_log(root: &ReadOnlyDir, directory: &Path) -> Result<LogReport, Error> {
+fn read_log(root: &ReadOnlyDir, directory: &DataDirectory) -> Result<LogReport, Error> {
     // The node stopped immediately after its first start.
-    if !directory.join(LOG_DIRECTORY).exists() {
+    if !directory.path.join(LOG_DIRECTORY).exists() {
         return Ok(log::log(&ferrolite_wal::backend::MemBackend::new())?);
     }
-    Ok(log::log(&root.subdirectory(LOG_DIRECTORY)?)?)
+    Ok(log::log(
+        &*directory.files(root.subdirectory(LOG_DIRECTORY)?),
+    )?)
 }
 
 /// Reports the contents of a data directory.
@@ -112,24 +116,11 @@ fn read_log(root: &ReadOnlyDir, directory: &Path) -> Result<LogReport, Error> {
 /// Returns an error if `directory` is not a data directory, is in use by a running process, was written by a newer
 /// version, or cannot be read. Also fails if it is too corrupt to report on; [`verify`] then gives details.
 pub fn inspect(directory: &Path) -> Result<Inspection, Error> {
-    let root = open(directory)?;
-    let value = |kind: SlotKind| -> Result<Option<Vec<u8>>, Error> {
-        Ok(log::slot(&root, kind)?.and_then(|slot| slot.value))
-    };
-    let log = read_log(&root, directory)?;
-    let mut members = membership::load(&root)?;
-    members.retain(|(index, _)| *index <= log.base.0);
-    Ok(Inspection {
-        node: value(IDENTITY)?.and_then(|payload| identity_of(&payload)),
-        hard_state: value(HARD_STATE)?.and_then(|payload| HardState::decode(&payload).ok()),
-        members: members.pop(),
-        log,
-        files: pages::inspect(directory)?,
-    })
+    DataDirectory::plain(directory)?.inspect()
 }
 
 /// The index and term of the last entry that was in the log.
-pub(super) fn last_entry(directory: &Path) -> Result<(Index, Term), Error> {
+pub(super) fn last_entry(directory: &DataDirectory) -> Result<(Index, Term), Error> {
     let log = read_log(&open(directory)?, directory)?;
     let newest = log.terms.last().filter(|_| log.last_index > log.base.0);
     Ok(newest.map_or(log.base, |run| (log.last_index, run.term)))
@@ -139,38 +130,77 @@ pub(super) fn last_entry(directory: &Path) -> Result<(Index, Term), Error> {
 ///
 /// # Errors
 /// Returns the errors of [`inspect`] that prevent reading the directory.
-pub fn verify(directory: &Path, mut found: impl FnMut(Damage)) -> Result<Verified, Error> {
-    let root = open(directory)?;
-    let mut damaged = 0;
-    let mut found = |damage| {
-        damaged += 1;
-        found(damage);
-    };
-    for kind in [IDENTITY, HARD_STATE] {
-        if let Some(slot) = log::slot(&root, kind)? {
-            report_slot(&slot, "", &mut found);
+pub fn verify(directory: &Path, found: impl FnMut(Damage)) -> Result<Verified, Error> {
+    DataDirectory::plain(directory)?.verify(found)
+}
+
+impl DataDirectory {
+    /// Like [`inspect`].
+    ///
+    /// # Errors
+    /// See [`inspect`].
+    pub fn inspect(&self) -> Result<Inspection, Error> {
+        let root = open(self)?;
+        let files = self.files(root.clone());
+        let value = |kind: SlotKind| -> Result<Option<Vec<u8>>, Error> {
+            Ok(log::slot(&*files, kind)?.and_then(|slot| slot.value))
+        };
+        let log = read_log(&root, self)?;
+        let mut members = membership::load(&*files)?;
+        members.retain(|(index, _)| *index <= log.base.0);
+        Ok(Inspection {
+            node: value(IDENTITY)?.and_then(|payload| identity_of(&payload)),
+            hard_state: value(HARD_STATE)?.and_then(|payload| HardState::decode(&payload).ok()),
+            members: members.pop(),
+            log,
+            files: pages::inspect_in(&self.page_files())?,
+        })
+    }
+
+    /// Like [`verify`].
+    ///
+    /// # Errors
+    /// See [`verify`].
+    pub fn verify(&self, mut found: impl FnMut(Damage)) -> Result<Verified, Error> {
+        let root = open(self)?;
+        let files = self.files(root.clone());
+        let mut damaged = 0;
+        let mut found = |damage| {
+            damaged += 1;
+            found(damage);
+        };
+        for kind in [IDENTITY, HARD_STATE] {
+            if let Some(slot) = log::slot(&*files, kind)? {
+                report_slot(&slot, "", &mut found);
+            }
         }
+        if let Err(error) = membership::load(&*files) {
+            found(Damage::Members(error.to_string()));
+        }
+        let report = read_log(&root, self)?;
+        for damage in report.damage {
+            found(Damage::Record {
+                file: format!("{LOG_DIRECTORY}/{}", damage.file),
+                damage,
+            });
+        }
+        for slot in &report.marks {
+            report_slot(slot, "log/", &mut found);
+        }
+        let files = pages::verify_in(&self.page_files(), &mut |damage| {
+            found(Damage::Page(damage))
+        })?;
+        Ok(Verified {
+            records: report.segments.iter().map(|segment| segment.records).sum(),
+            torn_bytes: report.torn_bytes,
+            files,
+            damaged,
+        })
     }
-    if let Err(error) = membership::load(&root) {
-        found(Damage::Members(error.to_string()));
+
+    fn page_files(&self) -> pages::Files {
+        pages::Files::read_only(self.path(), &self.layer)
     }
-    let report = read_log(&root, directory)?;
-    for damage in report.damage {
-        found(Damage::Record {
-            file: format!("{LOG_DIRECTORY}/{}", damage.file),
-            damage,
-        });
-    }
-    for slot in &report.marks {
-        report_slot(slot, "log/", &mut found);
-    }
-    let files = pages::verify(directory, |damage| found(Damage::Page(damage)))?;
-    Ok(Verified {
-        records: report.segments.iter().map(|segment| segment.records).sum(),
-        torn_bytes: report.torn_bytes,
-        files,
-        damaged,
-    })
 }
 
 fn report_slot(slot: &SlotReport, directory: &str, found: &mut impl FnMut(Damage)) {

@@ -29,6 +29,7 @@ use ferrolite_consensus::{Configuration, HardState, NodeId, Role};
 use ferrolite_wal::backend::DirBackend;
 use ferrolite_wal::slot::SlotFile;
 
+use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::storage::identity::{HARD_STATE, IDENTITY, is_data_directory, owner};
 use crate::storage::{membership, recovery};
@@ -51,22 +52,24 @@ pub(super) const DATA: [&str; 6] = [
 ];
 
 /// Records the members that will continue with the directory.
-pub(super) fn name(directory: &Path, members: &Configuration) -> Result<(), Error> {
-    let folder = DirBackend::open(directory)?.subdirectory(SUCCESSORS)?;
-    membership::save(&folder, &[(0, members.clone())])
+pub(super) fn name(directory: &DataDirectory, members: &Configuration) -> Result<(), Error> {
+    let folder = directory.lock_part(SUCCESSORS)?;
+    membership::save(&*folder, &[(0, members.clone())])
 }
 
 /// The members that will continue with the directory, if it is waiting for them.
-pub(super) fn named(directory: &Path) -> Result<Option<Configuration>, Error> {
+pub(super) fn named(directory: &DataDirectory) -> Result<Option<Configuration>, Error> {
     read(directory, SUCCESSORS)
 }
 
-fn read(directory: &Path, folder: &str) -> Result<Option<Configuration>, Error> {
-    if !directory.join(folder).exists() {
+fn read(directory: &DataDirectory, folder: &str) -> Result<Option<Configuration>, Error> {
+    if !directory.path.join(folder).exists() {
         return Ok(None);
     }
-    let folder = DirBackend::open(directory)?.subdirectory(folder)?;
-    Ok(membership::load(&folder)?.pop().map(|(_, members)| members))
+    let folder = directory.lock_part(folder)?;
+    Ok(membership::load(&*folder)?
+        .pop()
+        .map(|(_, members)| members))
 }
 
 /// Whether node `id` keeps the data.
@@ -81,7 +84,7 @@ pub(super) fn forget(directory: &Path) -> Result<(), Error> {
 }
 
 /// The nodes that this node, their cluster's founder, still has to promote.
-pub(crate) fn promised(directory: &Path) -> Result<Vec<NodeId>, Error> {
+pub(crate) fn promised(directory: &DataDirectory) -> Result<Vec<NodeId>, Error> {
     let members = read(directory, PROMISED)?;
     Ok(members.map_or(Vec::new(), |members| members.voter_ids().to_vec()))
 }
@@ -93,13 +96,13 @@ pub(crate) fn clear_promotions(directory: &Path) -> Result<(), Error> {
 
 /// Claims the directory for node `id`, if it was left for the members of a new cluster. Unless the node is the founder,
 /// returns the role that the founder will give it.
-pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
+pub(super) fn claim(directory: &DataDirectory, id: u64) -> Result<Option<Role>, Error> {
     let Some(members) = named(directory)? else {
         return awaited(directory, id);
     };
     if members.member(id).is_none() {
         return Err(Error::NoSuccessor {
-            directory: directory.to_owned(),
+            directory: directory.path.clone(),
             id,
             members: members.members().iter().map(|member| member.id).collect(),
         });
@@ -107,8 +110,9 @@ pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
     if is_founder(&members, id) {
         refuse_if_waiting(directory)?;
         let new = recovery::found(directory, &members)?;
-        clear_promotions(directory)?;
-        let promised = std::fs::rename(directory.join(SUCCESSORS), directory.join(PROMISED));
+        let path = directory.path();
+        clear_promotions(path)?;
+        let promised = std::fs::rename(path.join(SUCCESSORS), path.join(PROMISED));
         promised.map_err(|error| Error::io("recording pending promotions", error))?;
         log::info!(node = id, cluster:% = format_args!("{:032x}", new.cluster), index = new.last.0; "bootstrapping a new cluster from this node's data");
         return Ok(None);
@@ -118,22 +122,23 @@ pub(super) fn claim(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
         node = id;
         "this node starts empty and waits for node {:?} to send it the data; its previous files are in {}",
         members.voter_ids().first(),
-        directory.join(ASIDE).display()
+        directory.path.join(ASIDE).display()
     );
     awaited(directory, id)
 }
 
 /// Fails if the directory still waits for the data of an earlier recovery. Its node would bootstrap an empty cluster,
 /// and then remove the data that was set aside, which may be the last copy.
-pub(super) fn refuse_if_waiting(directory: &Path) -> Result<(), Error> {
-    if named(&directory.join(ASIDE))?.is_some() && recovery::last_entry(directory)? == (0, 0) {
-        return Err(Error::AwaitingData(directory.to_owned()));
+pub(super) fn refuse_if_waiting(directory: &DataDirectory) -> Result<(), Error> {
+    if named(&directory.nested(ASIDE))?.is_some() && directory.last_entry()? == (0, 0) {
+        return Err(Error::AwaitingData(directory.path.clone()));
     }
     Ok(())
 }
 
 /// Sets all data aside, the list of members last. Calling it again resumes an interrupted move.
-fn put_aside(directory: &Path) -> Result<(), Error> {
+fn put_aside(directory: &DataDirectory) -> Result<(), Error> {
+    let directory = directory.path();
     let (root, aside) = (DirBackend::open(directory)?, directory.join(ASIDE));
     if is_data_directory(directory) && is_data_directory(&aside) {
         // Left over from an earlier recovery.
@@ -148,21 +153,21 @@ fn put_aside(directory: &Path) -> Result<(), Error> {
 
 /// The role that the node will get, as long as the data set aside exists. Data that was a copy is removed once the
 /// node has received its cluster's data.
-fn awaited(directory: &Path, id: u64) -> Result<Option<Role>, Error> {
-    let aside = directory.join(ASIDE);
+fn awaited(directory: &DataDirectory, id: u64) -> Result<Option<Role>, Error> {
+    let aside = directory.nested(ASIDE);
     let Some(members) = named(&aside)? else {
         return Ok(None);
     };
-    let has_data = || Ok::<_, Error>(recovery::last_entry(directory)? != (0, 0));
+    let has_data = || Ok::<_, Error>(directory.last_entry()? != (0, 0));
     if owner(&aside)? != Some(id) && is_member(directory)? && has_data()? {
-        remove(&aside)?;
+        remove(aside.path())?;
         return Ok(None);
     }
     Ok(members.member(id).map(|member| member.role))
 }
 
-fn is_member(directory: &Path) -> Result<bool, Error> {
-    let saved = SlotFile::open(&DirBackend::open(directory)?, HARD_STATE)?;
+fn is_member(directory: &DataDirectory) -> Result<bool, Error> {
+    let saved = SlotFile::open(&*directory.lock()?, HARD_STATE)?;
     let state = saved.and_then(|(_, payload)| HardState::decode(&payload).ok());
     Ok(state.is_some_and(|state| state.cluster != 0))
 }

@@ -18,9 +18,10 @@ use ferrolite_consensus as consensus;
 pub use ferrolite_consensus::Role;
 use ferrolite_consensus::{Configuration, Entry, HardState, Index, Recovered, Term, force_members};
 use ferrolite_wal::Record;
-use ferrolite_wal::backend::DirBackend;
 
-use crate::environment::{Environment, SystemRandom};
+use crate::environment::SystemRandom;
+use crate::environment::data_directory::DataDirectory;
+
 use crate::error::Error;
 use crate::options::Options;
 use crate::settings_record::Record as Settings;
@@ -70,17 +71,7 @@ pub struct RecordedSetting {
 /// # Errors
 /// Returns an error if the directory is in use by a running process, or the record is corrupt or written by a newer version.
 pub fn recorded_settings(directory: &Path) -> Result<Vec<RecordedSetting>, Error> {
-    if !identity::is_data_directory(directory) {
-        return Ok(Vec::new());
-    }
-    let record = Settings::read(&DirBackend::open(directory)?)
-        .map_err(|error| Error::io("reading the recorded settings", error))?;
-    let settings = record.settings.into_iter();
-    let settings = settings.map(|(setting, arguments)| RecordedSetting {
-        name: setting.name(),
-        arguments,
-    });
-    Ok(settings.collect())
+    DataDirectory::plain(directory)?.recorded_settings()
 }
 
 /// Returns the id of the node that owns this data directory, or `None` if it is not a data directory.
@@ -88,7 +79,7 @@ pub fn recorded_settings(directory: &Path) -> Result<Vec<RecordedSetting>, Error
 /// # Errors
 /// Returns an error if the directory is corrupt, in use by a running process, or written by a newer version.
 pub fn owner(directory: &Path) -> Result<Option<u64>, Error> {
-    identity::owner(directory)
+    DataDirectory::plain(directory)?.owner()
 }
 
 /// Returns the ids and addresses of the members that a data directory knows. Like the start of a node, this recovers the log
@@ -97,9 +88,7 @@ pub fn owner(directory: &Path) -> Result<Option<u64>, Error> {
 /// # Errors
 /// Returns an error if `directory` is not a data directory, or is corrupt, in use by a running process, or not writable.
 pub fn members(directory: &Path) -> Result<Vec<(u64, String)>, Error> {
-    let id = owner(directory)?.ok_or_else(|| Error::NoDataDirectory(directory.to_owned()))?;
-    let (_, past) = storage::open(Environment::system(directory)?, id, &Options::default())?;
-    Ok(members_of(&past.recovered))
+    DataDirectory::plain(directory)?.members()
 }
 
 /// Returns the index and term of the last entry in a directory's log, or (0, 0) if there is no data. Changes nothing,
@@ -109,10 +98,7 @@ pub fn members(directory: &Path) -> Result<Vec<(u64, String)>, Error> {
 /// # Errors
 /// Returns an error if the directory is in use by a running process, written by a newer version, or unreadable.
 pub fn last_entry(directory: &Path) -> Result<(Index, Term), Error> {
-    match identity::is_data_directory(directory) {
-        true => inspection::last_entry(directory),
-        false => Ok((0, 0)),
-    }
+    DataDirectory::plain(directory)?.last_entry()
 }
 
 /// Makes the node of this data directory the only voter of a new cluster, with `address` as its address. The change is
@@ -123,17 +109,7 @@ pub fn last_entry(directory: &Path) -> Result<(Index, Term), Error> {
 /// running process, or not writable. Nothing was changed, unless a write failed halfway. The call can be repeated in
 /// any case.
 pub fn found_anew(directory: &Path, address: &str) -> Result<NewCluster, Error> {
-    let Some(id) = owner(directory)? else {
-        return Err(Error::NoDataDirectory(directory.to_owned()));
-    };
-    if last_entry(directory)? == (0, 0) {
-        return Err(Error::NothingToRecover(directory.to_owned()));
-    }
-    let address = address.to_owned();
-    let role = Role::Voter;
-    let new = found(directory, &configuration(&[Member { id, address, role }])?)?;
-    recovered_members::forget(directory)?;
-    Ok(new)
+    DataDirectory::plain(directory)?.found_anew(address)
 }
 
 /// Arranges for `members` to form a new cluster with the data of this directory when they next start. Each may start on
@@ -148,18 +124,95 @@ pub fn found_anew(directory: &Path, address: &str) -> Result<NewCluster, Error> 
 /// the members are not a valid configuration, or if the first voter owns the directory and still waits for the data of an
 /// earlier recovery.
 pub fn reconfigure(directory: &Path, members: &[Member]) -> Result<(), Error> {
-    let members = configuration(members)?;
-    dqlite_migration::finish(directory)?;
-    if let Some(id) = owner(directory)? {
-        // Detect now anything that would prevent the recovery.
-        if recovered_members::is_founder(&members, id) {
-            recovered_members::refuse_if_waiting(directory)?;
+    DataDirectory::plain(directory)?.reconfigure(members)
+}
+
+impl DataDirectory {
+    /// Like [`recorded_settings`].
+    ///
+    /// # Errors
+    /// See [`recorded_settings`].
+    pub fn recorded_settings(&self) -> Result<Vec<RecordedSetting>, Error> {
+        if !identity::is_data_directory(self.path()) {
+            return Ok(Vec::new());
         }
-        let environment = Environment::system(directory)?;
-        let (store, past) = storage::open(environment, id, &Options::default())?;
-        force(&past.recovered, store.incarnation(), &members)?;
+        let record = Settings::read(&*self.lock()?)
+            .map_err(|error| Error::io("reading the recorded settings", error))?;
+        let settings = record.settings.into_iter();
+        let settings = settings.map(|(setting, arguments)| RecordedSetting {
+            name: setting.name(),
+            arguments,
+        });
+        Ok(settings.collect())
     }
-    recovered_members::name(directory, &members)
+
+    /// Like [`owner`].
+    ///
+    /// # Errors
+    /// See [`owner`].
+    pub fn owner(&self) -> Result<Option<u64>, Error> {
+        identity::owner(self)
+    }
+
+    /// Like [`members`].
+    ///
+    /// # Errors
+    /// See [`members`].
+    pub fn members(&self) -> Result<Vec<(u64, String)>, Error> {
+        let id = self
+            .owner()?
+            .ok_or_else(|| Error::NoDataDirectory(self.path.clone()))?;
+        let (_, past) = storage::open(self.environment()?, id, &Options::default())?;
+        Ok(members_of(&past.recovered))
+    }
+
+    /// Like [`last_entry`].
+    ///
+    /// # Errors
+    /// See [`last_entry`].
+    pub fn last_entry(&self) -> Result<(Index, Term), Error> {
+        match identity::is_data_directory(self.path()) {
+            true => inspection::last_entry(self),
+            false => Ok((0, 0)),
+        }
+    }
+
+    /// Like [`found_anew`].
+    ///
+    /// # Errors
+    /// See [`found_anew`].
+    pub fn found_anew(&self, address: &str) -> Result<NewCluster, Error> {
+        let Some(id) = self.owner()? else {
+            return Err(Error::NoDataDirectory(self.path.clone()));
+        };
+        if self.last_entry()? == (0, 0) {
+            return Err(Error::NothingToRecover(self.path.clone()));
+        }
+        let address = address.to_owned();
+        let role = Role::Voter;
+        let new = found(self, &configuration(&[Member { id, address, role }])?)?;
+        recovered_members::forget(self.path())?;
+        Ok(new)
+    }
+
+    /// Like [`reconfigure`].
+    ///
+    /// # Errors
+    /// See [`reconfigure`].
+    pub fn reconfigure(&self, members: &[Member]) -> Result<(), Error> {
+        let members = configuration(members)?;
+        dqlite_migration::finish(self.path())?;
+        if let Some(id) = self.owner()? {
+            // Detect now anything that would prevent the recovery.
+            if recovered_members::is_founder(&members, id) {
+                recovered_members::refuse_if_waiting(self)?;
+            }
+            let environment = self.environment()?;
+            let (store, past) = storage::open(environment, id, &Options::default())?;
+            force(&past.recovered, store.incarnation(), &members)?;
+        }
+        recovered_members::name(self, &members)
+    }
 }
 
 fn configuration(members: &[Member]) -> Result<Configuration, Error> {
@@ -169,10 +222,13 @@ fn configuration(members: &[Member]) -> Result<Configuration, Error> {
 }
 
 /// Assigns the directory to the first voter, and bootstraps a cluster of these members with its data.
-pub(super) fn found(directory: &Path, members: &Configuration) -> Result<NewCluster, Error> {
+pub(super) fn found(
+    directory: &DataDirectory,
+    members: &Configuration,
+) -> Result<NewCluster, Error> {
     let id = members.voter_ids().first().copied().unwrap_or_default();
-    identity::renew(&DirBackend::open(directory)?, id, &SystemRandom)?;
-    let (store, past) = storage::open(Environment::system(directory)?, id, &Options::default())?;
+    identity::renew(&*directory.lock()?, id, &SystemRandom)?;
+    let (store, past) = storage::open(directory.environment()?, id, &Options::default())?;
     let recovered = past.recovered;
     let (state, entry) = force(&recovered, store.incarnation(), members)?;
     store.save_hard_state(&state)?;

@@ -18,10 +18,10 @@ use std::time::{Duration, SystemTime};
 
 use ferrolite_consensus as consensus;
 use ferrolite_consensus::{Entry, EntryKind, HardState};
-use ferrolite_pager::{CheckpointMark, CorruptPage, Directory, FileNames, PageFile};
+use ferrolite_pager::{CheckpointMark, CorruptPage, Directory, FileNames, PageFile, ScratchPath};
 use ferrolite_sql::{Caches, Database};
 use ferrolite_users::schema::DATABASE as USERS;
-use ferrolite_wal::backend::Backend;
+use ferrolite_wal::backend::{Backend, Layer};
 use ferrolite_wal::frames::TransactionId;
 use ferrolite_wal::slot::SlotFile;
 use ferrolite_wal::view::WalView;
@@ -82,6 +82,8 @@ pub(crate) struct Store {
     pub(crate) databases: Directory,
     pub(crate) incoming: Directory,
     imports: PathBuf,
+    /// Files outside the data directory need it too.
+    pub(crate) layer: Layer,
     /// The counter for the names of temporary files.
     next_file: AtomicU64,
     /// The directory for large transactions that do not fit into memory.
@@ -173,7 +175,7 @@ impl Store {
             Arc::clone(&mark),
             capacity,
         );
-        let spill = emptied(disk.part(SPILL_DIRECTORY)?, SPILL_DIRECTORY)?;
+        let spill = emptied(disk.temporary_part(SPILL_DIRECTORY)?, SPILL_DIRECTORY)?;
         emptied(disk.part(IMPORTS_DIRECTORY)?, IMPORTS_DIRECTORY)?;
         // A simulated node has an engine environment, and must not depend on the host.
         let memory = MemoryPlan::new(options, engine.is_none());
@@ -187,6 +189,7 @@ impl Store {
             databases,
             incoming: disk.pages().subdirectory("incoming"),
             imports: disk.path().join(IMPORTS_DIRECTORY),
+            layer: disk.layer(),
             next_file: AtomicU64::new(0),
             spill,
             page_size: options.page_size,
@@ -328,9 +331,12 @@ impl Store {
     }
 
     /// Returns an unused path for the pages of an import.
-    pub(crate) fn new_import(&self) -> PathBuf {
+    pub(crate) fn new_import(&self) -> ScratchPath {
         let number = self.next_file.fetch_add(1, Ordering::Relaxed);
-        self.imports.join(format!("{number}.sqlite"))
+        ScratchPath::new(
+            self.imports.join(format!("{number}.sqlite")),
+            self.layer.clone(),
+        )
     }
 
     pub(crate) fn next_transaction(&self) -> TransactionId {

@@ -3,10 +3,10 @@
 //! On Windows, files inherit the access control list of their directory instead of getting a mode.
 #![cfg_attr(windows, allow(unused_mut))]
 
-use std::fs::{DirBuilder, OpenOptions};
+use std::fs::DirBuilder;
 use std::io;
 #[cfg(unix)]
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
 pub(crate) use ferrolite_wal::backend::{FileExt, sync_directory};
@@ -17,14 +17,6 @@ pub(crate) fn private_directory() -> DirBuilder {
     #[cfg(unix)]
     builder.mode(0o700);
     builder
-}
-
-/// Returns options for creating a file that only its owner can access.
-pub(crate) fn private_file() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    options.mode(0o600);
-    options
 }
 
 /// Returns the total and the available bytes of the file system that contains `path`.

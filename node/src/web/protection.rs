@@ -18,6 +18,12 @@ pub(super) fn families(context: &Context) -> Vec<Family> {
         kind: Kind::Gauge,
         samples: Setting::ALL.map(sample).into(),
     }];
+    families.push(Family::single(
+        "ferrolite_encrypted",
+        "1 if this node's data directory is encrypted.",
+        Kind::Gauge,
+        context.encryption.is_some().into(),
+    ));
     if let Some(backup) = context.backup_health.assess() {
         families.push(Family::single(
             "ferrolite_backup_behind_seconds",

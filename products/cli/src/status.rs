@@ -5,6 +5,7 @@
 //! leader and the backup has not stopped, and 1 otherwise.
 
 mod backup;
+mod encryption;
 mod split;
 mod webhook;
 
@@ -101,6 +102,7 @@ impl Status {
             lines.push(sizes(&self.servers, left.min(SIZES_TIMEOUT)).await);
         }
         lines.extend(backup_states(probe).lines());
+        lines.extend(encryption::lines(states(probe)));
         lines.extend(webhook::lines(states(probe)));
         lines
     }

@@ -63,6 +63,10 @@ enum Command {
     Forget(commands::backup::forget::ForgetArgs),
     /// Create a new cluster from a surviving node after a permanent loss of quorum
     Recover(commands::recover::RecoverArgs),
+    /// Encrypt a stopped node's data directory, or replace its data key
+    Encrypt(commands::encryption::EncryptArgs),
+    /// Decrypt a stopped node's data directory
+    Decrypt(commands::encryption::DecryptArgs),
     /// Create TLS certificates for nodes and clients
     #[cfg(feature = "shell")]
     Certificate(commands::certificate::CertificateArgs),
@@ -119,6 +123,8 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
                 ferrolite_cli::exit_code(commands::backup::forget::run(args).await)
             }
             Command::Recover(args) => commands::recover::run(&args),
+            Command::Encrypt(args) => commands::encryption::encrypt(&args),
+            Command::Decrypt(args) => commands::encryption::decrypt(&args),
             #[cfg(feature = "shell")]
             Command::Certificate(args) => commands::certificate::run(&args),
             #[cfg(feature = "shell")]

@@ -4,6 +4,7 @@ pub mod corruption;
 mod data_directory;
 mod deletion;
 mod disaster_recovery;
+mod encryption;
 mod file_formats;
 mod file_names;
 mod imports;

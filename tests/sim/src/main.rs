@@ -44,6 +44,9 @@ struct Arguments {
     /// Set the nodes' internal size thresholds very low.
     #[arg(long)]
     tiny_thresholds: bool,
+    /// Encrypt the nodes' files.
+    #[arg(long)]
+    encrypted: bool,
     /// Restore so many moments from the backup of each simulation that has one, by entries, and as many by times.
     #[arg(long, value_name = "N")]
     moments: Option<usize>,
@@ -204,6 +207,7 @@ fn main() -> ExitCode {
 fn one(arguments: &Arguments, seed: u64) -> Report {
     let mut plan = Plan::draw(seed, arguments.workload);
     plan.lease |= arguments.leases;
+    plan.encrypted = arguments.encrypted;
     plan.tiny_thresholds = arguments.tiny_thresholds;
     plan.moments = arguments.moments.unwrap_or(plan.moments);
     plan.faults.extend(&arguments.with);

@@ -267,6 +267,8 @@ pub struct Plan {
     pub moments: usize,
     /// Whether the nodes' internal size thresholds are set very low.
     pub tiny_thresholds: bool,
+    /// Whether the nodes encrypt their files.
+    pub encrypted: bool,
     /// Whether [follower reads](Fault::FollowerReads) skip their confirmation. This is a defect that the checkers must
     /// detect.
     pub unconfirmed_reads: bool,
@@ -317,6 +319,7 @@ impl Plan {
             snapshot_log_bytes: u64::MAX,
             moments: 2,
             tiny_thresholds: false,
+            encrypted: false,
             unconfirmed_reads: false,
             omitted: BTreeSet::new(),
         };
@@ -374,7 +377,7 @@ impl fmt::Display for Plan {
         let faults: Vec<_> = self.faults.iter().map(ToString::to_string).collect();
         write!(
             f,
-            "seed {}: {} nodes, {} clients each of {}, {} ms, {}{}, faults every {} ms: {}{}",
+            "seed {}: {} nodes, {} clients each of {}, {} ms, {}{}{}, faults every {} ms: {}{}",
             self.seed,
             self.nodes,
             self.clients,
@@ -386,6 +389,7 @@ impl fmt::Display for Plan {
             } else {
                 ""
             },
+            if self.encrypted { ", encrypted" } else { "" },
             self.pause.as_millis(),
             if faults.is_empty() {
                 "none".to_owned()

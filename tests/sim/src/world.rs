@@ -357,7 +357,11 @@ impl World {
             return false;
         };
         let life = setup.life;
-        match SimNode::start(setup) {
+        let start = match self.plan.encrypted {
+            true => SimNode::start_encrypted,
+            false => SimNode::start,
+        };
+        match start(setup) {
             Ok(node) => {
                 self.record(Source::Node(id), format!("starts, for the {life}. time"));
                 let node = Rc::new(node);

@@ -20,6 +20,7 @@ use crate::databases::live::LiveDatabase;
 use crate::sessions::failure::Failure;
 use crate::sessions::internal_queries::query;
 use crate::sessions::text::Text;
+use crate::storage::store::Store;
 
 /// Log space for a database that is only read.
 pub(crate) const UNUSED_LOG_BYTES: u64 = 1 << 20;
@@ -35,9 +36,8 @@ impl ClientDatabase {
             Err(failure) if failure.code == ErrorCode::DQLITE_NOTFOUND => {}
             opened => return opened,
         }
-        let (name, page_size) = (self.name.clone(), self.handle.store.page_size);
-        let functions = self.handle.store.functions();
-        let open = move || functions.provide(|| empty(name, page_size));
+        let (name, store) = (self.name.clone(), Arc::clone(&self.handle.store));
+        let open = move || store.functions().provide(|| empty(name, &store));
         let empty = self.handle.workers.run(open);
         let empty = empty.await.map_err(|_| Failure::engine_failed())??;
         self.reconnect((empty, None)).await?;
@@ -111,12 +111,14 @@ impl ClientDatabase {
 }
 
 /// An empty database in memory. It is in no registry, and ends with its session.
-fn empty(name: String, page_size: u32) -> Result<Arc<LiveDatabase>, Error> {
+fn empty(name: String, store: &Store) -> Result<Arc<LiveDatabase>, Error> {
     let unable = |error: ferrolite_pager::Error| Error::io(&error.to_string());
     let file_name = ferrolite_pager::file_name(&name).map_err(unable)?;
     let directory = Directory::on(Arc::new(MemBackend::new()), Path::new(""));
+    // Its session's temporary files get the same layer.
+    let directory = directory.through(store.layer.clone());
     let file = PageFile::open_in(&directory, &file_name).map_err(unable)?;
-    let view = WalView::new(page_size, UNUSED_LOG_BYTES, Box::new(NoPages));
+    let view = WalView::new(store.page_size, UNUSED_LOG_BYTES, Box::new(NoPages));
     let sql = Database::open(&file_name, Arc::new(file), Arc::new(view))?;
     Ok(Arc::new(LiveDatabase::new(name, sql)))
 }

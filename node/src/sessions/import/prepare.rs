@@ -149,8 +149,13 @@ impl Import {
         // The closure owns the new file, so that the file is deleted if the import is cancelled.
         let convert = move || {
             let notes = new.functions.provide(|| {
-                let conversion =
-                    Conversion::new(&old, new.path(), &target, &conversion, &progress.watch);
+                let conversion = Conversion::between(
+                    old,
+                    new.path().clone(),
+                    &target,
+                    &conversion,
+                    &progress.watch,
+                );
                 run(conversion, may_skip, invalid_text)
             })?;
             Ok((new, notes))

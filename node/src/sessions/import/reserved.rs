@@ -2,10 +2,9 @@
 //!
 //! Importing them stays possible, because that is how a backup is restored.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use ferrolite_pager::PageFile;
+use ferrolite_pager::ScratchPath;
 use ferrolite_sql::{Database, Error, Session, Step};
 use ferrolite_users::schema::{DATABASE as USERS, READ};
 use ferrolite_wal::view::{NoPages, WalView};
@@ -69,10 +68,17 @@ impl Import {
     }
 }
 
-fn open(path: &Path, page_size: u32) -> Result<Session, Error> {
-    let file = PageFile::open(path).map_err(|error| Error::io(&error.to_string()))?;
+fn open(path: &ScratchPath, page_size: u32) -> Result<Session, Error> {
+    let file = path
+        .page_file()
+        .map_err(|error| Error::io(&error.to_string()))?;
     let view = WalView::new(page_size, UNUSED_LOG_BYTES, Box::new(NoPages));
-    Database::open(&path.display().to_string(), Arc::new(file), Arc::new(view))?.connect()
+    Database::open(
+        &path.path().display().to_string(),
+        Arc::new(file),
+        Arc::new(view),
+    )?
+    .connect()
 }
 
 fn has_row(session: &Session, sql: &str) -> Result<bool, Error> {

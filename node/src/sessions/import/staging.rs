@@ -1,14 +1,14 @@
 //! The staging file that holds the pages of an import until they are validated.
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use ferrolite_memory::Charge;
+use ferrolite_pager::ScratchPath;
 use ferrolite_pager::validate::{self, InvalidText, InvalidTexts};
 use ferrolite_sql::convert::{self, ConversionOptions};
 use ferrolite_sql::{Functions, import_check};
+use ferrolite_wal::backend::{BackendFile, read_exact_at};
 use parking_lot::Mutex;
 
 use super::refused;
@@ -17,15 +17,14 @@ use crate::replica::handle::Handle;
 use crate::sessions::export::run_blocking;
 use crate::sessions::failure::Failure;
 use crate::storage::store::Store;
-use crate::sys::fs::{FileExt, private_file};
 
 /// The parsed copies of its schema that an import holds at once.
 const SCHEMA_COPIES: u64 = 2;
 
 /// A temporary file that is deleted on drop.
 pub(super) struct StagingFile {
-    file: Arc<File>,
-    path: PathBuf,
+    file: Arc<dyn BackendFile>,
+    path: ScratchPath,
     /// The file's triggers and default values may call them.
     pub(super) functions: Functions,
     store: Arc<Store>,
@@ -58,14 +57,11 @@ pub(super) struct FileTraits {
 impl StagingFile {
     pub(super) fn create(handle: &Handle) -> Result<Self, Error> {
         let path = handle.store.new_import();
-        let file = private_file()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(&path)
-            .map_err(|error| Error::io(format!("creating {}", path.display()), error))?;
+        let file = path
+            .create()
+            .map_err(|error| Error::io(format!("creating {}", path.path().display()), error))?;
         Ok(Self {
-            file: Arc::new(file),
+            file,
             path,
             functions: handle.store.functions(),
             store: Arc::clone(&handle.store),
@@ -73,13 +69,13 @@ impl StagingFile {
         })
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(super) fn path(&self) -> &ScratchPath {
         &self.path
     }
 
     pub(super) async fn write(&self, pages: Bytes, at: u64) -> Result<(), Failure> {
         let file = Arc::clone(&self.file);
-        run_blocking(move || file.write_all_at(&pages, at))
+        run_blocking(move || file.write_at(at, &pages))
             .await?
             .map_err(|error| match Error::io("staging an import", error) {
                 error if error.is_full() => Failure::full(0),
@@ -92,7 +88,7 @@ impl StagingFile {
         let file = Arc::clone(&self.file);
         let read = move || {
             let mut bytes = vec![0; len];
-            file.read_exact_at(&mut bytes, at).map(|()| bytes)
+            read_exact_at(&*file, at, &mut bytes).map(|()| bytes)
         };
         let read = run_blocking(read).await?;
         read.map_err(|error| Error::io("reading the converted database", error).into())
@@ -100,10 +96,8 @@ impl StagingFile {
 
     /// The file size in bytes.
     pub(super) fn len(&self) -> Result<u64, Error> {
-        let metadata = self.file.metadata();
-        let metadata =
-            metadata.map_err(|error| Error::io("inspecting the converted database", error))?;
-        Ok(metadata.len())
+        let len = self.file.len();
+        len.map_err(|error| Error::io("inspecting the converted database", error))
     }
 
     /// Rejects a corrupt file, and otherwise reports whether it needs conversion.
@@ -125,7 +119,7 @@ impl StagingFile {
 }
 
 fn examine(
-    path: &Path,
+    path: &ScratchPath,
     kind: FileTraits,
     conversion: &ConversionOptions,
 ) -> Result<Verdict, Failure> {
@@ -144,11 +138,14 @@ fn examine(
     if !conversion.lossy && texts.count > 0 {
         return Ok(Verdict::InvalidText(not_utf8(&texts)));
     }
-    if kind.is_foreign || *conversion != ConversionOptions::default() || convert::is_needed(path)? {
+    if kind.is_foreign
+        || *conversion != ConversionOptions::default()
+        || convert::is_needed_at(path)?
+    {
         return Ok(Verdict::NeedsConversion);
     }
     // Conversion may remove what the engine does not support.
-    match import_check::examine(path, kind.page_size, kind.schema_format)? {
+    match import_check::examine_at(path, kind.page_size, kind.schema_format)? {
         Some(_) => Ok(Verdict::NeedsConversion),
         None => Ok(Verdict::Compatible),
     }
@@ -174,10 +171,10 @@ fn not_utf8(texts: &InvalidTexts) -> String {
 
 impl Drop for StagingFile {
     fn drop(&mut self) {
-        if let Err(error) = std::fs::remove_file(&self.path) {
+        if let Err(error) = std::fs::remove_file(self.path.path()) {
             log::warn!(
                 error:%,
-                path:% = self.path.display();
+                path:% = self.path.path().display();
                 "cannot remove an import's temporary files"
             );
         }

@@ -5,13 +5,14 @@
 use std::path::Path;
 
 use super::refuse_dqlite_files;
+use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::options::Options;
 
 /// Fails if `from` contains a dqlite server's files.
 pub(super) fn migrate(
     from: &Path,
-    _: &Path,
+    _: &DataDirectory,
     _: (u64, &str),
     _: bool,
     _: &Options,

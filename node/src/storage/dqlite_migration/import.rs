@@ -14,7 +14,7 @@ use ferrolite_wal::backend::{Backend, DirBackend};
 use ferrolite_wal::frames::PartWriter;
 
 use super::{FINISHED, finish, refused};
-use crate::environment::Environment;
+use crate::environment::data_directory::DataDirectory;
 use crate::error::Error;
 use crate::options::Options;
 use crate::storage;
@@ -29,7 +29,7 @@ const TERM: u64 = 1;
 /// Migrates the dqlite server in `from`, if there is one. If it was one of several, the operator must have chosen it.
 pub(super) fn migrate(
     from: &Path,
-    directory: &Path,
+    directory: &DataDirectory,
     founder: (u64, &str),
     is_chosen: bool,
     options: &Options,
@@ -80,19 +80,19 @@ fn several(old: &dqlite::Directory) -> Error {
 /// Turns `directory` into that of a node that has bootstrapped a cluster with the databases of a dqlite server.
 fn take_over(
     old: &dqlite::Directory,
-    directory: &Path,
+    directory: &DataDirectory,
     founder: (u64, &str),
     options: &Options,
 ) -> Result<(), Error> {
-    let root = DirBackend::open(directory)?;
-    let place = directory.join(UNFINISHED);
+    let root = DirBackend::open(directory.path())?;
+    let place = directory.nested(UNFINISHED);
     // Remove the leftovers of an earlier attempt.
-    remove(&place)?;
+    remove(place.path())?;
     let made = make(old, &place, founder, options);
     let databases = match made {
         Ok(databases) => databases,
         Err(error) => {
-            remove(&place)?;
+            remove(place.path())?;
             return Err(error);
         }
     };
@@ -100,7 +100,7 @@ fn take_over(
         .and_then(|()| root.sync())
         .map_err(|error| Error::io("migrating a dqlite server", error))?;
     drop(root);
-    finish(directory)?;
+    finish(directory.path())?;
     log::info!(
         "migrated the dqlite server's databases ({}) to this node; the old files in {} are unchanged and no longer used",
         databases.join(", "),
@@ -112,13 +112,13 @@ fn take_over(
 /// Builds the complete directory at `place`. Returns the names of the databases.
 fn make(
     old: &dqlite::Directory,
-    place: &Path,
+    place: &DataDirectory,
     (id, address): (u64, &str),
     options: &Options,
 ) -> Result<Vec<String>, Error> {
-    let (store, _) = storage::open(Environment::system(place)?, id, options)?;
+    let (store, _) = storage::open(place.environment()?, id, options)?;
     store.bootstrap_cluster(id, address, bootstrap)?;
-    let files = place.join("dqlite");
+    let files = place.path.join("dqlite");
     let unable = |error| Error::io(format!("creating {}", files.display()), error);
     let created = crate::sys::fs::private_directory().create(&files);
     created.map_err(unable)?;

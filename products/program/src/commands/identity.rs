@@ -7,7 +7,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
-use ferrolite_node::{Node, NodeBuilder, recovery};
+use ferrolite_node::{Node, NodeBuilder};
+
+use super::encryption::KeyArgs;
 
 const DEFAULT_ID: u64 = 1;
 /// The address to which the client commands connect by default.
@@ -59,7 +61,7 @@ impl Identity {
     }
 
     /// Rejects the defaults of a single node if the node is probably a member of a larger cluster.
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self, key: &KeyArgs) -> Result<(), String> {
         let address = self.address();
         let is_local = address.starts_with("localhost:")
             || address
@@ -72,8 +74,10 @@ impl Identity {
         }
         // A member must not announce the default address to its peers. The node reports an unreadable directory.
         if self.address.is_none()
-            && let Ok(Some(owner)) = recovery::owner(self.directory())
-            && let Ok(members) = recovery::members(self.directory())
+            && self.directory().exists()
+            && let Ok(data) = key.unlock(self.directory())
+            && let Ok(Some(owner)) = data.owner()
+            && let Ok(members) = data.members()
             && let Some((_, known)) = members.iter().find(|(id, _)| *id == owner)
             && (owner != DEFAULT_ID || (members.len() > 1 && known != address))
         {

@@ -8,10 +8,11 @@ use clap::Args;
 use ferrolite_cli::progress::bytes;
 use ferrolite_cli::render::{Format, Mode};
 use ferrolite_cli::report::{Report, ReportFormat};
-use ferrolite_node::inspection::{self, Inspection, Verified};
+use ferrolite_node::inspection::{Damage, Inspection, Verified};
 use serde_json::{Value as Json, json};
 
 use super::backup::{self, BackupSelector};
+use super::encryption::KeyArgs;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
@@ -24,6 +25,8 @@ pub(crate) struct InspectArgs {
     /// Data directory
     #[arg(value_name = "DIR")]
     directory: PathBuf,
+    #[command(flatten)]
+    key: KeyArgs,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: ReportFormat,
@@ -45,6 +48,8 @@ pub(crate) struct VerifyArgs {
     #[arg(value_name = "DIR|BACKUP")]
     directory: PathBuf,
     #[command(flatten)]
+    key: KeyArgs,
+    #[command(flatten)]
     selector: BackupSelector,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
@@ -52,7 +57,7 @@ pub(crate) struct VerifyArgs {
 }
 
 pub(crate) fn inspect(args: &InspectArgs) -> ExitCode {
-    let found = match inspection::inspect(&args.directory) {
+    let found = match args.key.unlock(&args.directory).and_then(|it| it.inspect()) {
         Ok(found) => found,
         Err(error) => {
             eprintln!("ferrolite inspect: {error}");
@@ -289,12 +294,16 @@ fn verify_directory(args: &VerifyArgs) -> ExitCode {
     let out = &mut io::stdout().lock();
     let mut written = Ok(());
     let mut list = Vec::new();
-    let verified = inspection::verify(&args.directory, |damage| match args.format {
+    let report = |damage: Damage| match args.format {
         // Print each finding immediately, so that a badly corrupted directory does not use unbounded memory.
         ReportFormat::Table if written.is_ok() => written = writeln!(out, "{damage}"),
         ReportFormat::Table => {}
         ReportFormat::Json => list.push(json!(damage.to_string())),
-    });
+    };
+    let verified = args
+        .key
+        .unlock(&args.directory)
+        .and_then(|it| it.verify(report));
     let verified = match verified {
         Ok(verified) => verified,
         Err(error) => {

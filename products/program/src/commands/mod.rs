@@ -6,6 +6,7 @@ pub(crate) mod backup;
 pub(crate) mod certificate;
 mod compatibility;
 pub(crate) mod config;
+pub(crate) mod encryption;
 mod identity;
 #[cfg(feature = "shell")]
 pub(crate) mod inspect;

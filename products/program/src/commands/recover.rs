@@ -7,9 +7,10 @@ use std::process::ExitCode;
 
 use anstream::println;
 use clap::Args;
-use ferrolite_node::Error;
-use ferrolite_node::recovery::{self, Member, RecordedSetting, Role};
+use ferrolite_node::recovery::{Member, RecordedSetting, Role};
+use ferrolite_node::{DataDirectory, Error};
 
+use super::encryption::KeyArgs;
 use super::recorded::quoted;
 
 #[derive(Debug, Clone, Args)]
@@ -46,6 +47,8 @@ pub(crate) struct RecoverArgs {
     /// Prepare the directory so that every voter can start on a copy of it
     #[arg(long)]
     copies: bool,
+    #[command(flatten)]
+    key: KeyArgs,
     /// Do not ask for confirmation
     #[arg(long, short = 'y')]
     yes: bool,
@@ -81,7 +84,8 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
 
 fn recover(args: &RecoverArgs) -> Result<bool, Error> {
     let directory = args.directory.display();
-    let id = recovery::owner(&args.directory)?.ok_or_else(|| {
+    let data = args.key.unlock(&args.directory)?;
+    let id = data.owner()?.ok_or_else(|| {
         Error::Options(format!("{directory} is not the data directory of a node"))
     })?;
     let mut others = args.voters.clone();
@@ -92,9 +96,9 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
     {
         return Err(Error::Options("--voters lists a node twice".to_owned()));
     }
-    let kept = Kept::read(&args.directory);
+    let kept = Kept::read(&data, &args.key);
     if args.copies {
-        return leave(args, id, &others, &kept);
+        return leave(args, &data, id, &others, &kept);
     }
     let Some(at) = others.iter().position(|(voter, _)| *voter == id) else {
         return Err(Error::Options(format!(
@@ -105,7 +109,7 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
     if !args.yes && !confirmed(&args.directory, id)? {
         return Ok(false);
     }
-    let new = recovery::found_anew(&args.directory, &address)?;
+    let new = data.found_anew(&address)?;
     let (index, term) = new.last;
     println!(
         "node {id} is the first voter of the new cluster {:032x}, with everything up to log index {index} of term {term}",
@@ -138,6 +142,7 @@ fn recover(args: &RecoverArgs) -> Result<bool, Error> {
 /// Reconfigures the directory of node `id` so that these voters can start on copies of it.
 fn leave(
     args: &RecoverArgs,
+    data: &DataDirectory,
     id: u64,
     voters: &[(u64, String)],
     kept: &Kept,
@@ -151,7 +156,7 @@ fn leave(
         role: Role::Voter,
     };
     let members: Vec<Member> = voters.iter().map(member).collect();
-    recovery::reconfigure(&args.directory, &members)?;
+    data.reconfigure(&members)?;
     println!(
         "{} is ready. Copy it to every voter and start each voter on its copy. The first voter bootstraps the new \
          cluster:",
@@ -166,27 +171,32 @@ fn leave(
 }
 
 /// The settings that the new cluster must keep.
-struct Kept(Vec<RecordedSetting>);
+struct Kept {
+    recorded: Vec<RecordedSetting>,
+    /// The option for the encryption key, with a leading space.
+    key: String,
+}
 
 impl Kept {
     /// An unreadable record must not prevent a recovery.
-    fn read(directory: &std::path::Path) -> Self {
-        Self(
-            recovery::recorded_settings(directory).unwrap_or_else(|error| {
-                eprintln!("ferrolite recover: warning: {error}");
-                Vec::new()
-            }),
-        )
+    fn read(directory: &DataDirectory, key: &KeyArgs) -> Self {
+        let recorded = directory.recorded_settings().unwrap_or_else(|error| {
+            eprintln!("ferrolite recover: warning: {error}");
+            Vec::new()
+        });
+        let key = key.option();
+        Self { recorded, key }
     }
 
     fn arguments(&self) -> impl Iterator<Item = &String> {
-        self.0.iter().flat_map(|setting| &setting.arguments)
+        self.recorded.iter().flat_map(|setting| &setting.arguments)
     }
 
     /// The options of `serve`, each with a leading space.
     fn options(&self) -> String {
         self.arguments()
             .flat_map(|it| [" ".to_owned(), quoted(it)])
+            .chain([self.key.clone()])
             .collect()
     }
 
@@ -201,7 +211,7 @@ impl Kept {
     }
 
     fn print_notes(&self, has_other_nodes: bool) {
-        let find = |name| self.0.iter().find(|setting| setting.name == name);
+        let find = |name| self.recorded.iter().find(|setting| setting.name == name);
         for (name, title) in [("tls", "TLS"), ("backup", "backup")] {
             match find(name) {
                 None => println!(

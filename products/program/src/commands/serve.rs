@@ -12,6 +12,7 @@ use ferrolite_node::{
 };
 use ferrolite_text::expand;
 
+use super::encryption::{CipherArgs, KeyArgs};
 use super::identity::{self, Identity};
 use super::notify;
 use super::recorded::Arguments;
@@ -87,6 +88,10 @@ pub(crate) struct ServeArgs {
     /// Confirm that the node no longer uses TLS. Otherwise a node that had TLS reports its absence at every start
     #[arg(long, conflicts_with_all = ["tls_cert", "tls_key", "tls_ca", "tls_optional", "tls_node_names", "tls_revoked"])]
     no_tls: bool,
+    #[command(flatten)]
+    key: KeyArgs,
+    #[command(flatten)]
+    cipher: CipherArgs,
     /// Accepted value of a JSON Web Token's `aud` claim; may be repeated [default: tokens that name an audience are
     /// rejected]
     #[arg(long, value_name = "AUDIENCE")]
@@ -237,6 +242,12 @@ impl ServeArgs {
         let mut builder = builder.http(listeners_of(&self.http)?);
         if let Some(certificates) = self.certificates() {
             builder = builder.certificates(certificates);
+        }
+        if let Some(key) = self.key.source() {
+            builder = builder.encryption_key(key);
+        }
+        if let Some(cipher) = self.cipher.encryption_cipher {
+            builder = builder.encryption_cipher(cipher);
         }
         if self.no_http {
             builder = builder.without_http();
@@ -405,7 +416,7 @@ pub(crate) async fn run(args: ServeArgs) -> ExitCode {
         eprintln!("ferrolite serve: {error}");
         return ExitCode::FAILURE;
     }
-    if let Err(error) = args.identity.check() {
+    if let Err(error) = args.identity.check(&args.key) {
         eprintln!("ferrolite serve: {error}");
         return ExitCode::from(super::EXIT_USAGE);
     }
@@ -504,6 +515,9 @@ async fn serve(args: ServeArgs) -> Result<(), Error> {
         while hangup.recv().await.is_some() {
             log::info!("SIGHUP: reloading TLS certificates, if configured");
             node.reload_certificates();
+            if let Err(error) = node.reload_encryption_key().await {
+                log::error!(error:%; "cannot reload the encryption key; keep the previous one");
+            }
         }
         std::future::pending::<()>().await;
     };

@@ -24,11 +24,16 @@ const SEEDS: u64 = 300;
 fn failed(report: &Report) -> Option<String> {
     let failure = report.failure.as_ref()?;
     Some(format!(
-        "{}\n  {failure}\n  cargo run --release -p ferrolite-sim -- --seed {}{}",
+        "{}\n  {failure}\n  cargo run --release -p ferrolite-sim -- --seed {}{}{}",
         report.plan,
         report.plan.seed,
         if report.plan.tiny_thresholds {
             " --tiny-thresholds"
+        } else {
+            ""
+        },
+        if report.plan.encrypted {
+            " --encrypted"
         } else {
             ""
         }
@@ -286,6 +291,18 @@ fn seeds_with_tiny_thresholds() {
         ..Plan::draw(seed, None)
     };
     let failures = run_all(&(1..=SEEDS / 5).map(plan).collect::<Vec<_>>());
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+/// Torn writes, full disks and corruption meet blocks that are authenticated as a whole.
+#[test]
+fn seeds_with_encryption() {
+    let plan = |seed| Plan {
+        encrypted: true,
+        tiny_thresholds: seed % 8 == 0,
+        ..Plan::draw(seed, None)
+    };
+    let failures = run_all(&(1..=SEEDS / 10).map(plan).collect::<Vec<_>>());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
