@@ -441,7 +441,7 @@ fn tapes() -> Outcome {
     seed(
         "encrypted_file",
         "forged",
-        &[0, 1, 0, 8, 1, 0, 2, 41, 0, 0, 0, 4],
+        &[0, 1, 0, 8, 1, 0, 2, 33, 0, 0, 0, 4],
     )?;
     // Three pages: unchanged, corrupt, truncated, with corrupt checksums, and with a forged block.
     let pages = [2, 1, 2, 3, 9, 0, 0, 0];

@@ -13,7 +13,7 @@ pub const TARGETS: &[(&str, Target)] = &[("encrypted_file", encrypted_file)];
 
 const MAX_CHANGES: usize = 8;
 /// The length of a header before its checksum.
-const HEADER_BYTES: usize = 44;
+const HEADER_BYTES: usize = 36;
 
 /// Encrypts a file, and then modifies, truncates or forges it and its keyring.
 ///
@@ -60,7 +60,7 @@ pub fn encrypted_file(data: &[u8]) {
         return;
     };
     let file = keyring
-        .layer()
+        .layer(1 << 16)
         .unwrap()
         .directory(disk.clone(), layout)
         .open("a", false)

@@ -1,6 +1,6 @@
 //! Maps the bytes of a file to encrypted blocks.
 //!
-//! A block holds a nonce, its content, the number of bytes in use, and a tag. That number matters only in the last block, where it gives
+//! A block holds its file's ID, a nonce, its content, the number of bytes in use, and a tag. That number matters only in the last block, where it gives
 //! the length of the file; the bytes after it are zeros. A block is always stored whole, so that appending to it changes one sector and
 //! not also the stored length. A stored block of zeros is a hole.
 
@@ -9,10 +9,15 @@ use std::ops::Range;
 
 use ferrolite_wal::backend::{BackendFile, Layout};
 
+use crate::cache::{Cache, Fingerprint};
 use crate::cipher::{Aead, NONCE_BYTES, TAG_BYTES, fill_random};
 use crate::header::{FileId, SECTOR_BYTES, layout_code};
 
-const OVERHEAD_BYTES: usize = NONCE_BYTES + 4 + TAG_BYTES;
+const ID_BYTES: usize = size_of::<FileId>();
+const CONTENT_AT: usize = ID_BYTES + NONCE_BYTES;
+const OVERHEAD_BYTES: usize = CONTENT_AT + 4 + TAG_BYTES;
+/// How much of a file is searched for an authentic block if its header is lost.
+const SEARCHED_BYTES: u64 = 256 << 10;
 /// The size of the buffer for a large transfer.
 const BUFFER_BYTES: usize = 256 << 10;
 
@@ -24,6 +29,7 @@ type Originals = Vec<(u64, Vec<u8>)>;
 pub(crate) struct Blocks<'a> {
     pub(crate) stored: &'a dyn BackendFile,
     pub(crate) aead: &'a Aead,
+    pub(crate) cache: &'a Cache,
     pub(crate) file: FileId,
     pub(crate) layout: Layout,
     /// Whether a write may be in progress, so that a block which fails authentication need not be corrupt. It is then always an error.
@@ -49,7 +55,7 @@ pub(crate) fn is_corrupt(error: &io::Error) -> bool {
 
 /// A range of the content of a decrypted block.
 fn content(block: &mut [u8], range: Range<usize>) -> &mut [u8] {
-    let range = NONCE_BYTES + range.start..NONCE_BYTES + range.end;
+    let range = CONTENT_AT + range.start..CONTENT_AT + range.end;
     block.get_mut(range).unwrap_or_default()
 }
 
@@ -83,12 +89,68 @@ impl Blocks<'_> {
     }
 
     /// The associated data, which binds a block to its file and position.
-    fn context(&self, index: u64) -> [u8; 28] {
-        let mut context = [0; 28];
-        context[..16].copy_from_slice(&self.file);
-        context[16..20].copy_from_slice(&layout_code(self.layout).to_le_bytes());
-        context[20..].copy_from_slice(&index.to_le_bytes());
+    fn context(&self, index: u64) -> [u8; 20] {
+        let mut context = [0; 20];
+        context[..8].copy_from_slice(&self.file);
+        context[8..12].copy_from_slice(&layout_code(self.layout).to_le_bytes());
+        context[12..].copy_from_slice(&index.to_le_bytes());
         context
+    }
+
+    fn decrypt<'b>(&self, index: u64, block: &'b mut [u8]) -> Option<&'b mut [u8]> {
+        let (_, message) = block
+            .split_first_chunk_mut()
+            .filter(|(id, _)| **id == self.file)?;
+        if self.layout == Layout::Records {
+            return self.aead.open(&self.context(index), message);
+        }
+        let (file, nonce, checksum) =
+            (self.file, *message.first_chunk()?, crc32fast::hash(message));
+        let fingerprint = Fingerprint {
+            file,
+            index,
+            nonce,
+            checksum,
+        };
+        let text = NONCE_BYTES..message.len() - TAG_BYTES;
+        if self.cache.get(&fingerprint, message.get_mut(text.clone())?) {
+            return message.get_mut(text);
+        }
+        let text = self.aead.open(&self.context(index), message)?;
+        self.cache.put(fingerprint, text);
+        Some(text)
+    }
+
+    /// Finds the ID and layout of a file that has lost its header, in a block that is authentic with them.
+    pub(crate) fn identify(
+        stored: &dyn BackendFile,
+        aead: &Aead,
+    ) -> io::Result<Option<(FileId, Layout)>> {
+        let len = stored.len()?.saturating_sub(SECTOR_BYTES as u64);
+        let mut start = vec![0; usize::try_from(len.min(SEARCHED_BYTES)).unwrap_or(0)];
+        stored.read_at(SECTOR_BYTES as u64, &mut start)?;
+        let pages = (9..=16).map(|bits| Layout::Pages(1 << bits));
+        Ok([Layout::Records]
+            .into_iter()
+            .chain(pages)
+            .find_map(|layout| {
+                let mut blocks =
+                    (0..).zip(start.chunks_exact(content_bytes(layout) + OVERHEAD_BYTES));
+                blocks.find_map(|(index, block)| {
+                    let file = *block.first_chunk()?;
+                    let candidate = Blocks {
+                        stored,
+                        aead,
+                        cache: &Cache::default(),
+                        file,
+                        layout,
+                        may_race: false,
+                    };
+                    candidate
+                        .decrypt(index, &mut block.to_vec())
+                        .map(|_| (file, layout))
+                })
+            }))
     }
 
     /// Decrypts a block in place, and returns the number of bytes in use.
@@ -96,7 +158,7 @@ impl Blocks<'_> {
         if block.iter().all(|byte| *byte == 0) {
             return Ok(self.size());
         }
-        let text = self.aead.open(&self.context(index), block);
+        let text = self.decrypt(index, block);
         let used = text
             .and_then(|it| it.last_chunk().copied())
             .map(|it| u32::from_le_bytes(it) as usize);
@@ -119,7 +181,9 @@ impl Blocks<'_> {
     ) -> io::Result<()> {
         let used = u32::try_from(used).unwrap_or(u32::MAX);
         content(block, self.size()..self.size() + 4).copy_from_slice(&used.to_le_bytes());
-        self.aead.seal(nonce, &self.context(index), block)
+        let (id, message) = block.split_at_mut(ID_BYTES);
+        id.copy_from_slice(&self.file);
+        self.aead.seal(nonce, &self.context(index), message)
     }
 
     /// Reads and decrypts a block, and adds its stored form to `originals`. Returns the number of bytes in use, which is 0 beyond the end

@@ -43,7 +43,10 @@ impl StoredFile {
         target: Option<&Arc<Encryption>>,
     ) -> io::Result<()> {
         let stored = self.directory.open(&self.name, false)?;
-        let header = Header::read(&*stored)?;
+        let mut header = Header::read(&*stored)?;
+        for key in keys {
+            header = header.map_or_else(|| key.lost_header(&*stored), |it| Ok(Some(it)))?;
+        }
         // While a data key is replaced, no file is plaintext. One without a header is corrupt, and must not become authentic.
         if header.map(|it| it.key) == target.map(|it| it.id) || header.is_none() && keys.len() > 1 {
             return Ok(());

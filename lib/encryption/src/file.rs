@@ -11,13 +11,14 @@ use ferrolite_wal::backend::{BackendFile, Layer, Layout, Transform};
 use parking_lot::Mutex;
 
 use crate::blocks::{Blocks, is_corrupt};
+use crate::cache::Cache;
 use crate::cipher::{Aead, Cipher, KEY_BYTES, fill_random};
 use crate::header::{FileId, Header, KeyId, SECTOR_BYTES};
 
 /// Returns a layer with a given data key instead of a [`Keyring`](crate::Keyring), for simulations and fuzzing.
 #[must_use]
 pub fn layer_with_key(cipher: Cipher, key: &[u8; KEY_BYTES]) -> Layer {
-    Layer::new(Encryption::new(KeyId::default(), cipher, key))
+    Layer::new(Encryption::new(KeyId::default(), cipher, key, 64 << 10))
 }
 
 pub(crate) fn foreign_key() -> io::Error {
@@ -29,19 +30,36 @@ pub(crate) fn foreign_key() -> io::Error {
 pub(crate) struct Encryption {
     pub(crate) id: KeyId,
     aead: Aead,
+    cache: Cache,
     /// Stands in for the lock of a file that has no header yet.
     creation: Mutex<()>,
     locks: Mutex<HashMap<FileId, Arc<Mutex<()>>>>,
 }
 
 impl Encryption {
-    pub(crate) fn new(id: KeyId, cipher: Cipher, key: &[u8; KEY_BYTES]) -> Arc<Self> {
+    pub(crate) fn new(
+        id: KeyId,
+        cipher: Cipher,
+        key: &[u8; KEY_BYTES],
+        cache_bytes: usize,
+    ) -> Arc<Self> {
         Arc::new(Self {
             id,
             aead: Aead::new(cipher, key),
+            cache: Cache::new(cache_bytes),
             creation: Mutex::default(),
             locks: Mutex::default(),
         })
+    }
+
+    /// Rebuilds the header of a file from its blocks, if they have this key.
+    pub(crate) fn lost_header(&self, stored: &dyn BackendFile) -> io::Result<Option<Header>> {
+        let found = Blocks::identify(stored, &self.aead)?;
+        Ok(found.map(|(file, layout)| Header {
+            key: self.id,
+            file,
+            layout,
+        }))
     }
 
     pub(crate) fn file(
@@ -107,6 +125,18 @@ impl EncryptedFile {
         }
     }
 
+    /// Like [`identity`](Self::identity), but also restores a lost header. The caller holds the creation lock.
+    fn restored_identity(&self) -> io::Result<Option<&Identity>> {
+        if let Some(identity) = self.identity()? {
+            return Ok(Some(identity));
+        }
+        Ok(self.encryption.lost_header(&*self.stored)?.map(|header| {
+            // The file may be read-only. It is usable without its header.
+            drop(self.stored.write_at(0, &header.encode()));
+            self.adopt(header)
+        }))
+    }
+
     fn adopt(&self, header: Header) -> &Identity {
         self.identity.get_or_init(|| {
             let lock = Arc::clone(self.encryption.locks.lock().entry(header.file).or_default());
@@ -118,6 +148,7 @@ impl EncryptedFile {
         Blocks {
             stored: &*self.stored,
             aead: &self.encryption.aead,
+            cache: &self.encryption.cache,
             // Without a header, every block fails authentication.
             file: identity.map(|it| it.header.file).unwrap_or_default(),
             layout: identity.map_or(self.layout, |it| it.header.layout),
@@ -130,7 +161,7 @@ impl EncryptedFile {
             Some(identity) => identity,
             None => {
                 let _no_creator = self.encryption.creation.lock();
-                match self.identity()? {
+                match self.restored_identity()? {
                     Some(identity) => identity,
                     None => return read(self.blocks(None, false)),
                 }
@@ -154,10 +185,10 @@ impl EncryptedFile {
         write(self.blocks(Some(identity), false))
     }
 
-    /// Gives the file a header, unless it has one. If it has lost its header, its blocks stay corrupt until they are rewritten.
+    /// Gives the file a header, unless it has one.
     fn create(&self) -> io::Result<&Identity> {
         let _no_creator = self.encryption.creation.lock();
-        if let Some(identity) = self.identity()? {
+        if let Some(identity) = self.restored_identity()? {
             return Ok(identity);
         }
         let mut header = Header {

@@ -9,7 +9,7 @@ const MAGIC: &[u8; 8] = b"FERRCRYP";
 const VERSION: u32 = 1;
 
 pub(crate) type KeyId = [u8; 8];
-pub(crate) type FileId = [u8; 16];
+pub(crate) type FileId = [u8; 8];
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Header {
@@ -82,7 +82,7 @@ impl Header {
     }
 
     fn decode(copy: &[u8]) -> Option<Self> {
-        let (key, rest) = checked(copy, 44)?.get(16..)?.split_first_chunk()?;
+        let (key, rest) = checked(copy, 36)?.get(16..)?.split_first_chunk()?;
         let (file, rest) = rest.split_first_chunk()?;
         let layout = match u32::from_le_bytes(*rest.first_chunk()?) {
             0 => Layout::Records,

@@ -52,8 +52,8 @@ impl DataKey {
         })
     }
 
-    fn encryption(&self) -> Arc<Encryption> {
-        Encryption::new(self.id, self.cipher, &self.key)
+    fn encryption(&self, cache_bytes: usize) -> Arc<Encryption> {
+        Encryption::new(self.id, self.cipher, &self.key, cache_bytes)
     }
 }
 
@@ -223,7 +223,7 @@ impl Keyring {
     }
 
     fn encryptions(&self) -> Vec<Arc<Encryption>> {
-        self.data_keys().map(DataKey::encryption).collect()
+        self.data_keys().map(|it| it.encryption(0)).collect()
     }
 
     fn finish_conversion(&mut self, root: &dyn Backend, files: &[StoredFile]) -> Result<(), Error> {
@@ -236,14 +236,14 @@ impl Keyring {
         self.save(root)
     }
 
-    /// Returns the layer for the directory's files. Handles of one file must come from clones of one layer.
+    /// Returns the layer for the directory's files, with a cache of decrypted pages. Handles of one file must come from clones of one layer.
     ///
     /// # Errors
     /// Returns [`Error::Interrupted`] if a conversion is unfinished.
-    pub fn layer(&self) -> Result<Layer, Error> {
+    pub fn layer(&self, cache_bytes: usize) -> Result<Layer, Error> {
         match self.is_converting {
             true => Err(Error::Interrupted),
-            false => Ok(Layer::new(self.current.encryption())),
+            false => Ok(Layer::new(self.current.encryption(cache_bytes))),
         }
     }
 

@@ -53,7 +53,7 @@ fn keyring(directory: &Path, keys: &Keys) -> Result<Option<Keyring>, Error> {
 /// Returns the layer of a directory as it is, encrypted or not.
 pub(crate) fn unlock(directory: &Path, key: &KeySource) -> Result<Layer, Error> {
     let found = keyring(directory, &key.load().map_err(failed(directory))?)?;
-    let layer = found.map_or(Ok(Layer::default()), |it| it.layer());
+    let layer = found.map_or(Ok(Layer::default()), |it| it.layer(0));
     layer.map_err(failed(directory))
 }
 
@@ -127,7 +127,11 @@ pub(crate) struct Settings {
 
 impl Settings {
     /// Encrypts the directory if there is a key. A wrong or missing key changes nothing.
-    pub(crate) fn apply(&self, directory: &Path) -> Result<(Layer, Option<Encryption>), Error> {
+    pub(crate) fn apply(
+        &self,
+        directory: &Path,
+        cache_bytes: impl Fn() -> usize,
+    ) -> Result<(Layer, Option<Encryption>), Error> {
         let Some(key) = &self.key else {
             return require_plain(directory).map(|()| (Layer::default(), None));
         };
@@ -135,7 +139,7 @@ impl Settings {
         let is_complete = conversion
             .keyring
             .as_ref()
-            .is_some_and(|it| it.layer().is_ok());
+            .is_some_and(|it| it.layer(0).is_ok());
         if !is_complete && !conversion.files.is_empty() {
             log::info!(files = conversion.files.len(); "encrypting the data directory");
         }
@@ -147,7 +151,7 @@ impl Settings {
                 "the directory keeps its cipher; to change it, stop the node and run `ferrolite encrypt`"
             );
         }
-        let layer = keyring.layer().map_err(failed(directory))?;
+        let layer = keyring.layer(cache_bytes()).map_err(failed(directory))?;
         let encryption = Encryption {
             directory: directory.to_owned(),
             key: key.clone(),

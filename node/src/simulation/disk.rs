@@ -8,7 +8,7 @@ use ferrolite_encryption::{Cipher, is_encrypted, layer_with_key};
 use ferrolite_pager::Directory;
 use ferrolite_wal::backend::{Backend, FaultBackend, Layer, Layout};
 
-use crate::environment::{Disk, Space};
+use crate::environment::{Disk, IDENTITY_FILE, Space};
 use crate::error::Error;
 use crate::storage::store::LOG_DIRECTORY;
 
@@ -39,7 +39,7 @@ const PAGES: &str = "pages";
 #[must_use]
 pub fn database_file(disk: &FaultBackend, database: &str) -> Option<Vec<u8>> {
     let name = ferrolite_pager::file_name(database).ok()?;
-    contents(&disk.directory(PAGES), &format!("databases/{name}"))
+    contents(disk, &disk.directory(PAGES), &format!("databases/{name}"))
 }
 
 /// The layer of all [encrypted](super::SimNode::start_encrypted) nodes.
@@ -48,10 +48,13 @@ pub(super) fn encryption() -> Layer {
 }
 
 /// Reads a file as its node sees it. A page that fails authentication reads as zeros.
-fn contents(directory: &FaultBackend, name: &str) -> Option<Vec<u8>> {
+fn contents(disk: &FaultBackend, directory: &FaultBackend, name: &str) -> Option<Vec<u8>> {
     let mut file = directory.open(name, false).ok()?;
     let mut start = [0; 512];
-    file.read_at(0, &mut start).ok()?;
+    disk.open(IDENTITY_FILE, false)
+        .ok()?
+        .read_at(0, &mut start)
+        .ok()?;
     if is_encrypted(&start) {
         file = encryption().file(file, Layout::Records);
     }
@@ -85,7 +88,7 @@ pub fn log_place(disk: &FaultBackend) -> FaultBackend {
 pub fn log_has(disk: &FaultBackend, wanted: &[u8]) -> bool {
     let log = log_place(disk);
     log.list().unwrap_or_default().iter().any(|name| {
-        let bytes = contents(&log, name).unwrap_or_default();
+        let bytes = contents(disk, &log, name).unwrap_or_default();
         bytes.windows(wanted.len()).any(|part| part == wanted)
     })
 }

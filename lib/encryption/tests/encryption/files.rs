@@ -14,7 +14,7 @@ fn place() -> impl Strategy<Value = usize> {
     let near = |size: usize| {
         (0..5_usize, 0..3_usize).prop_map(move |(n, d)| (n * size + d).saturating_sub(1))
     };
-    prop_oneof![3 => near(468), 3 => near(1024), 3 => 0..5000_usize, 1 => 300_000..300_010_usize]
+    prop_oneof![3 => near(460), 3 => near(1024), 3 => 0..5000_usize, 1 => 300_000..300_010_usize]
 }
 
 proptest! {
@@ -58,6 +58,8 @@ fn every_modified_byte_of_a_page_is_detected() {
     write(&*through(&disk, PAGES), "a", 0, &pattern(3 * 1024));
     let (file, mut page) = (through(&disk, PAGES).open("a", false).unwrap(), [0; 1024]);
     for byte in HEADER + PAGE..HEADER + 2 * PAGE {
+        // The page is in the cache.
+        assert_eq!(file.read_at(1024, &mut page).unwrap(), 1024);
         disk.flip_bit("a", byte as u64 * 8);
         assert_eq!(
             file.read_at(1024, &mut page).unwrap_err().kind(),
@@ -74,13 +76,13 @@ fn every_modified_byte_of_a_page_is_detected() {
 #[test]
 fn a_modified_block_of_records_reads_as_noise() {
     let disk = FaultBackend::new();
-    let (directory, data) = (through(&disk, Layout::Records), pattern(3 * 468));
+    let (directory, data) = (through(&disk, Layout::Records), pattern(3 * 460));
     write(&*directory, "a", 0, &data);
     disk.flip_bit("a", (HEADER + SECTOR + 100) as u64 * 8);
     let (first, second) = (read(&*directory, "a"), read(&*directory, "a"));
-    assert_eq!((&first[..468], &first[936..]), (&data[..468], &data[936..]));
-    assert_ne!(first[468..500], data[468..500]);
-    assert_ne!(first[468..500], second[468..500]);
+    assert_eq!((&first[..460], &first[920..]), (&data[..460], &data[920..]));
+    assert_ne!(first[460..500], data[460..500]);
+    assert_ne!(first[460..500], second[460..500]);
 }
 
 #[test]
@@ -102,22 +104,42 @@ fn a_block_is_bound_to_its_file_and_position() {
 }
 
 #[test]
-fn a_lost_header_is_corruption_that_rewriting_repairs() {
+fn a_lost_header_is_restored_from_the_blocks() {
     let (disk, data) = (FaultBackend::new(), pattern(2048));
     write(&*through(&disk, PAGES), "a", 0, &data);
+    let header = read(&disk, "a")[..HEADER].to_vec();
     write(&disk, "a", 0, &[0; 256]);
     assert_eq!(read(&*through(&disk, PAGES), "a"), data);
-    write(&disk, "a", 256, &[0; 256]);
+    write(&disk, "a", 0, &[1; HEADER + 100]);
+    let (file, mut page) = (
+        through(&disk, Layout::Records).open("a", false).unwrap(),
+        [0; 1024],
+    );
+    assert_eq!(
+        file.read_at(0, &mut page).unwrap_err().kind(),
+        ErrorKind::InvalidData
+    );
+    assert_eq!(file.read_at(1024, &mut page).unwrap(), 1024);
+    assert_eq!(
+        (&page[..], &read(&disk, "a")[..HEADER]),
+        (&data[1024..], &header[..])
+    );
+}
+
+#[test]
+fn a_file_without_an_authentic_block_can_be_rewritten() {
+    let disk = FaultBackend::new();
+    write(&disk, "a", 0, &[1; HEADER + 2 * PAGE]);
     let file = through(&disk, PAGES).open("a", false).unwrap();
     assert_eq!(file.len().unwrap(), 2048);
-    for (at, page) in [0, 1024].into_iter().zip(data.chunks(1024)) {
+    for at in [0, 1024] {
         assert_eq!(
             file.read_at(at, &mut [0; 8]).unwrap_err().kind(),
             ErrorKind::InvalidData
         );
-        file.write_at(at, page).unwrap();
+        file.write_at(at, &[2; 1024]).unwrap();
     }
-    assert_eq!(contents(&*file), data);
+    assert_eq!(contents(&*file), [2; 2048]);
 }
 
 /// Copies of one disk stand for restored images and cloned directories.
@@ -131,7 +153,7 @@ fn no_nonce_is_reused() {
             file.set_len(0).unwrap();
             file.write_at(0, &[0; 3000]).unwrap();
             for block in read(&disk, "a")[HEADER..].chunks(SECTOR) {
-                assert!(nonces.insert(block[..24].to_vec()));
+                assert!(nonces.insert(block[8..32].to_vec()));
             }
         }
     }

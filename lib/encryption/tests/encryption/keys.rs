@@ -116,7 +116,7 @@ fn a_new_data_key_does_not_make_a_corrupt_page_authentic() {
         .unwrap();
     assert_ne!(new.data_key_id(), old.data_key_id());
     let directory = new
-        .layer()
+        .layer(1 << 16)
         .unwrap()
         .directory(Arc::new(disk.clone()), PAGES);
     let (file, mut page) = (directory.open("pages", false).unwrap(), [0; 1024]);
@@ -126,4 +126,12 @@ fn a_new_data_key_does_not_make_a_corrupt_page_authentic() {
     write(&disk, "records", 0, &stale);
     let error = directory.open("records", false).unwrap().len().unwrap_err();
     assert!(error.to_string().contains("data key"), "{error}");
+}
+
+#[test]
+fn a_file_that_has_lost_its_header_is_decrypted() {
+    let (disk, keyring) = encrypted();
+    write(&disk, "pages", 0, &[0; HEADER]);
+    keyring.decrypt(&disk, &stored_files(&disk)).unwrap();
+    assert_whole(&disk);
 }

@@ -20,7 +20,7 @@ const PAGES: Layout = Layout::Pages(1024);
 /// The stored sizes of the header, of a block of records, and of a page.
 const HEADER: usize = 512;
 const SECTOR: usize = 512;
-const PAGE: usize = 1024 + 44;
+const PAGE: usize = 1024 + 52;
 
 fn through(disk: &FaultBackend, layout: Layout) -> Arc<dyn Backend> {
     layer_with_key(Cipher::fastest(), &[1; 32]).directory(Arc::new(disk.clone()), layout)

@@ -223,7 +223,7 @@ async fn modified_blocks_are_repaired_from_other_nodes() {
         .filter(|it| it.extension().is_some_and(|it| it == "log"))
         .nth_back(1)
         .unwrap();
-    for (path, at) in [(&database, 512 + 4 * (4096 + 44) + 2000), (&segment, 5800)] {
+    for (path, at) in [(&database, 512 + 4 * (4096 + 52) + 2000), (&segment, 5800)] {
         std::fs::File::options()
             .write(true)
             .open(path)
