@@ -456,7 +456,7 @@ pub(crate) fn refresh_copy(
 ) -> Result {
     if !temporary.is_used.load(Ordering::Relaxed) {
         if creates(stmt) {
-            keep_off_the_disk(connection)?;
+            ferrolite_sql_runtime::engine::temporary_encryption::enable(connection)?;
             temporary.is_used.store(true, Ordering::Relaxed);
         }
         return Ok(());
@@ -474,18 +474,6 @@ pub(crate) fn refresh_copy(
         return Ok(());
     }
     read_copy(temporary, connection)
-}
-
-/// The engine opens the files of temporary tables itself, where no layer can encrypt them, so they stay in memory instead. The same setting
-/// keeps the session's sorts there, which is why it waits for the first temporary object. It discards the temporary database, still empty.
-fn keep_off_the_disk(connection: &Connection) -> Result {
-    let io = ferrolite_sql_runtime::virtual_tables::State::of(connection)?
-        .io
-        .get();
-    if io.is_some_and(|io| io.file.layer().is_active()) {
-        connection.set_temp_store(limbo_core::TempStore::Memory);
-    }
-    Ok(())
 }
 
 pub(crate) fn read_copy(temporary: &Temporary, connection: &Arc<Connection>) -> Result {

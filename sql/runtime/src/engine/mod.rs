@@ -10,4 +10,5 @@ pub mod savepoints;
 pub mod scratch_io;
 pub mod spills;
 pub mod subquery;
+pub mod temporary_encryption;
 pub mod write_lock;
