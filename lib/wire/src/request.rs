@@ -1,7 +1,7 @@
 //! Client requests and their encoding.
 //!
 //! Types up to 19 are dqlite's. Types from 192 up are Ferrolite extensions. dqlite does not use that range: it responds
-//! with a FAILURE and keeps the connection open. `docs/internals/client-protocol.md` lists all types.
+//! with a FAILURE and keeps the connection open. `lib/wire/PROTOCOL.md` lists all types.
 
 mod decode;
 mod encode;
@@ -53,6 +53,8 @@ mod kind {
 
 /// The DATABASES flag that allows a stale list.
 const DATABASES_STALE: u64 = 1;
+/// The STATUS flag that requests the statement statistics instead.
+const STATUS_STATEMENTS: u64 = 1;
 /// The IMPORT flag that allows replacing an existing database.
 const IMPORT_REPLACE: u64 = 1;
 /// The PREPARE_IMPORT flag that allows replacing invalid bytes in text values.
@@ -275,6 +277,9 @@ pub enum Request {
     },
     /// Requests the node's status. The response is [`Response::Status`](crate::Response::Status).
     Status,
+    /// Requests the node's statement statistics. The response is [`Response::Status`](crate::Response::Status), from an earlier release
+    /// with its status instead.
+    Statements,
     /// Requests a [`History`] in each message of the connection's next feed. The response is POSITION without a
     /// position. A Ferrolite extension.
     History {

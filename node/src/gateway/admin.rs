@@ -105,6 +105,9 @@ impl Connection {
                 }
                 Response::Empty
             }
+            Request::Statements => Response::Status {
+                json: self.statements_json().await,
+            },
             Request::Status => Response::Status {
                 json: self.status_json().await,
             },
@@ -148,6 +151,23 @@ impl Connection {
         let nodes = handle.status().configuration.as_ref().map(node_infos);
         let nodes = nodes.unwrap_or_default();
         Response::Nodes { format, nodes }
+    }
+
+    /// The statistics of the statements whose databases the client may all read.
+    async fn statements_json(&self) -> String {
+        let table = &self.context.handle.store.counters.statements;
+        let mut statements = Vec::new();
+        for entry in [false, true]
+            .into_iter()
+            .flat_map(|has_attached| table.top_entries(has_attached))
+        {
+            let mut is_readable = true;
+            for name in entry.databases() {
+                is_readable &= self.access.rights(name).await.database >= Level::Read;
+            }
+            statements.extend(is_readable.then(|| entry.to_json()));
+        }
+        serde_json::json!({ "statements": statements }).to_string()
     }
 
     /// The node's status, restricted to what the client may see.

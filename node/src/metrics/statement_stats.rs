@@ -28,6 +28,9 @@ pub(super) const LOG_TARGET: &str = "ferrolite_node::slow_statements";
 /// The number of unused entries that an eviction keeps, and the minimum number of new entries between two evictions.
 const RETAINED: usize = 1000;
 
+/// The number of statements that are reported for each database.
+const LISTED: usize = 50;
+
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub(crate) struct StatementTable {
@@ -136,6 +139,21 @@ impl StatementTable {
         entry
     }
 
+    /// For each database, the called statements with the most total time, of sessions with or without attached databases.
+    pub(crate) fn top_entries(&self, has_attached: bool) -> Vec<Arc<Entry>> {
+        let mut top = Vec::new();
+        for entries in self.state.read().databases.values() {
+            let mut called: Vec<_> = entries
+                .values()
+                .filter(|entry| entry.calls.load(Relaxed) > 0)
+                .filter(|entry| entry.attached.is_empty() != has_attached)
+                .collect();
+            called.sort_by_cached_key(|entry| Reverse(entry.total_nanos.load(Relaxed)));
+            top.extend(called.into_iter().take(LISTED).cloned());
+        }
+        top
+    }
+
     /// Removes the statements of a deleted database.
     pub(crate) fn forget(&self, database: &str) {
         self.state.write().databases.remove(database);
@@ -165,6 +183,25 @@ impl State {
 }
 
 impl Entry {
+    /// The databases that a client must be allowed to read in order to see this statement.
+    pub(crate) fn databases(&self) -> impl Iterator<Item = &String> {
+        std::iter::once(&self.database).chain(self.attached.names())
+    }
+
+    pub(crate) fn to_json(&self) -> serde_json::Value {
+        serde_json::json!({
+            "database": self.database,
+            "id": self.id(),
+            "sql": self.statement.text,
+            "calls": self.calls.load(Relaxed),
+            "errors": self.errors.load(Relaxed),
+            "total_micros": self.total_nanos.load(Relaxed) / 1000,
+            "max_micros": self.max_nanos.load(Relaxed) / 1000,
+            "rows_read": self.rows_read.load(Relaxed),
+            "scans": self.scans.load(Relaxed),
+        })
+    }
+
     /// Counts a call, and logs it if it was slow.
     pub(crate) fn record(&self, call: Call<'_>) {
         let nanos = u64::try_from(call.took.as_nanos()).unwrap_or(u64::MAX);

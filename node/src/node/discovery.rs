@@ -12,7 +12,7 @@ use ferrolite_client::Builder;
 use ferrolite_consensus::NodeId;
 use serde_json::Value;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::replica::handle::Handle;
 
@@ -39,6 +39,9 @@ enum Decision {
     Wait(String),
 }
 
+/// Nodes start one after another, so only a longer wait for the others is a warning.
+const NORMAL_WAIT: Duration = Duration::from_secs(60);
+
 /// See the [module](self).
 pub(super) struct Discovery {
     pub(super) servers: Vec<String>,
@@ -53,7 +56,7 @@ pub(super) struct Discovery {
 impl Discovery {
     /// Waits until it is clear whether this node must bootstrap a cluster.
     pub(super) async fn must_bootstrap(&self, handle: &Handle) -> bool {
-        let mut logged = String::new();
+        let (begun, mut logged) = (Instant::now(), (log::Level::Info, String::new()));
         loop {
             let Some(token) = handle.status.borrow().bootstrap_token else {
                 return false;
@@ -63,12 +66,16 @@ impl Discovery {
                 let reason = "this node is not among the peers, so it only joins their cluster";
                 answers.push(Answer::Unknown(reason.to_owned()));
             }
+            let level = match begun.elapsed() < NORMAL_WAIT {
+                true => log::Level::Info,
+                false => log::Level::Warn,
+            };
             match decide(own, &answers) {
                 Decision::Join => return false,
                 Decision::Bootstrap => return true,
-                Decision::Wait(reason) if reason != logged => {
-                    log::warn!(reason:%; "waiting to bootstrap or join: a cluster is created only after every server in --join has answered that it has none");
-                    logged = reason;
+                Decision::Wait(reason) if (level, &reason) != (logged.0, &logged.1) => {
+                    log::log!(level, reason:%; "waiting to bootstrap or join: a cluster is created only after every server in --join has answered that it has none");
+                    logged = (level, reason);
                 }
                 Decision::Wait(_) => {}
             }

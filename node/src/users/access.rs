@@ -64,7 +64,10 @@ impl<'r> Need<'r> {
             | Request::ExportPosition
             | Request::Interrupt { .. }
             | Request::Finalize { .. } => Self::Nothing,
-            Request::Describe { .. } | Request::Databases | Request::StaleDatabases => Self::Status,
+            Request::Describe { .. }
+            | Request::Statements
+            | Request::Databases
+            | Request::StaleDatabases => Self::Status,
             _ => Self::Cluster,
         }
     }

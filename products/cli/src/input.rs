@@ -148,7 +148,13 @@ impl Input {
     /// # Errors
     /// Fails if the file cannot be read.
     pub fn text(&self) -> Result<Box<dyn BufRead + Send>> {
-        let (encoding, mark) = Encoding::detect(&self.start);
+        self.text_in(None)
+    }
+
+    /// Like [`text`](Self::text), in the `given` encoding unless the content has a byte order mark.
+    pub(crate) fn text_in(&self, given: Option<Encoding>) -> Result<Box<dyn BufRead + Send>> {
+        let (detected, mark) = Encoding::detect(&self.start);
+        let encoding = given.filter(|_| mark == 0).unwrap_or(detected);
         decode(self.contents(), encoding, mark).map_err(Error::file("cannot read", &self.name))
     }
 

@@ -3,15 +3,15 @@
 use std::pin::Pin;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
-use clap::{Arg, ArgMatches, FromArgMatches, Subcommand, ValueEnum};
+use clap::{Arg, ArgMatches, Args, FromArgMatches, Subcommand, ValueEnum};
 use ferrolite_client::changes::History;
 
 use crate::render::{Mode, SPREADSHEET_MODE, Variant};
 use crate::transfer::{export, import};
-use crate::{Command, Result, changes, shell, users};
+use crate::{Command, Result, changes, shell, statements, users};
 
 /// A [`Command`] with everything on its command line. Prefer this type for embedding. `Command` alone lacks the newer
-/// options of `import`, `export` and `shell`. It also drops the history of the position in `changes --from`, so a
+/// options of `import`, `export` and `shell`, and the command `statements`. It also drops the history of the position in `changes --from`, so a
 /// position of another cluster may go undetected.
 #[derive(Debug, Clone)]
 pub struct Invocation(Action);
@@ -23,6 +23,7 @@ enum Action {
     Changes(changes::ChangesArgs, Option<History>),
     Shell(shell::ShellArgs, Variant),
     Revoke(users::RevokeArgs),
+    Statements(statements::StatementsArgs),
     Other(Command),
 }
 
@@ -46,6 +47,7 @@ impl Action {
             Self::Changes(args, history) => Box::pin(changes::run_in(args, history)),
             Self::Shell(args, variant) => Box::pin(shell::run_with_variant(args.into(), variant)),
             Self::Revoke(args) => Box::pin(users::revoke(args)),
+            Self::Statements(args) => Box::pin(statements::run(args)),
             Self::Other(command) => Box::pin(crate::run(command)),
         }
     }
@@ -60,6 +62,13 @@ fn extend(command: clap::Command) -> clap::Command {
         "user" => users::with_revoke(command),
         _ => command,
     }
+}
+
+/// Adds the subcommands that the public enum lacks.
+fn with_later_commands(command: clap::Command) -> clap::Command {
+    command.subcommand(statements::StatementsArgs::augment_args(
+        clap::Command::new(statements::NAME),
+    ))
 }
 
 /// Lets `--mode` accept the spreadsheet mode, which parses as CSV. [`variant_in`] distinguishes the two.
@@ -87,6 +96,9 @@ impl FromArgMatches for Invocation {
         Ok(Self(match name {
             "import" => Action::Import(Box::new(import::Job::from_matches(own)?)),
             "export" | "backup" => Action::Export(export::Job::from_matches(own)?),
+            statements::NAME => {
+                Action::Statements(statements::StatementsArgs::from_arg_matches(own)?)
+            }
             "user" if let Some(revoke) = own.subcommand_matches("revoke") => {
                 Action::Revoke(users::RevokeArgs::from_arg_matches(revoke)?)
             }
@@ -106,15 +118,17 @@ impl FromArgMatches for Invocation {
 
 impl Subcommand for Invocation {
     fn augment_subcommands(command: clap::Command) -> clap::Command {
-        Command::augment_subcommands(command).mut_subcommands(extend)
+        with_later_commands(Command::augment_subcommands(command).mut_subcommands(extend))
     }
 
     fn augment_subcommands_for_update(command: clap::Command) -> clap::Command {
-        Command::augment_subcommands_for_update(command).mut_subcommands(extend)
+        with_later_commands(
+            Command::augment_subcommands_for_update(command).mut_subcommands(extend),
+        )
     }
 
     fn has_subcommand(name: &str) -> bool {
-        Command::has_subcommand(name)
+        name == statements::NAME || Command::has_subcommand(name)
     }
 }
 

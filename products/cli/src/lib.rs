@@ -49,6 +49,7 @@ pub mod report;
 pub mod servers;
 pub mod shell;
 mod spelling;
+mod statements;
 pub mod status;
 mod sys;
 pub mod transfer;

@@ -300,7 +300,7 @@ async fn sizes(servers: &Servers, time_limit: Duration) -> String {
             let total = progress::bytes(sizes.fold(0, u64::saturating_add));
             format!("{}, {total}", counted(count, "database"))
         }
-        Ok(Err(error)) => format!("cannot list the databases: {error}"),
+        Ok(Err(error)) => error.to_string(),
         Err(_) => "cannot list the databases: no answer".to_owned(),
     }
 }

@@ -308,7 +308,19 @@ impl Node {
     /// # Errors
     /// Same as [`leader`](Self::leader).
     pub async fn status(&mut self) -> Result<String> {
-        let request = Request::Status;
+        self.json(Request::Status).await
+    }
+
+    /// Returns a JSON object whose `statements` are the server's statement statistics, for the databases that the client may read.
+    /// Releases before 0.2 omit that key. This is a Ferrolite extension.
+    ///
+    /// # Errors
+    /// Same as [`leader`](Self::leader).
+    pub async fn statements(&mut self) -> Result<String> {
+        self.json(Request::Statements).await
+    }
+
+    async fn json(&mut self, request: Request) -> Result<String> {
         match self.call(&request).await? {
             Response::Status { json } => Ok(json),
             other => Err(unexpected(&request, &other)),

@@ -266,7 +266,7 @@ function warnings() {
     newest.length === 0 && make("p", { class: "soft" }, told.may_end ? "No warnings." : "Only administrators can see warnings."),
     make("ul", {}, newest.map(({ nodes, seconds_ago, text, advice }) => make("li", {},
       make("p", {}, plain(text)), advice && make("p", { class: "soft" }, advice),
-      make("small", {}, `${nodes.size === 1 ? "node" : "nodes"} ${[...nodes].sort((a, b) => a - b).join(", ")}, ${span(seconds_ago)} ago`)))));
+      make("small", {}, `${span(seconds_ago)} ago, on ${nodes.size === 1 ? "node" : "nodes"} ${[...nodes].sort((a, b) => a - b).join(", ")}`)))));
 }
 
 // ---- Databases ----

@@ -4,7 +4,8 @@ use bytes::Bytes;
 
 use super::{
     CHANGES_FROM_FIRST, CHANGES_FROM_POSITION, CHANGES_UNTIL_NOW, CHANGES_WITH_USERS, ChangesFrom,
-    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, MAX_NAMES, Request, Secret, kind,
+    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, MAX_NAMES, Request,
+    STATUS_STATEMENTS, Secret, kind,
 };
 use crate::changes::{History, Position};
 use crate::field::Reader;
@@ -114,7 +115,10 @@ pub fn decode_request(header: Header, body: Bytes) -> Result<Request, WireError>
             Ok(flags) if flags & DATABASES_STALE != 0 => Request::StaleDatabases,
             _ => Request::Databases,
         },
-        kind::STATUS => Request::Status,
+        kind::STATUS => match r.u64("flags") {
+            Ok(flags) if flags & STATUS_STATEMENTS != 0 => Request::Statements,
+            _ => Request::Status,
+        },
         kind::DROP => Request::DropDatabase { name: r.text()? },
         kind::PREPARE_IMPORT => {
             let lossy = r.u64("import flags")? & IMPORT_LOSSY != 0;

@@ -4,7 +4,7 @@ use bytes::BytesMut;
 
 use super::{
     CHANGES_FROM_FIRST, CHANGES_FROM_POSITION, CHANGES_UNTIL_NOW, CHANGES_WITH_USERS, ChangesFrom,
-    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, Request, kind,
+    DATABASES_STALE, IMPORT_LOSSY, IMPORT_REPLACE, IMPORT_SKIP, Request, STATUS_STATEMENTS, kind,
 };
 use crate::WireError;
 use crate::changes::{History, Position};
@@ -59,7 +59,7 @@ impl Request {
             Self::ImportCommit => kind::IMPORT_COMMIT,
             Self::Export { .. } => kind::EXPORT,
             Self::Databases | Self::StaleDatabases => kind::DATABASES,
-            Self::Status => kind::STATUS,
+            Self::Status | Self::Statements => kind::STATUS,
             Self::DropDatabase { .. } => kind::DROP,
             Self::PrepareImport { .. } => kind::PREPARE_IMPORT,
             Self::Login { .. } => kind::LOGIN,
@@ -99,7 +99,7 @@ impl Request {
             Self::ImportCommit => "IMPORT_COMMIT",
             Self::Export { .. } => "EXPORT",
             Self::Databases | Self::StaleDatabases => "DATABASES",
-            Self::Status => "STATUS",
+            Self::Status | Self::Statements => "STATUS",
             Self::DropDatabase { .. } => "DROP",
             Self::PrepareImport { .. } => "PREPARE_IMPORT",
             Self::Login { .. } => "LOGIN",
@@ -133,6 +133,7 @@ impl Request {
             | Self::Status
             | Self::ExportPosition => put_u64(out, 0),
             Self::History { from } => put_u64(out, History::to_word(*from)),
+            Self::Statements => put_u64(out, STATUS_STATEMENTS),
             Self::StaleDatabases => put_u64(out, DATABASES_STALE),
             Self::Client { id } | Self::Remove { id } | Self::Transfer { id } => put_u64(out, *id),
             Self::Open { name, flags, vfs } => {

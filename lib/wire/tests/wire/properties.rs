@@ -59,6 +59,7 @@ fn request() -> impl Strategy<Value = Request> {
             Just(Request::Leader),
             Just(Request::ImportCommit),
             prop_oneof![Just(Request::Databases), Just(Request::StaleDatabases)],
+            Just(Request::Statements),
             Just(Request::Status)
         ],
         any::<u64>().prop_map(|id| Request::Client { id }),

@@ -1,7 +1,5 @@
 //! The statistics as the HTTP API reports them.
 
-use std::cmp::Reverse;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 use ferrolite_http::StatementStats;
@@ -19,20 +17,6 @@ impl StatementTable {
         let top = self.top_entries(true).into_iter();
         top.map(|it| (it.read(), it.attached.names().to_vec()))
             .collect()
-    }
-
-    fn top_entries(&self, has_attached: bool) -> Vec<Arc<Entry>> {
-        let mut top = Vec::new();
-        for entries in self.state.read().databases.values() {
-            let mut called: Vec<_> = entries
-                .values()
-                .filter(|entry| entry.calls.load(Relaxed) > 0)
-                .filter(|entry| entry.attached.is_empty() != has_attached)
-                .collect();
-            called.sort_by_cached_key(|entry| Reverse(entry.total_nanos.load(Relaxed)));
-            top.extend(called.into_iter().take(StatementStats::LISTED).cloned());
-        }
-        top
     }
 }
 

@@ -346,7 +346,7 @@ async fn administration_transfers_and_reads_from_any_node() {
                 node.cluster().await?;
                 node.describe().await?;
                 node.set_weight(0).await?;
-                (node.status().await?, node.typed_status().await?)
+                (node.statements().await?, node.status().await?, node.typed_status().await?)
             };
             answered(db.add(1, &db.servers()[0]).await)?;
             answered(db.assign(1, Role::Voter).await)?;

@@ -1,5 +1,7 @@
 //! Statement statistics are shown only to the readers of every database that they use.
 
+use ferrolite_wire::{ErrorCode, Request, Response};
+
 use super::revocation::{administer, cluster_without_timeouts};
 use super::web::{ask, hrana, post};
 use super::{Wire, stop};
@@ -110,5 +112,15 @@ async fn statements_on_attached_databases_need_rights_on_those() {
             assert!(body.contains(&shared), "{user}, {request}: {body}");
         }
     }
+    for (user, is_root) in [("root", true), ("bob", false)] {
+        let mut session = Wire::open(leader, user, "app").await;
+        let Some(Response::Status { json }) = session.ask(Request::Statements).await else {
+            panic!("{user} gets no statistics");
+        };
+        let found = ["x.holiday", "dismissal", "staff", "secret"].map(|word| json.contains(word));
+        assert_eq!(found, [true, is_root, is_root, false], "{user}: {json}");
+    }
+    let refused = Wire::connect(leader).await.fails(Request::Statements).await;
+    assert_eq!(refused, Some(ErrorCode::AUTH));
     stop(nodes).await;
 }

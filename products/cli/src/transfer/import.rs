@@ -142,6 +142,7 @@ impl Job {
         let is_for_tables = self.further.table != TableArgs::default();
         let problem = match input.file_type() {
             _ if input.bytes() == 0 => return Err(header::HeaderError::Empty.into_error(name)),
+            FileType::Dump if self.further.table.only_encoding().is_some() => return Ok(()),
             FileType::Database | FileType::Dump if is_for_tables => {
                 "holds a whole database, so --table and the other options for tabular files do not apply"
             }

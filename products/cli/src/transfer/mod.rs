@@ -18,7 +18,7 @@ use crate::render::cell::escape_controls;
 const HEADER_PRAGMAS: [&str; 2] = ["user_version", "application_id"];
 
 /// Prints a warning, which may quote names from a database.
-fn warn(warning: &str) {
+pub(crate) fn warn(warning: &str) {
     anstream::eprintln!("warning: {}", escape_controls(warning.into(), false));
 }
 

@@ -110,7 +110,11 @@ fn describe(found: &Inspection, out: &mut dyn Write) -> io::Result<()> {
             writeln!(
                 out,
                 "cluster {:032x}, term {}, voted {vote}, committed at least up to {}",
-                state.cluster, state.term, state.commit
+                state.cluster,
+                state.term,
+                state
+                    .commit
+                    .max(found.files.mark.map_or(0, |(done, _)| done))
             )?;
         }
         Some(_) => writeln!(out, "not a member of a cluster yet")?,

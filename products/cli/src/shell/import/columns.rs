@@ -30,6 +30,10 @@ pub struct ColumnStats {
     /// The values with a point that may be a thousands separator.
     grouped: Seen,
     markers: Seen,
+    /// The percentages and amounts of money, the first one's symbol, and those with another.
+    amounts: Seen,
+    symbol: Option<char>,
+    other_symbols: Seen,
     /// The markers that are unlikely to be values even in a text column.
     unquoted_nulls: Seen,
     /// The first value that an existing numeric or boolean column cannot convert.
@@ -168,6 +172,13 @@ impl ColumnStats {
                 }
             }
             resembles_number |= inner.bytes().all(|byte| byte.is_ascii_digit());
+        }
+        if let Some(amount) = numbers::amount(text) {
+            resembles_number = true;
+            self.amounts.add(text, line);
+            if *self.symbol.get_or_insert(amount.symbol) != amount.symbol {
+                self.other_symbols.add(text, line);
+            }
         }
         if !resembles_number {
             self.words.add(text, line);
@@ -311,12 +322,27 @@ impl ColumnStats {
             Some(remedies) if is_localized && !(self.strings > 0 && is_numeric) => {
                 format!("use {remedies}")
             }
-            _ if is_numeric => format!("use {}", option("NUMERIC")),
+            _ if is_numeric || self.amounts.count > 0 && self.other_symbols.count == 0 => {
+                format!("use {}", option("NUMERIC"))
+            }
             _ => "write them in one format, without symbols".to_owned(),
         };
         Some(format!(
             "{name} is a text column to preserve {example}; to import numbers, {remedy}"
         ))
+    }
+
+    /// Returns a note for a numeric column that has percentages or amounts of money.
+    pub(super) fn note_amounts(&self, name: &str) -> Option<String> {
+        let first = self.amounts.any()?;
+        Some(match self.other_symbols.any() {
+            Some(other) => format!(
+                "{name} has different symbols, as in {first} and {other}, and the numbers are stored without them"
+            ),
+            None => format!(
+                "{name}: each value, such as {first}, is stored as written but without its symbol"
+            ),
+        })
     }
 
     /// Returns a note if a new column stores NULL for missing-value markers.
@@ -362,6 +388,10 @@ impl ColumnStats {
         };
         let remedy = match self.remedies() {
             Some(remedies) => format!("to import numbers, use {remedies}"),
+            None if self.amounts.count > 0 => format!(
+                "to import numbers, use --types {}",
+                shell_word(&format!("{name}=NUMERIC"))
+            ),
             None => format!("if that marks a missing value, use --null {:?}", text.text),
         };
         Some(format!(

@@ -33,9 +33,9 @@ pub struct TableArgs {
     /// Decimal separator: a comma or a point
     #[arg(long, value_name = "C", value_parser = options::decimal, help_heading = HEADING)]
     decimal: Option<u8>,
-    /// Store NULL for fields equal to TEXT; by default, for unquoted empty fields
+    /// Store NULL for fields equal to TEXT, instead of unquoted empty ones; may be repeated
     #[arg(long, value_name = "TEXT", allow_negative_numbers = true, help_heading = HEADING)]
-    null: Option<String>,
+    null: Vec<String>,
     /// Keep spaces around unquoted values
     #[arg(long, help_heading = HEADING)]
     keep_blanks: bool,
@@ -44,6 +44,20 @@ pub struct TableArgs {
     no_quotes: bool,
     #[command(flatten)]
     extra: ExtraOptions,
+}
+
+impl TableArgs {
+    /// The value of `--encoding`, if there is no other option. That one also applies to an SQL dump.
+    pub(crate) fn only_encoding(&self) -> Option<Encoding> {
+        let encoding = self.encoding;
+        encoding.filter(|_| {
+            *self
+                == Self {
+                    encoding,
+                    ..Self::default()
+                }
+        })
+    }
 }
 
 /// What an import does with its table.
@@ -81,7 +95,7 @@ pub async fn import_table(
         separator: args.separator,
         encoding: args.encoding,
         decimal: args.decimal,
-        null_text: args.null.clone(),
+        null_text: args.null.last().cloned(),
         keep_blanks: args.keep_blanks,
         no_quotes: args.no_quotes,
     };
@@ -93,6 +107,7 @@ pub async fn import_table(
     };
     let extra = ExtraOptions {
         replace: mode == TableMode::Replace,
+        null_texts: args.null.clone(),
         ..args.extra.clone()
     };
     let import = Import {

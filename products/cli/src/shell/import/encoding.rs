@@ -1,8 +1,8 @@
 //! Character encoding detection and decoding.
 //!
 //! A byte order mark or the zero bytes of UTF-16 identify an encoding reliably. Single-byte encodings cannot be
-//! distinguished, so a file that is not UTF-8 is rejected until the user names its encoding. The message shows how the
-//! most common encoding would decode it.
+//! distinguished, so a file that is not UTF-8 is rejected until the user names its encoding. The message shows the
+//! plausible readings.
 
 use std::io::{self, Read};
 
@@ -135,13 +135,56 @@ impl Encoding {
 
     /// Decodes the bytes as windows-1252, the most common encoding other than UTF-8.
     pub fn guess(bytes: &[u8]) -> Option<(&'static str, String)> {
-        let table = TABLES.iter().find(|table| table.name == "windows-1252")?;
-        let mut text = Vec::new();
-        Decoder::new(bytes, Self::Bytes(table))
-            .read_to_end(&mut text)
-            .ok()?;
-        Some((table.name, String::from_utf8(text).ok()?))
+        reading("windows-1252", bytes)
     }
+
+    /// Returns up to three common encodings in which the bytes look like words, each with its text. Without any, it is a [`guess`](Self::guess).
+    pub(super) fn readings(bytes: &[u8]) -> Vec<(&'static str, String)> {
+        let common = [
+            "windows-1252",
+            "macintosh",
+            "windows-1250",
+            "windows-1251",
+            "cp850",
+        ];
+        let mut found: Vec<(&str, String)> = Vec::new();
+        for (name, text) in common.into_iter().filter_map(|name| reading(name, bytes)) {
+            if found.len() < 3 && is_plausible(&text) && found.iter().all(|it| it.1 != text) {
+                found.push((name, text));
+            }
+        }
+        match found.is_empty() {
+            true => Vec::from_iter(Self::guess(bytes)),
+            false => found,
+        }
+    }
+}
+
+fn reading(name: &'static str, bytes: &[u8]) -> Option<(&'static str, String)> {
+    let mut text = Vec::new();
+    Decoder::new(bytes, Encoding::named(name).ok()?)
+        .read_to_end(&mut text)
+        .ok()?;
+    Some((name, String::from_utf8(text).ok()?))
+}
+
+/// A wrong encoding puts capitals, symbols or another script into words, or yields words of accents alone.
+fn is_plausible(text: &str) -> bool {
+    let is_cyrillic = |c: char| ('\u{400}'..='\u{4ff}').contains(&c);
+    let is_accented = |c: &char| !c.is_ascii() && c.is_alphabetic() && !is_cyrillic(*c);
+    let is_sign =
+        |c: char| !c.is_ascii() && !c.is_alphabetic() && !"’‘“”–—…«»®™°€£\u{a0}".contains(c);
+    let is_odd = |a: char, b: char| match (a.is_alphabetic(), b.is_alphabetic()) {
+        _ if a.is_ascii() && b.is_ascii() => false,
+        (true, true) => a.is_lowercase() && b.is_uppercase() || is_cyrillic(a) != is_cyrillic(b),
+        (false, false) => false,
+        _ => is_sign(a) || is_sign(b),
+    };
+    let chars: Vec<char> = text.chars().collect();
+    !chars
+        .windows(2)
+        .any(|pair| matches!(*pair, [a, b] if is_odd(a, b)))
+        && !chars.windows(4).any(|it| it.iter().all(is_accented))
 }
 
 /// A reader that converts text to UTF-8.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::fields::FieldType;
+use super::first_row::{self, Verdict};
 use super::json::Key;
 use super::numbers;
 use super::options::ImportOptions;
@@ -81,6 +82,10 @@ impl SampleRecord {
     /// Returns the number of non-empty fields.
     fn filled(&self) -> usize {
         self.used().iter().filter(|field| !field.is_empty()).count()
+    }
+
+    fn judge(&self, below: &[Self]) -> Verdict {
+        first_row::judge(self.used(), below.iter().map(Self::used))
     }
 
     fn has_numbers(&self) -> bool {
@@ -168,10 +173,13 @@ fn find_header(sample: &[SampleRecord], usual: usize) -> Option<&SampleRecord> {
             };
             let is_name =
                 |name: &String| numbers::Kind::of(name) == numbers::Kind::Text || is_year(name);
+            let incomplete = above.last().filter(|last| last.fields.len() >= usual);
             if above.is_empty() || record.used().iter().all(is_name) {
-                return Some(record);
+                return incomplete
+                    .filter(|_| record.judge(below) == Verdict::Data)
+                    .or(Some(record));
             }
-            return above.last().filter(|last| last.fields.len() >= usual);
+            return incomplete;
         }
     }
     sample.first().filter(|first| first.fields.len() >= usual)
@@ -246,16 +254,41 @@ pub fn new_head(
     {
         return Err(objection);
     }
+    let (above, rest) = sample.split_at(sample.partition_point(|it| it.position < head.position));
+    let verdict = match is_explicit {
+        true => Verdict::Header,
+        false => head.judge(rest.get(1..).unwrap_or_default()),
+    };
     let mut notes = Vec::new();
-    if head.position > first.position {
+    if verdict == Verdict::Data {
+        let note = format!(
+            "warning: line {} looks like data, and is imported as a row{}; name the columns with --columns, or use --skip {} if it is \
+             the header row",
+            head.line,
+            if above.is_empty() {
+                ""
+            } else {
+                " without the lines above it"
+            },
+            head.position - 1
+        );
+        return Ok(HeaderRow {
+            notes: vec![note],
+            first_line: head.position,
+            ..given_head(rest, &[], &[], &options.table, source)?
+        });
+    }
+    if !above.is_empty() {
         notes.push(format!(
             "the header row is line {}, and the lines above it are skipped; use --skip 0 to start at the first line",
             head.line
         ));
-    } else if (head.has_numbers() || usual == 1) && sample.len() > 1 {
+    } else if (verdict == Verdict::Unknown || usual == 1)
+        && (sample.len() > 1 || head.has_numbers())
+    {
         let names = head.used().join(", ");
         notes.push(format!(
-            "line {} is used as the header row: {}; if it is data, create the table first",
+            "line {} is used as the header row: {}; if it is data, use --no-header",
             head.line,
             cell::truncate(names.into(), 60)
         ));
@@ -277,10 +310,73 @@ pub fn new_head(
         return Err(too_many_columns(&source.name, head.line));
     }
     Ok(HeaderRow {
-        columns: column_names(head.used(), count, &mut notes),
+        columns: column_names(&with_names_above(head, above.last()), count, &mut notes),
         first_line: head.next_position,
         unnamed: None,
         notes,
+    })
+}
+
+/// Surveys are exported with two header rows: the questions, and below them the choices, a placeholder or nothing.
+fn with_names_above(head: &SampleRecord, above: Option<&SampleRecord>) -> Vec<String> {
+    let is_questions = |it: &&SampleRecord| {
+        it.next_position == head.position && it.filled() > 1 && it.fields.len() == head.fields.len()
+    };
+    let Some(above) = above.filter(is_questions) else {
+        return head.used().to_vec();
+    };
+    let name = |(name, question): (&String, &String)| match name.as_str() {
+        "" | "Response" | "Open-Ended Response" if !question.is_empty() => question.clone(),
+        _ => name.clone(),
+    };
+    head.fields.iter().zip(&above.fields).map(name).collect()
+}
+
+/// The columns of a file without a header row: those that the user has `named`, those of the `existing` table, or generated ones.
+pub(super) fn given_head(
+    sample: &[SampleRecord],
+    named: &[String],
+    existing: &[ExistingColumn],
+    table: &str,
+    source: &Source,
+) -> Result<HeaderRow> {
+    let mut columns: Vec<String> = Vec::new();
+    for name in named.iter().map(|it| it.trim()) {
+        let column = match find_column(existing, name) {
+            _ if name.is_empty() => Err("a name is empty".to_owned()),
+            None if !existing.is_empty() => Err(format!("{table} has no column {name:?}")),
+            found => Some(found.map_or(name, String::as_str))
+                .filter(|it| !columns.iter().any(|other| other.eq_ignore_ascii_case(it)))
+                .ok_or_else(|| format!("{name:?} is listed twice")),
+        };
+        columns.push(
+            column
+                .map_err(|problem| Error::input(format!("--columns: {problem}")))?
+                .to_owned(),
+        );
+    }
+    if named.is_empty() {
+        columns.extend(existing.iter().map(|it| it.name.clone()));
+    }
+    if columns.is_empty() {
+        let width = match source.content {
+            Content::Sheet { width, .. } => Some(width),
+            _ => sample.iter().map(|record| record.width).max(),
+        };
+        let width = width.ok_or_else(|| Error::input(format!("{} has no rows", source.name)))?;
+        columns = column_names(&[], width, &mut Vec::new());
+    }
+    if columns.len() > MAX_COLUMNS {
+        return Err(too_many_columns(
+            &source.name,
+            sample.first().map_or(1, |it| it.line),
+        ));
+    }
+    Ok(HeaderRow {
+        columns,
+        first_line: 1,
+        unnamed: None,
+        notes: Vec::new(),
     })
 }
 

@@ -28,7 +28,7 @@ pub(super) enum Layout {
     Sequence,
     /// An array, or several in succession.
     Array,
-    /// The array under this key of an object, or of several objects in succession.
+    /// The array under this key or path of an object, or of several objects in succession.
     Member(String),
 }
 
@@ -207,19 +207,36 @@ impl Scanner {
         self.error(self.value_line, format!("invalid JSON: {what}{place}"))
     }
 
-    /// Skips the members of an object up to the value of `key`. Returns false at the end of the object.
-    fn find_member(&mut self, key: &str, mut is_first: bool) -> Result<bool> {
-        while !self.accept(b'}')? {
-            if !std::mem::take(&mut is_first) {
+    /// Skips members up to the value at `path`, whose keys are separated by points and may contain them. Returns false at the end of the
+    /// outermost object. For each open object, `open` has the offset of the rest of the path.
+    fn find_member(
+        &mut self,
+        path: &str,
+        open: &mut Vec<usize>,
+        mut is_first: bool,
+    ) -> Result<bool> {
+        while let Some(rest) = open.last().and_then(|at| path.get(*at..)) {
+            let has_comma = !std::mem::take(&mut is_first);
+            if self.accept(b'}')? {
+                open.pop();
+                continue;
+            }
+            if has_comma {
                 self.require(b',')?;
             }
             self.next_value()?;
             self.require(b':')?;
-            if self.parse::<String>()? == key {
-                return Ok(true);
+            match rest.strip_prefix(&self.parse::<String>()?) {
+                Some("") => return Ok(true),
+                Some(inner) if inner.starts_with('.') && self.accept(b'{')? => {
+                    open.push(path.len() - inner.len() + 1);
+                    is_first = true;
+                }
+                _ => {
+                    self.next_value()?;
+                    self.parse::<&RawValue>()?;
+                }
             }
-            self.next_value()?;
-            self.parse::<&RawValue>()?;
         }
         Ok(false)
     }
@@ -346,6 +363,8 @@ pub(super) struct JsonRecords {
     scanner: Scanner,
     layout: Layout,
     in_array: bool,
+    /// The objects around the array; see [`Scanner::find_member`].
+    open: Vec<usize>,
     shape: Option<Shape>,
     keys: Keys,
 }
@@ -362,6 +381,7 @@ impl JsonRecords {
             },
             layout,
             in_array: false,
+            open: Vec::new(),
             shape: None,
             keys: Keys::default(),
         }
@@ -382,7 +402,7 @@ impl JsonRecords {
                 }
                 self.in_array = false;
                 if let Layout::Member(key) = &self.layout
-                    && scanner.find_member(key, false)?
+                    && scanner.find_member(key, &mut self.open, false)?
                 {
                     return Err(
                         scanner.error(scanner.line, format!("the key {key:?} occurs twice"))
@@ -394,8 +414,9 @@ impl JsonRecords {
                 Layout::Sequence => return Ok(true),
                 Layout::Array => scanner.require(b'[')?,
                 Layout::Member(key) => {
+                    self.open = vec![0];
                     if !(scanner.accept(b'{')?
-                        && scanner.find_member(key, true)?
+                        && scanner.find_member(key, &mut self.open, true)?
                         && scanner.accept(b'[')?)
                     {
                         let what =

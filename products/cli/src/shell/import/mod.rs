@@ -11,6 +11,7 @@ pub mod columns;
 mod command;
 pub mod encoding;
 mod fields;
+mod first_row;
 pub mod header_row;
 mod json;
 pub mod load;

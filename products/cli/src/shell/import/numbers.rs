@@ -186,6 +186,37 @@ pub(super) fn undecorated(text: &str) -> Option<&str> {
     (!digits.is_empty() && !is_date).then(|| inner.trim_end_matches(is_decoration))
 }
 
+/// A percentage or an amount of money.
+pub(super) struct Amount {
+    pub symbol: char,
+    /// The number with its sign, still localized.
+    pub number: String,
+}
+
+/// Splits `9%`, `-$5`, `5 €` or an accountant's `($5)` into its symbol and number.
+pub(super) fn amount(text: &str) -> Option<Amount> {
+    let is_symbol = |c: &char| matches!(c, '%' | '$' | '¢'..='¥' | '\u{20a0}'..='\u{20c0}');
+    let symbol = text.chars().find(is_symbol)?;
+    let (start, end) = (
+        text.find(|c: char| c.is_ascii_digit() || c == '.')?,
+        text.rfind(|c: char| c.is_ascii_digit())?,
+    );
+    let around = text
+        .get(..start)?
+        .chars()
+        .chain(['0'])
+        .chain(text.get(end + 1..)?.chars());
+    let around: String = around.filter(|c| !c.is_whitespace()).collect();
+    let sign = match around.replacen(symbol, "", 1).as_str() {
+        _ if !around.contains(symbol) => return None,
+        "0" | "+0" => "",
+        "-0" | "−0" | "(0)" => "-",
+        _ => return None,
+    };
+    let number = [sign, text.get(start..=end)?].concat();
+    Some(Amount { symbol, number })
+}
+
 /// Converts a localized number to SQL syntax: with a decimal comma, `1.234,50` becomes `1234.50`. Returns `None` if the
 /// string is not a number.
 pub fn localized(text: &str, decimal: u8) -> Option<String> {

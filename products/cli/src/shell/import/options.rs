@@ -17,12 +17,14 @@ The separator, the encoding and title lines above the header row are detected. O
   --types LIST     column types of a new table, such as zip=TEXT,price=REAL; * for all other columns
   --replace        replace the table if it exists
   --sheet NAME     sheet of a workbook, by name or number
-  --array KEY      import the array under this key of a JSON object
+  --array KEY      import the array under this key of a JSON object, or at a path such as a.b
+  --no-header      the first row is data; the columns are named column1, column2, …
+  --columns LIST   column names for a file without a header row
   --skip N         skip the first N lines and do not search for the header row
   --separator C    field separator; \\t for a tab, none for a single column
   --encoding NAME  for example utf-16le, windows-1252, iso-8859-2, cp850
   --decimal C      decimal separator: a comma or a point
-  --null TEXT      store NULL for fields equal to TEXT; by default, for unquoted empty fields
+  --null TEXT      store NULL for fields equal to TEXT, instead of unquoted empty ones; repeatable
   --keep-blanks    keep spaces around unquoted values
   --no-quotes      treat quotes as ordinary characters
   --escapes        decode backslash escapes, as PostgreSQL and MySQL write; implies --no-quotes
@@ -57,13 +59,19 @@ pub struct ImportOptions {
 /// The options that [`ImportOptions`] cannot hold, because programs construct it with struct literals.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 pub(crate) struct ExtraOptions {
-    /// Column types of a new table, such as zip=TEXT,price=REAL; the column * stands for all others
+    /// Import the first row as data. A new table gets the columns column1, column2 and so on
+    #[arg(long, alias = "no-headers", help_heading = HEADING)]
+    pub(super) no_header: bool,
+    /// Column names, in the file's order; implies --no-header. To replace a header row, add --skip 1
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', help_heading = HEADING)]
+    pub(super) columns: Vec<String>,
+    /// Column types of a new table, such as zip=TEXT,price=REAL; the column * stands for all others. A numeric type accepts 9% and $9 as 9
     #[arg(long, alias = "type", value_name = "COLUMN=TYPE,…", help_heading = HEADING)]
     pub(super) types: Vec<TypeList>,
     /// Sheet of a workbook, by name or number; by default, the first
     #[arg(long, value_name = "NAME", help_heading = HEADING)]
     pub(super) sheet: Option<String>,
-    /// Import the array under this key of a JSON object
+    /// Import the array under this key of a JSON object, or at a path such as response.items
     #[arg(long, value_name = "KEY", help_heading = HEADING)]
     pub(super) array: Option<String>,
     /// Decode backslash escapes, as PostgreSQL and MySQL write them; implies --no-quotes
@@ -77,6 +85,9 @@ pub(crate) struct ExtraOptions {
     pub(super) no_atomic: bool,
     #[arg(skip)]
     pub(super) replace: bool,
+    /// Further values of `--null`.
+    #[arg(skip)]
+    pub(super) null_texts: Vec<String>,
 }
 
 /// Parses the arguments of `.import`. Options that [`ImportOptions`] has no field for are only validated.
@@ -120,7 +131,11 @@ pub(super) fn parse_all(arguments: &[String]) -> Result<(ImportOptions, ExtraOpt
             Some("separator") => options.separator = Some(separator(value()?)?),
             Some("encoding") => options.encoding = Some(Encoding::named(value()?)?),
             Some("decimal") => options.decimal = Some(decimal(value()?)?),
-            Some("null") => options.null_text = Some(value()?.clone()),
+            Some("null") => extra
+                .null_texts
+                .extend(options.null_text.replace(value()?.clone())),
+            Some("no-header" | "no-headers") => extra.no_header = true,
+            Some("columns") => extra.columns.extend(value()?.split(',').map(str::to_owned)),
             Some("types" | "type") => extra.types.push(value()?.parse()?),
             Some("sheet") => extra.sheet = Some(value()?.clone()),
             Some("array") => extra.array = Some(value()?.clone()),

@@ -46,11 +46,11 @@ pub struct Plan {
     pub(super) syntax: Syntax,
     /// The [position](Reader) of the first row.
     first_position: u64,
-    pub(super) null_text: Option<String>,
+    pub(super) null_texts: Vec<String>,
     pub(super) keep_empty_rows: bool,
     /// Whether backslash escapes are decoded.
     pub(super) escapes: bool,
-    /// Whether a quoted `null_text` in a text column is a value, because the file writes NULL without quotes.
+    /// Whether a quoted marker for NULL in a text column is a value, because the file writes NULL without quotes.
     pub(super) quotes_null_text: bool,
     /// The conversion for each column.
     pub(super) conversions: Vec<Conversion>,
@@ -136,7 +136,7 @@ impl Plan {
         existing: &[Column],
         is_awaited: &dyn Fn() -> bool,
     ) -> Result<Self> {
-        let (mut plan, unnamed) = Self::detect(source, options, existing)?;
+        let (mut plan, unnamed) = Self::detect(source, options, extra, existing)?;
         plan.keep_empty_rows |= extra.keep_empty_rows;
         plan.escapes = extra.escapes;
         let mut survey = Survey::of(&plan, source, is_awaited)?;
@@ -245,13 +245,17 @@ impl Plan {
     fn detect(
         source: &Source,
         options: &ImportOptions,
+        extra: &ExtraOptions,
         existing: &[Column],
     ) -> Result<(Self, Option<u64>)> {
         let start = source.start(SAMPLE_BYTES)?;
         let mut notes = source.notes.clone();
         // A file may or may not contain the generated columns.
         let is_width_known = !existing.is_empty() && !existing.iter().any(|it| it.is_generated);
-        let width = is_width_known.then_some(existing.len());
+        let width = match extra.columns.len() {
+            0 => is_width_known.then_some(existing.len()),
+            named => Some(named),
+        };
         let syntax = Syntax::detect(source, &start, options, width, &mut notes)?;
         // Excel and PowerShell may write a line of metadata first.
         let has_preamble = separator::said(&start).is_some() || start.starts_with(b"#TYPE ");
@@ -273,6 +277,18 @@ impl Plan {
         let (mut columns, mut unnamed) = (Vec::new(), None);
         if let Some(sample) = sample {
             let head = match existing {
+                _ if extra.no_header || !extra.columns.is_empty() => {
+                    let is_filled = |it: &&Column| !(it.is_generated && extra.columns.is_empty());
+                    let existing =
+                        Vec::from_iter(existing.iter().filter(is_filled).map(ExistingColumn::from));
+                    header_row::given_head(
+                        &sample,
+                        &extra.columns,
+                        &existing,
+                        &options.table,
+                        source,
+                    )?
+                }
                 [] => header_row::new_head(&sample, options, source)?,
                 _ => existing_head(&sample, options, source, existing)?,
             };
@@ -282,6 +298,11 @@ impl Plan {
                 head.columns,
                 head.unnamed.filter(|_| options.skip_lines.is_none()),
             );
+        } else if !extra.columns.is_empty() {
+            return Err(Error::input(format!(
+                "--columns does not apply, because the rows of {} are objects, whose keys name the columns",
+                source.name
+            )));
         }
         let plan = Self {
             create: None,
@@ -292,7 +313,12 @@ impl Plan {
             keep_empty_rows: matches!(syntax, Syntax::Json(_)),
             syntax,
             first_position,
-            null_text: options.null_text.clone(),
+            null_texts: options
+                .null_text
+                .iter()
+                .chain(&extra.null_texts)
+                .cloned()
+                .collect(),
             escapes: false,
             quotes_null_text: false,
             conversions: Vec::new(),

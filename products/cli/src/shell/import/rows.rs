@@ -76,7 +76,7 @@ impl<'p> Rows<'p> {
             let is_string = plan.quotes_null_text
                 && field_type == FieldType::Quoted
                 && matches!(conversion.column_type, ColumnType::Text | ColumnType::Any);
-            if plan.null_text.as_deref() == Some(text) && !is_string {
+            if plan.null_texts.iter().any(|it| it == text) && !is_string {
                 field_type = FieldType::Null;
             }
             consume(

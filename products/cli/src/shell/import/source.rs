@@ -8,6 +8,7 @@ use super::options::{ExtraOptions, ImportOptions};
 use super::workbook;
 use crate::error::{Error, Result};
 use crate::input::{self, Contents, Input};
+use crate::render::cell;
 use crate::transfer::file_type::{ExpectedType, FileType};
 
 /// A file with a known format and encoding.
@@ -172,7 +173,7 @@ impl Source {
             return None;
         }
         let place = format!("{} line {line}, column {column}", self.name);
-        let (message, advice) = match (text, Encoding::guess(field)) {
+        let (message, advice) = match (text, &Encoding::readings(field)[..]) {
             (Ok(_), _) => (
                 format!("{place}: the value contains a NUL character"),
                 match self.content {
@@ -183,12 +184,18 @@ impl Source {
                 }
                 .to_owned(),
             ),
-            (Err(_), Some((guess, text))) if self.encoding == Encoding::Utf8 => (
-                format!("{place}: the value is not UTF-8"),
-                format!(
-                    "if it should read {text:?}, use --encoding {guess}; .help import lists other encodings"
-                ),
-            ),
+            (Err(_), readings @ [_, ..]) if self.encoding == Encoding::Utf8 => {
+                let advice = |(name, text): &(&str, String)| {
+                    format!(
+                        "if it should read {:?}, use --encoding {name}",
+                        cell::truncate(text.into(), 60)
+                    )
+                };
+                (
+                    format!("{place}: the value is not UTF-8"),
+                    Vec::from_iter(readings.iter().map(advice)).join("; "),
+                )
+            }
             (Err(_), _) => (
                 format!("{place}: the value is not {}", self.encoding.name()),
                 "specify the file's encoding with --encoding".to_owned(),
@@ -250,6 +257,25 @@ mod tests {
                 .unwrap()
                 .contains("\"ä\", use --encoding windows-1252")
         );
+        for (field, advice) in [
+            (
+                &b"Zo\x8e"[..],
+                "if it should read \"Zoé\", use --encoding macintosh",
+            ),
+            (
+                b"Andr\x8f",
+                "if it should read \"Andrè\", use --encoding macintosh",
+            ),
+            (
+                b"\xcc\xee\xf1\xea\xe2\xe0",
+                "if it should read \"Москва\", use --encoding windows-1251",
+            ),
+        ] {
+            assert_eq!(
+                source.objection(field, 7, "a").unwrap().advice().unwrap(),
+                advice
+            );
+        }
         assert!(
             source
                 .objection(b"a\0", 7, "a")

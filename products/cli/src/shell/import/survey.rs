@@ -27,7 +27,7 @@ pub(super) struct Survey {
 impl Survey {
     /// Reads all rows. The plan has no columns yet if the rows are JSON objects.
     pub fn of(plan: &Plan, source: &Source, is_awaited: &dyn Fn() -> bool) -> Result<Self> {
-        let (width, null_text) = (plan.columns.len(), plan.null_text.as_deref());
+        let width = plan.columns.len();
         let mut rows = plan.rows(source)?;
         let mut ambiguities =
             (plan.syntax.separator() == Some(b'\t') && !plan.escapes).then(Ambiguities::default);
@@ -69,7 +69,7 @@ impl Survey {
             for (stats, (field_type, text)) in survey.columns.iter_mut().zip(record.typed(text)) {
                 has_gaps |= text.is_empty();
                 stats.present += u64::from(field_type != FieldType::Absent);
-                if null_text == Some(text) {
+                if plan.null_texts.iter().any(|it| it == text) {
                     survey.has_unquoted_null |= field_type == FieldType::Plain && !text.is_empty();
                 } else if !field_type.is_null() {
                     stats.add_field(field_type, text, record.line);

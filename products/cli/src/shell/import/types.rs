@@ -144,6 +144,8 @@ pub(super) struct Conversion {
     pub decimal: Option<u8>,
     /// Whether the column is new. An existing column receives a value of another type as text, as in SQLite.
     pub is_new: bool,
+    /// Whether percentages and amounts of money lose their symbols.
+    pub takes_amounts: bool,
     /// Whether an unquoted empty field is NULL.
     pub empty_is_null: bool,
 }
@@ -164,17 +166,22 @@ impl Conversion {
             (ColumnType::Any, _) => return Some(Cell::Text(text)),
             (ColumnType::Blob, FieldType::String) if is_hex(text) => Some(Cell::Hex(text)),
             (ColumnType::Blob, _) => blob_digits(text).map(Cell::Hex),
-            _ => match self.decimal {
-                Some(decimal) => {
-                    numbers::localized(text.trim(), decimal).and_then(|text| self.number(&text))
-                }
-                None => self.number(text.trim_ascii()),
-            },
+            _ => self.localized(text).or_else(|| {
+                let amount = numbers::amount(text).filter(|_| self.takes_amounts)?;
+                self.localized(&amount.number)
+            }),
         };
         converted.or_else(|| match self.is_new {
             true => (text.is_empty() || is_missing_marker(text)).then_some(Cell::Null),
             false => Some(Cell::Text(text)),
         })
+    }
+
+    fn localized(self, text: &str) -> Option<Cell<&'static str>> {
+        match self.decimal {
+            Some(decimal) => self.number(&numbers::localized(text.trim(), decimal)?),
+            None => self.number(text.trim_ascii()),
+        }
     }
 
     fn number(self, text: &str) -> Option<Cell<&'static str>> {

@@ -146,7 +146,11 @@ struct Run<'r, 't> {
 impl Run<'_, '_> {
     /// Runs the dump, and returns the warnings.
     async fn all(mut self, input: &Input, job: &Job) -> Result<Vec<String>> {
-        let mut script = Script::new(self.name, input.text()?, job.args.lossy);
+        let mut script = Script::new(
+            self.name,
+            input.text_in(job.further.table.only_encoding())?,
+            job.args.lossy,
+        );
         let (bar, contents) = (
             progress::bytes_bar(input.bytes(), "importing"),
             input.contents(),

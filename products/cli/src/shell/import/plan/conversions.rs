@@ -7,7 +7,8 @@ use crate::shell::import::schema::Column;
 use crate::shell::import::source::Source;
 use crate::shell::import::types::{ColumnType, Conversion};
 
-/// Fails if `--types` selects a column of an existing table that has a declared type.
+/// Fails if `--types` selects a column of an existing table that has a declared type. A numeric column accepts a numeric type,
+/// which converts its amounts.
 pub(super) fn check_types_apply(
     extra: &ExtraOptions,
     existing: &[Column],
@@ -15,7 +16,12 @@ pub(super) fn check_types_apply(
 ) -> Result<()> {
     let is_selected = |column: &&Column| {
         let mut pairs = extra.types.iter().flat_map(|list| &list.0);
-        pairs.any(|(name, _)| name == "*" || name.eq_ignore_ascii_case(&column.name))
+        pairs.any(
+            |(name, requested)| match name.eq_ignore_ascii_case(&column.name) {
+                true => !(requested.is_numeric() && column.column_type.is_numeric()),
+                false => name == "*",
+            },
+        )
     };
     match existing
         .iter()
@@ -79,13 +85,16 @@ pub(super) fn new_conversion(
             .filter(|_| requested.is_none()),
         _ => stats.note_markers(name),
     };
+    let takes_amounts = requested.is_some_and(|it| it.is_numeric());
+    let amounts = stats.note_amounts(name).filter(|_| takes_amounts);
     let conversion = Conversion {
         column_type,
         decimal: options.decimal,
         is_new: true,
+        takes_amounts,
         empty_is_null: options.null_text.is_none(),
     };
-    (conversion, Vec::from_iter(warning))
+    (conversion, warning.into_iter().chain(amounts).collect())
 }
 
 /// Returns the conversion and the warnings for an existing column.
@@ -106,6 +115,7 @@ pub(super) fn existing_conversion(
             .decimal
             .filter(|_| stats.are_numbers(options.decimal)),
         is_new: false,
+        takes_amounts: false,
         empty_is_null: !not_null && (options.null_text.is_none() || column_type.is_numeric()),
     };
     if conversion.empty_is_null {

@@ -102,3 +102,25 @@ fn long_rows_are_accepted() {
         assert_eq!(read("f.json", text.as_bytes(), "", &[]).unwrap().0.rows, 1);
     }
 }
+
+#[test]
+fn a_path_reaches_a_nested_array() {
+    for content in [
+        r#"{"items":[0],"response":{"n":{"items":1},"items":[{"a":1},{"a":2}],"more":{}},"end":[]}"#,
+        r#"{"response":{},"response.items":[{"a":1},{"a":2}]}"#,
+        r#"{"response":{"items":[{"a":1}]}} {"response":{"items":[{"a":2}]}}"#,
+    ] {
+        check(
+            read("f.json", content.as_bytes(), "--array response.items", &[]),
+            "a INTEGER | 1 | 2",
+            "",
+        );
+    }
+    let missing = read(
+        "f.json",
+        br#"{"response":[{"items":[]}]}"#,
+        "--array response.items",
+        &[],
+    );
+    check_error(missing, "expected an object with an array");
+}

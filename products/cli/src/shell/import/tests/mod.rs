@@ -1,8 +1,10 @@
 //! Tests from the bytes of a file to the values that are sent to the server.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::indexing_slicing)]
 
+mod amounts;
 mod delimited;
 mod dialects;
+mod headers;
 mod json;
 mod round_trip;
 mod types;

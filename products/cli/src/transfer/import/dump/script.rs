@@ -215,7 +215,7 @@ impl<'n, R: BufRead> Script<'n, R> {
             Err(_) => Err(self.refusal(
                 line,
                 "the text is not valid UTF-8 or UTF-16",
-                "convert it, for example with iconv -f WINDOWS-1252 -t UTF-8, or replace the invalid bytes with --lossy",
+                "name its encoding, as in --encoding windows-1252, or replace the invalid bytes with --lossy",
             )),
         }
     }

@@ -1,0 +1,146 @@
+//! Files without a header row, or with an unusual one.
+
+use super::{check, check_error, read};
+
+fn csv(
+    content: &str,
+    options: &str,
+    existing: &[&str],
+) -> crate::Result<(super::Plan, Vec<Vec<super::Value>>)> {
+    read("f.csv", content.as_bytes(), options, existing)
+}
+
+#[test]
+fn a_first_row_like_the_others_is_kept() {
+    for content in [
+        "2024-01-05,ann,rent\n2024-01-06,bob,food\n",
+        "1.5,20,red\n2.5,30,blue\n",
+        "05.01.2024;Miete;-1.200,00\n06.01.2024;Lohn;2.000,50\n",
+        "Ann,1984\nBob,1990\n",
+        "1,ann\n2,bob\n",
+        "10.0.0.1,GET\n10.0.0.2,PUT\n",
+        "Ann,ann@example.com\nBob,bob@example.com\n",
+        "Ann,UK\nBob,UK\n",
+        "tea,$4.50\njam,$12\n",
+        "a,,true\nb,4,false\n",
+        "17\n23\n",
+    ] {
+        let (plan, rows) = csv(content, "", &[]).unwrap();
+        assert_eq!(
+            (rows.len(), plan.columns[0].as_str()),
+            (2, "column1"),
+            "{content}"
+        );
+        assert!(plan.notes.join("").contains("--skip 0"), "{content}");
+        assert_eq!(
+            csv(content, "--skip 0", &[]).unwrap().1.len(),
+            1,
+            "{content}"
+        );
+    }
+    let json = read("f.json", b"[[1700000000,42.5],[1700000060,43.5]]", "", &[]);
+    check(
+        json,
+        "column1 INTEGER, column2 REAL | 1700000000 42.5 | 1700000060 43.5",
+        "looks like data",
+    );
+}
+
+#[test]
+fn a_doubtful_header_names_the_option() {
+    for content in [
+        "country,2019,2020\nChad,15,16\n",
+        "0,1,2\n7,8,9\n",
+        "Ann,Leeds\nBob,York\n",
+        "p,50,90\na,1.5,2.5\n",
+        "4,5\n",
+    ] {
+        let (plan, rows) = csv(content, "", &[]).unwrap();
+        assert_eq!(rows.len() + 1, content.lines().count(), "{content}");
+        assert!(plan.notes.join("").contains("--no-header"), "{content}");
+        assert_eq!(
+            csv(content, "--no-header", &[]).unwrap().1.len(),
+            rows.len() + 1
+        );
+    }
+    for content in [
+        "id,2019\n1,5\n",
+        "area,2020-01-01\nnorth,5\n",
+        "kind,n\nkind,5\n",
+        "a,b\n1,x\na,b\n2,y\n",
+    ] {
+        let (plan, _) = csv(content, "", &[]).unwrap();
+        assert!(
+            content.starts_with(&plan.columns.join(",")) && !plan.notes.join("").contains("header"),
+            "{content}"
+        );
+    }
+}
+
+#[test]
+fn columns_are_named_for_every_format() {
+    let expected = "a TEXT, b TEXT | 'x' 'y' | 'z' 'w'";
+    check(csv("x,y\nz,w\n", "--columns a,b", &[]), expected, "");
+    check(
+        csv("old,names\nx,y\nz,w\n", "--skip 1 --columns a,b", &[]),
+        expected,
+        "",
+    );
+    check(
+        read("f.tsv", b"x\ty\nz\tw\n", "--no-header --columns a,b", &[]),
+        expected,
+        "",
+    );
+    check(
+        read(
+            "f.jsonl",
+            b"[\"x\",\"y\"]\n[\"z\",\"w\"]\n",
+            "--columns a,b",
+            &[],
+        ),
+        expected,
+        "",
+    );
+    check(
+        csv("1\n2,3\n", "--no-header --separator ,", &[]),
+        "column1 INTEGER, column2 INTEGER | 1 NULL | 2 3",
+        "",
+    );
+    check_error(
+        csv("x,y,z\n", "--columns a,b", &[]),
+        "3 values for 2 columns",
+    );
+    check_error(csv("x,y\n", "--columns a,A", &[]), "twice");
+    check_error(read("f.json", b"[{\"k\":1}]", "--columns a", &[]), "keys");
+}
+
+#[test]
+fn an_existing_table_gets_every_row() {
+    let table = ["a TEXT", "b TEXT", "c INTEGER"];
+    check(
+        csv("a,b,3\n", "--no-header", &table),
+        "a TEXT, b TEXT, c INTEGER | 'a' 'b' 3",
+        "",
+    );
+    check(
+        csv("1,a\n", "--columns C,a", &table),
+        "c INTEGER, a TEXT | 1 'a'",
+        "",
+    );
+    check_error(csv("1,a\n", "--columns c,d", &table), "has no column \"d\"");
+}
+
+#[test]
+fn names_come_from_the_rows_above_the_data() {
+    let expected = "name TEXT, column2 TEXT, column3 TEXT | 'Ann' 'Leeds' 'UK' | 'Bob' 'York' 'UK'";
+    check(
+        csv("name,,\nAnn,Leeds,UK\nBob,York,UK\n", "", &[]),
+        expected,
+        "column2",
+    );
+    let survey = "id,Which pets?,,,,,,Age\n,Cat,Dog,Fish,Bird,Rat,Pig,Response\n101,Cat,,,,,,34\n102,,Dog,Fish,,,,51\n";
+    assert_eq!(
+        csv(survey, "", &[]).unwrap().0.columns,
+        ["id", "Cat", "Dog", "Fish", "Bird", "Rat", "Pig", "Age"]
+    );
+}

@@ -1,0 +1,179 @@
+//! `ferrolite statements`: the statement statistics of all nodes.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use ferrolite_client::Builder;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use crate::error::{Error, Result};
+use crate::interrupt::Interrupts;
+use crate::probe;
+use crate::report::{Report, ReportFormat};
+use crate::servers::Servers;
+
+pub(crate) const NAME: &str = "statements";
+const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Show the statements that take the most time
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "\
+Examples:
+  ferrolite statements --servers db1:9001
+  ferrolite statements shop --sort rows --limit 5
+
+The figures are sums over all nodes since each started, for the databases that you may read. Each node reports the 50 \
+statements with the most total time of each database. Values never appear. \"scan\" means that the plan has a full scan.")]
+pub(crate) struct StatementsArgs {
+    /// Show only this database
+    #[arg(value_name = "NAME")]
+    database: Option<String>,
+    /// Figure to sort by, in descending order
+    #[arg(long, value_enum, default_value_t = Order::Total)]
+    sort: Order,
+    /// Number of statements to show
+    #[arg(long, value_name = "N", default_value_t = 20)]
+    limit: usize,
+    #[command(flatten)]
+    servers: Servers,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: ReportFormat,
+}
+
+#[derive(Debug, Clone, Copy, ValueEnum)]
+enum Order {
+    Total,
+    Mean,
+    Max,
+    Calls,
+    Rows,
+    Errors,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct Statement {
+    database: String,
+    id: String,
+    sql: String,
+    calls: u64,
+    errors: u64,
+    total_micros: u64,
+    max_micros: u64,
+    rows_read: u64,
+    scans: bool,
+}
+
+impl Statement {
+    fn add(&mut self, other: &Self) {
+        self.calls = self.calls.saturating_add(other.calls);
+        self.errors = self.errors.saturating_add(other.errors);
+        self.total_micros = self.total_micros.saturating_add(other.total_micros);
+        self.rows_read = self.rows_read.saturating_add(other.rows_read);
+        self.max_micros = self.max_micros.max(other.max_micros);
+        self.scans |= other.scans;
+    }
+
+    fn figure(&self, order: Order) -> u64 {
+        match order {
+            Order::Total => self.total_micros,
+            Order::Mean => self.total_micros / self.calls.max(1),
+            Order::Max => self.max_micros,
+            Order::Calls => self.calls,
+            Order::Rows => self.rows_read,
+            Order::Errors => self.errors,
+        }
+    }
+}
+
+/// The error is the reason for a warning.
+async fn ask(builder: Builder, address: String) -> Result<Vec<Statement>, String> {
+    #[derive(Deserialize)]
+    struct Response {
+        statements: Option<Vec<Statement>>,
+    }
+    let asking = async { builder.node(&address).await?.statements().await };
+    let reason = match timeout(NODE_TIMEOUT, asking).await {
+        Ok(Ok(json)) => match serde_json::from_str(&json) {
+            Ok(Response {
+                statements: Some(statements),
+            }) => return Ok(statements),
+            _ => "its release does not report them; see its status page".to_owned(),
+        },
+        Ok(Err(error)) => error.to_string(),
+        Err(_) => "no answer".to_owned(),
+    };
+    Err(format!("no statistics from {address}: {reason}"))
+}
+
+async fn collect(servers: &Servers) -> Result<Vec<Statement>> {
+    let (builder, mut asking) = (servers.access.builder()?, JoinSet::new());
+    for node in probe::run(servers, false).await?.answers {
+        asking.spawn(ask(builder.clone(), node.address));
+    }
+    let (mut merged, mut failures) = (BTreeMap::<_, Statement>::new(), Vec::new());
+    let answers = asking.join_all().await;
+    for answer in &answers {
+        failures.extend(answer.as_ref().err().cloned());
+        for statement in answer.iter().flatten() {
+            let same = merged.entry((&statement.database, &statement.id));
+            same.and_modify(|it| it.add(statement))
+                .or_insert_with(|| statement.clone());
+        }
+    }
+    failures.sort();
+    if failures.len() == answers.len() {
+        return Err(Error::input(failures.join("; ")));
+    }
+    failures.iter().for_each(|it| crate::transfer::warn(it));
+    Ok(merged.into_values().collect())
+}
+
+pub(crate) async fn run(args: StatementsArgs) -> Result<()> {
+    let mut statements = Interrupts::listen()
+        .or_interrupt(collect(&args.servers))
+        .await?;
+    statements.retain(|it| {
+        args.database
+            .as_ref()
+            .is_none_or(|name| *name == it.database)
+    });
+    statements.sort_by_key(|it| std::cmp::Reverse(it.figure(args.sort)));
+    statements.truncate(args.limit);
+    if args.format == ReportFormat::Json {
+        anstream::println!("{:#}", json!(statements));
+        return Ok(());
+    }
+    let mut report = Report::new(&[
+        "database",
+        "calls",
+        "total ms",
+        "mean ms",
+        "max ms",
+        "rows read",
+        "errors",
+        "scan",
+        "sql",
+    ]);
+    for it in &statements {
+        let [total, mean, max] = [Order::Total, Order::Mean, Order::Max]
+            .map(|order| json!(format!("{:.2}", it.figure(order) as f64 / 1000.0)));
+        report.push(vec![
+            json!(it.database),
+            json!(it.calls),
+            total,
+            mean,
+            max,
+            json!(it.rows_read),
+            json!(it.errors),
+            json!(it.scans),
+            json!(it.sql),
+        ]);
+    }
+    report.print(ReportFormat::Table)
+}
