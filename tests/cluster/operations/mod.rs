@@ -6,4 +6,6 @@ mod commands;
 mod embedding;
 mod listening;
 mod names;
+mod output_forms;
 mod settings;
+mod statements;
