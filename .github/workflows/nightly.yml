@@ -1,0 +1,22 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  slow:
+    strategy:
+      fail-fast: false
+      matrix:
+        command:
+          - .ci/run --slow
+          - tests/release/dependencies --advisories
+          - tests/release/semver
+    uses: ./.github/workflows/run.yml
+    with:
+      command: ${{ matrix.command }}
