@@ -2,7 +2,7 @@
 //!
 //! A node works without either, so an operator would not notice that a restart has lost one. A setting therefore stays in the record,
 //! and is reported as *missing*, until the node has it again or the operator confirms its removal. The record also keeps the options
-//! that selected it, which name files and locations but hold no secret. `docs/internals/formats-node.md` describes the format.
+//! that selected it, which name files and locations but hold no secret. `node/FORMATS.md` describes the format.
 
 use std::collections::BTreeMap;
 use std::io;

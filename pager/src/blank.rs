@@ -2,7 +2,7 @@
 //!
 //! The engine finds this page in a new file. A database that consists only of this page is equivalent to no database,
 //! and its file may be removed. A transaction that reduces a database to this page therefore *deletes* it; a release
-//! without this rule sees a valid, empty database instead. The bytes are part of the log format (`docs/internals/formats.md`) and
+//! without this rule sees a valid, empty database instead. The bytes are part of the log format (`wal/FORMATS.md`) and
 //! must never change.
 
 use crate::format::{MAGIC, is_page_size, page_type};

@@ -30,7 +30,7 @@
 //! - A corrupt page is returned as an error, never as data.
 //! - All input is validated, and no input causes a panic.
 //!
-//! `docs/internals/formats-pages.md` specifies the formats.
+//! `pager/FORMATS.md` specifies the formats.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -30,7 +30,7 @@
 //! never mistaken for another. A header (magic, version, page size, number of databases, stream length, base) is
 //! followed by one record per database (name, page count, pages sent) and one per page (number, log index, content).
 //! Every chunk consists of whole records. Version 1, whose pages have no numbers or indexes, is still read.
-//! `docs/internals/formats-pages.md` specifies the format.
+//! `pager/FORMATS.md` specifies the format.
 //!
 //! ```
 //! use std::sync::Arc;

@@ -38,7 +38,7 @@ def text(value):
 
 
 class Connection:
-    """A connection that speaks docs/internals/client-protocol.md, as far as the measurements need it."""
+    """A connection that speaks lib/wire/PROTOCOL.md, as far as the measurements need it."""
 
     def __init__(self, address, timeout_s=2.0):
         host, port = address.rsplit(":", 1)

@@ -33,7 +33,7 @@
 //! | [`inspect`] | read-only verification of the files |
 //! | [`backend`] | the file system abstraction: real, in-memory or with fault injection |
 //!
-//! `docs/internals/formats.md` specifies the on-disk formats.
+//! `wal/FORMATS.md` specifies the on-disk formats.
 //!
 //! # Example
 //!

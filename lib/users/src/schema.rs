@@ -1,7 +1,7 @@
 //! The schema of the internal database in which a cluster stores its users.
 //!
 //! The database is replicated like any other. Every node therefore knows the users, even without a leader, and
-//! snapshots and copies of data directories include them. `docs/internals/formats-node.md` documents the tables for tools that
+//! snapshots and copies of data directories include them. `node/FORMATS.md` documents the tables for tools that
 //! write to them directly.
 
 /// The name of the users database.

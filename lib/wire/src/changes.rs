@@ -1,7 +1,7 @@
 //! Change feed messages: the row and schema changes of transactions.
 //!
 //! A feed message, like a record in a node's journal, holds some [`Changes`] of one transaction. They are encoded with
-//! [postcard](https://postcard.jamesmunns.com/wire-format), as `docs/internals/client-protocol.md` specifies. Rows are small, and
+//! [postcard](https://postcard.jamesmunns.com/wire-format), as `lib/wire/PROTOCOL.md` specifies. Rows are small, and
 //! padding each value to a word would make them several times larger. A message describes each table once, before its
 //! rows.
 //!

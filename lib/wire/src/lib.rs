@@ -14,7 +14,7 @@
 //! The codec never panics on any input, never allocates based on unchecked lengths, and keeps no state between
 //! messages. Blobs in a received message are slices of it, not copies.
 //!
-//! Sockets, clocks and limits are left to the caller. So is the protocol's behaviour, which `docs/internals/client-protocol.md`
+//! Sockets, clocks and limits are left to the caller. So is the protocol's behaviour, which `lib/wire/PROTOCOL.md`
 //! specifies and the server and client implement.
 //!
 //! # Example

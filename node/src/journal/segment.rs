@@ -1,4 +1,4 @@
-//! Journal records and segment files. `docs/internals/formats-node.md` specifies the formats.
+//! Journal records and segment files. `node/FORMATS.md` specifies the formats.
 
 use std::io;
 use std::sync::Arc;

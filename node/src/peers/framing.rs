@@ -1,4 +1,4 @@
-//! Framing of messages between nodes: length, checksum, body. See `docs/internals/formats-node.md`.
+//! Framing of messages between nodes: length, checksum, body. See `node/FORMATS.md`.
 //!
 //! Most frames are small, and several are sent together. A few are as large as a snapshot chunk. These are not copied
 //! when sent or received, and their buffers are [pooled](crate::buffers).

@@ -13,7 +13,7 @@ use super::failure::Failure;
 use super::internal_queries::query;
 use crate::replica::handle::Handle;
 
-/// `docs/internals/formats-node.md` describes the tables.
+/// `node/FORMATS.md` describes the tables.
 #[cfg(feature = "http")]
 pub(crate) const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS history (database TEXT NOT NULL PRIMARY KEY, cluster TEXT NOT NULL, oldest INTEGER NOT NULL,

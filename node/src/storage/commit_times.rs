@@ -2,7 +2,7 @@
 //!
 //! The log does not record them. A [backup](crate::backup) does, for point-in-time recovery. Every node keeps the times
 //! of its newest entries, so a new leader knows them for the entries that its predecessor has not uploaded. A sample is
-//! also written to a file, for use after a restart; `docs/internals/formats-node.md` describes the format.
+//! also written to a file, for use after a restart; `node/FORMATS.md` describes the format.
 //!
 //! The wall clock can be set, so these times may go backwards. Durations are measured on the monotonic clock.
 

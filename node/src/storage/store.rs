@@ -1,4 +1,4 @@
-//! The store: the log, the database files, and the checkpoint mark that relates them. `docs/internals/formats-node.md` lists the
+//! The store: the log, the database files, and the checkpoint mark that relates them. `node/FORMATS.md` lists the
 //! files of a data directory.
 //!
 //! Further methods of [`Store`] are in other modules: [`initial_state`](crate::storage::initial_state) reads the log

@@ -1,4 +1,4 @@
-//! Generates the option tables in `docs/reference` from the clap definitions, and tests that they are current.
+//! Generates the command and configuration references from the clap definitions, and tests that they are current.
 //!
 //! Only the text between the two markers of a page is generated. `UPDATE_GOLDENFILES=1` rewrites it.
 
@@ -157,7 +157,7 @@ fn section(command: &Command, level: usize, connection: &Command) -> String {
     let usage = usage.trim_start_matches("Usage: ");
     write!(text, "```text\n{usage}\n```\n\n").unwrap();
     if command.get_name() == "serve" {
-        text += "The options are listed in the [configuration reference](configuration.md).\n\n";
+        text += "The options are listed in the [configuration reference](../../docs/reference/configuration.md).\n\n";
     } else {
         let (shared, own): (Vec<&Arg>, Vec<&Arg>) = arguments(command)
             .partition(|arg| arguments(connection).any(|other| other.get_id() == arg.get_id()));
@@ -217,8 +217,8 @@ fn serve_options() -> String {
 }
 
 fn assert_current(page: &str, generated: &str) {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference");
-    let path = directory.join(page);
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let path = root.join(page);
     let committed = std::fs::read_to_string(&path).unwrap();
     let begin = format!("<!-- Generated from the help texts. To update: {UPDATE} -->\n");
     let (before, rest) = committed.split_once(&begin).unwrap();
@@ -227,21 +227,18 @@ fn assert_current(page: &str, generated: &str) {
     if std::env::var_os("UPDATE_GOLDENFILES").is_some_and(|value| value == "1") {
         std::fs::write(&path, current).unwrap();
     } else {
-        assert!(
-            committed == current,
-            "docs/reference/{page} is stale; run {UPDATE}"
-        );
+        assert!(committed == current, "{page} is stale; run {UPDATE}");
     }
 }
 
 #[test]
 fn command_reference_is_current() {
-    assert_current("commands.md", &commands());
+    assert_current("products/program/COMMANDS.md", &commands());
 }
 
 #[test]
 fn configuration_reference_is_current() {
-    assert_current("configuration.md", &serve_options());
+    assert_current("docs/reference/configuration.md", &serve_options());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Generates `docs/internals/engine-bugs.md` from the rule table and the [golden scripts](crate), and tests that it is current.
+//! Generates `sql/tests/rules/ENGINE-BUGS.md` from the rule table and the [golden scripts](crate), and tests that it is current.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,7 +14,7 @@ const INTRODUCTION: &str = "\
 # Engine bugs
 
 This page records where `turso_core` differs from SQLite, for reports to its maintainers. Each entry is a
-[rule](architecture.md#the-sql-dialect) that compensates for a difference, with the shortest example from its golden script
+[rule](../../../docs/internals/architecture.md#the-sql-dialect) that compensates for a difference, with the shortest example from its golden script
 and the engine version that the example was last checked with.
 
 *With the rule* is Ferrolite's result, and *without* is the result when only that rule is switched off. A result has one
@@ -96,7 +96,7 @@ pub fn page_is_current() {
             page += &entry(rule.name, &script(rule));
         }
     }
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/internals/engine-bugs.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/rules/ENGINE-BUGS.md");
     if std::env::var_os("UPDATE_GOLDENFILES").is_some_and(|value| value == "1") {
         fs::write(path, page).unwrap();
     } else {

@@ -13,7 +13,7 @@
 //! whole block. Log indexes, times and sizes are not hidden.
 //!
 //! A reader holds one block in memory in addition to the decoded content, and validates all input.
-//! `docs/internals/formats-backup.md` specifies the format.
+//! `lib/backup/FORMATS.md` specifies the format.
 
 mod content;
 mod header;

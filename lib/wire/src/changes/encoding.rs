@@ -250,7 +250,7 @@ mod tests {
     #![allow(clippy::unwrap_used, clippy::indexing_slicing)]
     use super::*;
 
-    /// The encoding matches `docs/internals/client-protocol.md`. Other releases and their journals depend on it.
+    /// The encoding matches `lib/wire/PROTOCOL.md`. Other releases and their journals depend on it.
     #[test]
     fn the_layout_stays() {
         let table = Arc::new(ChangedTable {

@@ -159,7 +159,7 @@ mod tests {
         "7@3fa2c81b.9d04e7aa".parse::<Position>().unwrap_err();
     }
 
-    /// The encoding matches `docs/internals/client-protocol.md`.
+    /// The encoding matches `lib/wire/PROTOCOL.md`.
     #[test]
     fn prefix_of_a_message() {
         let history = Some(History {
