@@ -73,6 +73,8 @@ impl Report {
             return writeln!(out, "[{}]", rows.join(",\n"));
         }
         let mut renderer = Renderer::new(format, &self.columns);
+        // Addresses often differ only at the end.
+        renderer.keep_whole(self.columns.iter().position(|name| name == "address"));
         // A node id may not fit into an `i64`. In that case the whole column is rendered as text.
         let fits = |json: &Json| !json.is_u64() || json.is_i64();
         let numeric: Vec<bool> = (0..self.columns.len())
@@ -125,6 +127,26 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn addresses_are_never_shortened() {
+        let address = "db-1.ferrolite.default.svc.cluster.local:9001";
+        let mut report = Report::new(&["id", "address", "state"]);
+        report.push(vec![json!(1), json!(address), json!("refused ".repeat(9))]);
+        for (width, is_table) in [(80, true), (66, true), (50, false), (20, false)] {
+            let format = Format {
+                mode: Mode::Table,
+                headers: true,
+                null_value: String::new(),
+                terminal_columns: Some(width),
+            };
+            let mut out = Vec::new();
+            report.write(&format, &mut out).unwrap();
+            let text = String::from_utf8(out).unwrap();
+            let fits = text.lines().all(|line| line.chars().count() <= width);
+            assert!(text.contains(address) && fits == is_table, "{text}");
+        }
+    }
 
     /// Both formats preserve 64-bit ids.
     #[test]

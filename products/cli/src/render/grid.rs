@@ -104,6 +104,8 @@ pub struct Grid {
     /// The user's widths for the first columns. See [`Details`](super::Details).
     widths: Vec<i32>,
     terminal_columns: Option<usize>,
+    /// A column whose text is never truncated.
+    pub(super) whole_column: Option<usize>,
     held: Vec<Vec<Cell>>,
     held_bytes: usize,
     /// Empty while rows are being buffered.
@@ -124,6 +126,7 @@ impl Grid {
             null_value: format.null_value.clone(),
             widths: widths.to_vec(),
             terminal_columns: format.terminal_columns,
+            whole_column: None,
             held: Vec::new(),
             held_bytes: 0,
             shapes: Vec::new(),
@@ -218,15 +221,16 @@ impl Grid {
         if let Some(window) = self.terminal_columns {
             // Numbers are never truncated.
             let frame = self.style.frame_columns(shapes.len());
-            let numbers: usize = shapes.iter().filter(|s| s.right).map(|s| s.width).sum();
-            let texts: Vec<usize> = shapes
-                .iter()
-                .filter(|s| !s.right)
-                .map(|s| s.width)
-                .collect();
-            let available = window.saturating_sub(frame).saturating_sub(numbers);
-            let limit = column_limit(&texts, available);
-            for shape in &mut shapes {
+            let is_whole = |index: usize| self.whole_column == Some(index);
+            let (mut fixed, mut texts) = (frame, Vec::new());
+            for (index, shape) in shapes.iter().enumerate() {
+                match shape.right || is_whole(index) {
+                    true => fixed = fixed.saturating_add(shape.width),
+                    false => texts.push(shape.width),
+                }
+            }
+            let limit = column_limit(&texts, window.saturating_sub(fixed));
+            for (_, shape) in shapes.iter_mut().enumerate().filter(|it| !is_whole(it.0)) {
                 shape.limit = Some(limit);
                 if !shape.right {
                     shape.width = shape.width.min(limit);

@@ -199,6 +199,13 @@ impl Renderer {
         Self { layout }
     }
 
+    /// Exempts a column from truncation on a terminal.
+    pub(crate) fn keep_whole(&mut self, column: Option<usize>) {
+        if let Layout::Grid(grid) = &mut self.layout {
+            grid.whole_column = column;
+        }
+    }
+
     /// Writes a row, or buffers it until the widths are known.
     ///
     /// # Errors
