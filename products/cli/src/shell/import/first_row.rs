@@ -10,7 +10,7 @@ pub(super) enum Verdict {
     Header,
     /// The row has the same kinds of values as the others, or shares a value with them.
     Data,
-    /// Nothing tells, as in a table of words.
+    /// Nothing tells, as in a table of words, or the columns disagree.
     Unknown,
 }
 
@@ -110,8 +110,9 @@ pub(super) fn judge<'a>(row: &[String], below: impl Iterator<Item = &'a [String]
         judge_column(first, &values, is_numbered(row))
     };
     let verdicts: Vec<Verdict> = row.iter().enumerate().map(column).collect();
-    let mut by_weight = [Verdict::Header, Verdict::Data].into_iter();
-    by_weight
-        .find(|it| verdicts.contains(it))
-        .unwrap_or(Verdict::Unknown)
+    match [Verdict::Header, Verdict::Data].map(|it| verdicts.contains(&it)) {
+        [true, false] => Verdict::Header,
+        [false, true] => Verdict::Data,
+        _ => Verdict::Unknown,
+    }
 }

@@ -54,6 +54,8 @@ fn a_doubtful_header_names_the_option() {
         "Ann,Leeds\nBob,York\n",
         "p,50,90\na,1.5,2.5\n",
         "4,5\n",
+        "kind,n\nkind,5\n",
+        "2024-01-05,3,#DIV/0!\n2024-01-06,12,100.25\n",
     ] {
         let (plan, rows) = csv(content, "", &[]).unwrap();
         assert_eq!(rows.len() + 1, content.lines().count(), "{content}");
@@ -66,7 +68,6 @@ fn a_doubtful_header_names_the_option() {
     for content in [
         "id,2019\n1,5\n",
         "area,2020-01-01\nnorth,5\n",
-        "kind,n\nkind,5\n",
         "a,b\n1,x\na,b\n2,y\n",
     ] {
         let (plan, _) = csv(content, "", &[]).unwrap();
