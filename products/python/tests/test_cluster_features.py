@@ -1,4 +1,4 @@
-"""TLS, users, backup, the change feed, migrations and leases."""
+"""TLS, users, encryption, backup, the change feed, migrations and leases."""
 
 import asyncio
 import contextlib
@@ -129,3 +129,25 @@ def test_the_same_with_asyncio(node):
             await db.execute("SELECT 1")
 
     asyncio.run(main())
+
+
+def test_encryption_at_rest(tmp_path):
+    directory, key, wrong = tmp_path / "node", tmp_path / "key", tmp_path / "wrong"
+    key.write_text("1f" * 16 + "a7" * 16)
+    wrong.write_text("2e" * 16 + "b8" * 16)
+    with (
+        ferrolite.Node(1, "127.0.0.1:0", directory, encryption_key_file=key) as node,
+        contextlib.closing(node.connect("app")) as db,
+    ):
+        db.executescript("CREATE TABLE t(a); INSERT INTO t VALUES ('a marker')")
+    stored = [path.read_bytes() for path in directory.rglob("*") if path.is_file()]
+    assert sum(map(len, stored)) > 8192
+    assert not any(b"a marker" in content or b"SQLite format" in content for content in stored)
+    for options in ({}, {"encryption_key_file": wrong}):
+        with pytest.raises(ferrolite.Error, match="key"):
+            ferrolite.Node(1, "127.0.0.1:0", directory, **options)
+    with (
+        ferrolite.Node(1, "127.0.0.1:0", directory, encryption_key_command=f"cat '{key}'") as node,
+        contextlib.closing(node.connect("app")) as db,
+    ):
+        assert one(db, "SELECT a FROM t") == "a marker"
