@@ -187,14 +187,17 @@ replays! {
 /// Every target that has a program or seeds must be listed here, or it would go untested.
 #[test]
 fn every_target_is_replayed() {
-    for dir in ["fuzz_targets", "corpus"] {
-        let entries = std::fs::read_dir(manifest_dir().join(dir)).expect("it is there");
-        let mut names: Vec<_> = entries
+    for dirs in [&["fuzz_targets", "fuzz_targets/sql"][..], &["corpus"]] {
+        let read = |dir| std::fs::read_dir(manifest_dir().join(dir)).expect("it is there");
+        let mut names: Vec<_> = dirs
+            .iter()
+            .flat_map(read)
             .map(|entry| entry.expect("it was listed").path())
+            .filter(|path| !path.ends_with("sql"))
             .filter_map(|path| Some(path.file_stem()?.to_str()?.to_owned()))
             .collect();
         names.sort();
-        assert_eq!(names, REPLAYED, "{dir}");
+        assert_eq!(names, REPLAYED, "{dirs:?}");
     }
     for (name, _) in targets() {
         assert!(REPLAYED.contains(&name), "{name}");
