@@ -9,7 +9,7 @@ use ferrolite_wal::backend::Backend;
 use crate::backup::progress::Progress;
 use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
-use crate::encryption::Encryption;
+use crate::environment::encryption::Encryption;
 use crate::replica::handle::Handle;
 use crate::settings_record::SettingsRecord;
 use crate::shutdown::Shutdown;

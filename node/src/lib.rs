@@ -107,12 +107,6 @@ mod liveness;
 
 mod scheduling;
 
-#[cfg(feature = "encryption")]
-pub mod encryption;
-#[cfg(not(feature = "encryption"))]
-#[path = "encryption/disabled.rs"]
-mod encryption;
-
 mod environment;
 
 mod metrics;
@@ -166,6 +160,8 @@ pub mod simulation;
 pub use changes::webhook::WebhookConfig;
 pub use embedded::{ClusterState, ClusterWatch};
 pub use environment::data_directory::DataDirectory;
+#[cfg(feature = "encryption")]
+pub use environment::encryption;
 pub use environment::machine::memory_limit;
 pub use error::Error;
 pub use ferrolite_client::{self as client, Client};

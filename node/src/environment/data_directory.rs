@@ -7,7 +7,7 @@ use ferrolite_pager::Directory;
 use ferrolite_wal::backend::{Backend, DirBackend, Layer, Layout};
 
 use super::{Disk, Environment, Space};
-use crate::encryption;
+use crate::environment::encryption;
 use crate::error::Error;
 
 /// The data directory of a stopped node, with its key if it is encrypted. It holds no lock.

@@ -5,6 +5,11 @@
 //! operating system ([`Environment::system`]). The simulator supplies its own, to run many nodes on one thread.
 
 pub(crate) mod data_directory;
+#[cfg(feature = "encryption")]
+pub mod encryption;
+#[cfg(not(feature = "encryption"))]
+#[path = "encryption/disabled.rs"]
+pub(crate) mod encryption;
 pub(crate) mod machine;
 
 use std::fmt;

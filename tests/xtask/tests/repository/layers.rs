@@ -75,15 +75,13 @@ fn modules_in(code: &str) -> impl Iterator<Item = &str> {
 fn modules_use_only_lower_layers() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../node/src");
     let root = fs::read_to_string(source.join("lib.rs")).unwrap();
-    let mut order: Vec<&str> = root
+    let order: Vec<&str> = root
         .lines()
         .filter_map(|line| {
             let line = line.strip_prefix("pub ").unwrap_or(line);
             line.strip_prefix("mod ")?.strip_suffix(';')
         })
         .collect();
-    // A feature's module is declared once with it and once without.
-    order.dedup();
     assert!((5..=30).contains(&order.len()), "{order:?}");
     let layer = |module: &str| order.iter().position(|known| *known == module);
     let mut seen = 0;
