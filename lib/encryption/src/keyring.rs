@@ -57,7 +57,7 @@ impl DataKey {
     }
 }
 
-/// See the [module](self). All methods that write need exclusive use of the directory.
+/// The data keys of a directory, wrapped by the node's key. All methods that write need exclusive use of the directory.
 #[derive(Clone)]
 pub struct Keyring {
     current: DataKey,

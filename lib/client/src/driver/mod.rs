@@ -9,7 +9,7 @@
 //! | during a write outside a transaction, or during the COMMIT of a write | [`Error::OutcomeUnknown`] |
 //! | anywhere else in a transaction | [`Error::TransactionLost`], also for later statements until the caller ends it |
 //!
-//! The new connection gets the old one's settings. What cannot be [restored](state) causes [`Error::StateLost`].
+//! The new connection gets the old one's settings. What cannot be restored causes [`Error::StateLost`].
 
 mod interrupt;
 mod sql;
