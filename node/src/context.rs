@@ -1,18 +1,20 @@
 //! The node state that all front ends share.
 
+pub(crate) mod shutdown;
+
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use ferrolite_wal::backend::Backend;
 
+use self::shutdown::Shutdown;
 use crate::backup::progress::Progress;
 use crate::backup_health::BackupHealth;
 use crate::certificates::Certificates;
 use crate::environment::encryption::Encryption;
 use crate::replica::handle::Handle;
 use crate::settings_record::SettingsRecord;
-use crate::shutdown::Shutdown;
 use crate::users::Users;
 
 /// The node's handle, limits and services, as a connection needs them.

@@ -138,8 +138,6 @@ mod users;
 
 mod changes;
 
-mod shutdown;
-
 mod context;
 
 mod gateway;
