@@ -51,6 +51,12 @@ pub(crate) async fn exist(handle: &Handle) -> Result<bool, Failure> {
     }
 }
 
+/// The database is empty after a restore, and while the first replica is being opened.
+pub(crate) async fn has_tables(journal: &mut ClientDatabase) -> Result<bool, Failure> {
+    let tables = "SELECT 1 FROM sqlite_master WHERE name = 'batch'";
+    Ok(!query(journal, tables, Vec::new()).await?.is_empty())
+}
+
 /// Deletes the history of a database, so that its replicas get an error. This precedes its deletion or replacement.
 ///
 /// The future is boxed because a statement can delete a database, and this runs statements.
@@ -63,8 +69,7 @@ pub(crate) fn end<'a>(
             return Ok(());
         }
         let mut journal = open(handle);
-        let tables = "SELECT 1 FROM sqlite_master WHERE name = 'batch'";
-        if query(&mut journal, tables, Vec::new()).await?.is_empty() {
+        if !has_tables(&mut journal).await? {
             return Ok(());
         }
         let delete = "BEGIN IMMEDIATE; DELETE FROM history WHERE database = ?; DELETE FROM batch WHERE database = ?; COMMIT";

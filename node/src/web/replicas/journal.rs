@@ -131,9 +131,12 @@ impl<'a> Journal<'a> {
 
     /// Like [`history`](Self::history), but the tables need not exist.
     pub(super) async fn existing_history(&mut self) -> Result<Option<History>, Failure> {
-        match replica_histories::exist(&self.session.handle).await? {
-            true => self.history().await,
-            false => Ok(None),
+        if !replica_histories::exist(&self.session.handle).await? {
+            return Ok(None);
+        }
+        match self.history().await {
+            Err(_) if !replica_histories::has_tables(&mut self.session).await? => Ok(None),
+            history => history,
         }
     }
 

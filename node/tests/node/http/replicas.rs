@@ -93,6 +93,10 @@ async fn a_stored_history_is_served_and_other_positions_are_refused() {
     let (_root, node) = alone().await;
     let at = node.address();
     assert_eq!(ask(at, "GET /old/sync/7/1/129", "").await.status, 410);
+    // A restore leaves the journal without tables.
+    let empty = node.client("ferrolite.replicas");
+    empty.execute("PRAGMA user_version = 0", ()).await.unwrap();
+    assert_eq!(ask(at, "GET /old/sync/7/1/129", "").await.status, 410);
     Replica::open(at).await;
     let golden = include_str!("../../golden/replicas-1.sql");
     let journal = node.client("ferrolite.replicas");
