@@ -306,6 +306,11 @@ pub trait Node: Send + Sync + 'static {
         self.status().into()
     }
 
+    /// Returns the version with which each other member last connected. By default none is known.
+    fn peer_versions(&self) -> std::collections::BTreeMap<u64, String> {
+        std::collections::BTreeMap::new()
+    }
+
     /// Returns the state of the continuous backup and the node's missing settings. By default there are neither.
     fn protection(&self) -> Protection {
         Protection::default()

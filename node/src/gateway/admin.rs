@@ -201,6 +201,7 @@ impl Connection {
         let (leader_id, leader_address) = status.leader.clone().unwrap_or_default();
         let mut state = serde_json::json!({
             "version": env!("CARGO_PKG_VERSION"),
+            "peer_versions": self.context.handle.peer_versions.of(status.configuration.as_ref()),
             "id": self.context.handle.id,
             "cluster": (status.cluster != 0).then(|| format!("{:032x}", status.cluster)),
             "bootstrap": status.bootstrap_token,

@@ -86,6 +86,7 @@ impl NodeCore {
             journal,
             upgrade_gate: UpgradeGate::open(id, store.directory(), Arc::clone(&registry)),
             registry,
+            peer_versions: Default::default(),
             drain: Default::default(),
             spare_inbox: Default::default(),
             checks_addresses: Default::default(),

@@ -1,4 +1,4 @@
-//! The peer handshake, which exchanges node ids, cluster ids and capabilities.
+//! The peer handshake, which exchanges node ids, cluster ids, capabilities and versions.
 //!
 //! The first bytes are those of the client protocol (its version, then CONNECT), because both protocols share a port.
 //! Frames follow; all numbers are little-endian:
@@ -9,6 +9,7 @@
 //!          "FRLP" · u16 version = 1 · u16 capabilities · u128 cluster (0: none yet) · u64 from · u64 to · u64 incarnation
 //!          · u64 log index up to which its database files hold everything
 //!          · u32 checksum of its application's SQL functions (0, or absent in earlier releases: it has none)
+//!          · u8 length · its Ferrolite version in ASCII (absent in 0.1.0)
 //! answer   (the only frame back) u8 1: accepted, or u8 0 and a reason in UTF-8
 //! message  (every further frame) see `messages`
 //! ```
@@ -20,9 +21,11 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::{ClusterId, Index, NodeId};
 use tokio::sync::watch;
 
+use super::versions::Version;
+
 const MAGIC: &[u8; 4] = b"FRLP";
 const VERSION: u16 = 1;
-/// The size of a hello without the checksum.
+/// The size of a hello without the checksum and the version.
 const MIN_HELLO_BYTES: usize = 56;
 
 /// This node's identity, as announced to its peers.
@@ -47,6 +50,8 @@ pub(super) struct Hello {
     pub(super) files_done: Index,
     /// See [`functions_checksum`].
     pub(super) functions: u32,
+    /// `None` if it is malformed, which is no reason to refuse the peer.
+    pub(super) version: Option<Version>,
 }
 
 /// The CRC-32 of a line `name min max` for each SQL function of the application. It is 0 if there are none.
@@ -72,6 +77,9 @@ impl Hello {
         hello.put_u64_le(self.incarnation);
         hello.put_u64_le(self.files_done);
         hello.put_u32_le(self.functions);
+        if let Some(version) = &self.version {
+            version.encode(&mut hello);
+        }
         hello
     }
 
@@ -97,6 +105,7 @@ impl Hello {
             incarnation: bytes.get_u64_le(),
             files_done: bytes.get_u64_le(),
             functions: bytes.try_get_u32_le().unwrap_or(0),
+            version: Version::decode(&bytes),
         })
     }
 
@@ -148,26 +157,30 @@ mod tests {
             incarnation: 5,
             files_done: 6,
             functions,
+            version: Some(Version::own()),
         };
         hello.encode()
     }
 
-    fn last_fields(hello: BytesMut) -> (Index, u32) {
+    fn last_fields(hello: BytesMut) -> (Index, u32, Option<Version>) {
         let hello = Hello::decode(hello.freeze()).unwrap();
-        (hello.files_done, hello.functions)
+        (hello.files_done, hello.functions, hello.version)
     }
 
-    /// A node of an earlier release equals one without functions, and a field of a later release is not read as the checksum.
+    /// A node of an earlier release equals one without functions, and a field of a later release is ignored.
     #[test]
     fn hellos_of_other_releases() {
         let none = functions_checksum(&ferrolite_sql::Functions::default());
         let mut earlier = encoded(7);
         earlier.truncate(56);
-        assert_eq!(last_fields(earlier), (6, none));
+        assert_eq!(
+            last_fields(earlier),
+            (6, none, Version::decode(b"\x050.1.0"))
+        );
         for functions in [none, 7] {
             let mut later = encoded(functions);
             later.put_u64_le(u64::MAX);
-            assert_eq!(last_fields(later), (6, functions));
+            assert_eq!(last_fields(later), (6, functions, Some(Version::own())));
         }
     }
 }

@@ -100,6 +100,7 @@ pub(crate) async fn accept(
         .is_none_or(|member| member.accepts(hello.incarnation));
     if is_genuine {
         addresses.note(from, address.clone(), member.map(|member| member.address));
+        handle.peer_versions.note(from, hello.version.clone());
     }
     if hello.functions != super::handshake::functions_checksum(&handle.store.functions()) {
         log::warn!(
@@ -110,7 +111,7 @@ pub(crate) async fn accept(
     handle.store.note_peer(from, hello.files_done);
     handle.freshness.note_peer(from, hello.capabilities);
     handle.update_name_format();
-    note_version(&handle, &hello, is_genuine);
+    note_virtual_tables(&handle, &hello, is_genuine);
     let introduction = || Event::PeerAt {
         id: from,
         incarnation: hello.incarnation,
@@ -139,7 +140,7 @@ pub(crate) async fn accept(
 }
 
 /// Records whether a peer supports virtual tables.
-fn note_version(handle: &Handle, hello: &Hello, is_genuine: bool) {
+fn note_virtual_tables(handle: &Handle, hello: &Hello, is_genuine: bool) {
     let has_changed = if hello.capabilities & SUPPORTS_VIRTUAL_TABLES == 0 {
         log::warn!(
             peer = hello.from;

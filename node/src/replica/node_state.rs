@@ -10,6 +10,7 @@ use crate::databases::live::Registry;
 use crate::databases::read_index::ReadIndex;
 use crate::databases::upgrade_gate::UpgradeGate;
 use crate::journal::Journal;
+use crate::peers::PeerVersions;
 use crate::replica::SpareInbox;
 use crate::replica::drain::Drain;
 use crate::replica::lease::Lease;
@@ -29,6 +30,7 @@ pub(crate) struct NodeState {
     /// The confirmations of linearizable reads, while it is a follower.
     pub(crate) read_index: ReadIndex,
     pub(crate) upgrade_gate: UpgradeGate,
+    pub(crate) peer_versions: PeerVersions,
     pub(crate) lease: Arc<Lease>,
     /// The sessions that a planned handover waits for.
     pub(crate) drain: Drain,

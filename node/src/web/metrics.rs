@@ -67,6 +67,12 @@ pub(super) fn families(context: &Context, started: SystemTime) -> Vec<Family> {
         let lag = status.last.saturating_sub(peer.matched);
         sample("node", peer.id.to_string(), float(lag))
     });
+    let versions = handle.peer_versions.of(status.configuration.as_ref());
+    let versions = versions.into_iter().map(|(id, version)| Sample {
+        suffix: "",
+        labels: vec![("node", id.to_string()), ("version", version)],
+        value: 1.0,
+    });
     let sizes = databases(handle);
     let sizes = sizes
         .into_iter()
@@ -142,6 +148,11 @@ pub(super) fn families(context: &Context, started: SystemTime) -> Vec<Family> {
             "ferrolite_build_info",
             "Ferrolite version.",
             vec![sample("version", env!("CARGO_PKG_VERSION").to_owned(), 1.0)],
+        ),
+        of_each(
+            "ferrolite_peer_info",
+            "Ferrolite version with which another member last connected.",
+            versions.collect(),
         ),
         gauge(
             "process_start_time_seconds",

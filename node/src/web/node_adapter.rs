@@ -343,6 +343,11 @@ impl Node for NodeAdapter {
         self.history.report(self.context(), self.status())
     }
 
+    fn peer_versions(&self) -> std::collections::BTreeMap<u64, String> {
+        let members = self.handle().status().configuration;
+        self.handle().peer_versions.of(members.as_ref())
+    }
+
     fn protection(&self) -> ferrolite_http::Protection {
         super::protection::report(self.context())
     }

@@ -7,6 +7,7 @@
 mod backup;
 mod encryption;
 mod split;
+mod version;
 mod webhook;
 
 use std::time::{Duration, Instant};
@@ -202,11 +203,6 @@ fn replication_lag(answer: &NodeProbe, probe: &ClusterProbe) -> Option<u64> {
     Some(committed.max()?.saturating_sub(applied))
 }
 
-fn version(answer: &NodeProbe) -> Option<&str> {
-    let state = answer.result.as_ref().ok()?.state.as_ref()?;
-    state.get("version")?.as_str()
-}
-
 fn report(probe: &ClusterProbe) -> Report {
     let mut report = Report::new(&[
         "id", "address", "role", "state", "ms", "lag", "free", "version",
@@ -229,7 +225,7 @@ fn report(probe: &ClusterProbe) -> Report {
             json!(round_trip),
             json!(replication_lag(answer, probe)),
             json!(number(answer, ["disk", "free_bytes"]).map(progress::bytes)),
-            json!(version(answer)),
+            json!(version::describe(answer, probe)),
         ]);
     }
     report
@@ -325,6 +321,7 @@ fn to_json(answer: &NodeProbe, probe: &ClusterProbe) -> Json {
         "id": answer.id(),
         "address": answer.address,
         "role": role(answer),
+        "version": version::current(answer).or_else(|| version::announced(answer, probe)),
         "leader": leads(answer, probe),
         "answers": reported.is_some(),
         "round_trip_ms": reported.map(|reported| reported.round_trip.as_secs_f64() * 1e3),

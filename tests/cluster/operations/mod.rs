@@ -9,3 +9,4 @@ mod names;
 mod output_forms;
 mod settings;
 mod statements;
+mod versions;

@@ -60,6 +60,7 @@ impl ReportWithStatements {
             statements: node.statements(),
             protection: Some(node.protection()),
             attached: Some(attached),
+            peer_versions: node.peer_versions(),
         }
     }
 
@@ -158,6 +159,7 @@ impl<N: Node> Viewer<'_, N> {
             report: super::Report::default(),
             statements: self.node.statements(),
             protection: None,
+            peer_versions: Default::default(),
             attached: Some(self.node.attached_activity()),
         };
         self.restrict_reports(&mut [&mut own]).await;

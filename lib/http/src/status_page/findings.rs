@@ -244,7 +244,7 @@ fn versions(nodes: &[NodeView]) -> Option<Finding> {
     let known = || {
         nodes
             .iter()
-            .filter_map(|node| Some((node.id, &node.report.as_ref()?.version)))
+            .filter_map(|node| Some((node.id, node.version.as_ref()?)))
     };
     let (_, first) = known().next()?;
     known().find(|(_, version)| *version != first)?;
@@ -288,12 +288,23 @@ mod tests {
             id,
             address: format!("h{id}:1"),
             role: Role::Voter,
+            version: Some("1".to_owned()),
             lacks: is_here.then_some(0),
             is_late: false,
             behind_seconds: None,
             report: is_here.then_some(report),
             problem: (!is_here).then(|| "refused".to_owned()),
         }
+    }
+
+    #[test]
+    fn an_unreachable_node_of_another_version_is_reported() {
+        let mut nodes = [voter(1, true), voter(2, true), voter(3, false)];
+        assert!(versions(&nodes).is_none());
+        nodes[2].version = Some("2".to_owned());
+        let found = versions(&nodes).map(|found| (found.level, found.text));
+        let text = "Nodes have different versions: 1 has 1, 2 has 1, 3 has 2";
+        assert_eq!(found, Some((Level::Warning, text.to_owned())));
     }
 
     fn first(leader: Option<u64>, here: &[bool]) -> (Level, String) {
@@ -390,7 +401,7 @@ mod tests {
     #[test]
     fn what_is_wrong_on_a_node() {
         type Change = fn(&mut Report);
-        let changes: [(Change, Level, &str); 10] = [
+        let changes: [(Change, Level, &str); 9] = [
             (
                 |r| {
                     r.transactions = vec![Transaction {
@@ -462,11 +473,6 @@ mod tests {
                 },
                 Level::Warning,
                 "A transaction is blocking 3 writers",
-            ),
-            (
-                |r| r.version = "2".into(),
-                Level::Warning,
-                "Nodes have different versions: 1 has , 2 has 2, 3 has ",
             ),
         ];
         for (change, level, text) in changes {

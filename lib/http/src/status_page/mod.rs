@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
 use self::collector::{Collector, Sender};
 pub use self::disclosure::AttachedActivity;
 pub(crate) use self::disclosure::Viewer;
-use self::overview::Overview;
+use self::overview::{Overview, PeerVersions};
 use self::protection::Protections;
 pub use self::protection::{BackupState, Protection};
 pub use self::report::{
@@ -119,10 +119,12 @@ pub(crate) async fn disclose<N: Node>(
     let mut reports: Vec<_> = others.values_mut().flatten().chain([&mut own]).collect();
     viewer.restrict_reports(&mut reports).await;
     let (mut statements, mut protections) = (Vec::new(), Protections::new());
+    let mut versions = PeerVersions::new();
     let mut split = |id, mut node: ReportWithStatements| {
         node.merge_attached();
         statements.append(&mut node.statements);
         protections.extend(node.protection.map(|protection| (id, protection)));
+        versions.insert(id, node.peer_versions);
         node.report
     };
     let own = split(own.report.id, own);
@@ -130,7 +132,7 @@ pub(crate) async fn disclose<N: Node>(
     let others = others.map(|(id, node)| (id, node.map(|node| split(id, node))));
     let others = others.collect();
     json(&ViewerOverview {
-        overview: &Overview::new(own, others, &protections),
+        overview: &Overview::new(own, others, &protections, &versions),
         statements: statements::top(statements),
         may_end: viewer.rights.cluster,
     })

@@ -9,6 +9,9 @@ use super::protection::{self, Backup, Protections};
 use super::report::{Database, Load, Report, Times};
 use crate::node::Role;
 
+/// For each reporting node, the versions with which the others last connected to it.
+pub(super) type PeerVersions = BTreeMap<u64, BTreeMap<u64, String>>;
+
 /// The cluster, as one node sees it.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Overview {
@@ -34,6 +37,8 @@ pub(super) struct NodeView {
     pub(super) id: u64,
     pub(super) address: String,
     pub(super) role: Role,
+    /// The version in the member's report, or else the one with which it last connected to a peer.
+    pub(super) version: Option<String>,
     /// Replication lag in log entries.
     pub(super) lacks: Option<u64>,
     /// Replication lag in seconds. `None` if the leader's history does not reach back far enough.
@@ -52,6 +57,7 @@ impl Overview {
         own: Report,
         mut answers: BTreeMap<u64, Result<Report, String>>,
         protections: &Protections,
+        versions: &PeerVersions,
     ) -> Self {
         let (id, members, heard_of) = (own.id, own.members.clone(), own.leader);
         answers.insert(id, Ok(own));
@@ -71,6 +77,11 @@ impl Overview {
         let (databases, database_count) = most.map_or_else(Default::default, |most| {
             (most.databases.clone(), most.database_count)
         });
+        let announced = |member| {
+            let leaders = leader.and_then(|leader| versions.get(&leader));
+            let mut witnesses = leaders.into_iter().chain(versions.values());
+            witnesses.find_map(|known| known.get(&member))
+        };
         let mut nodes: Vec<NodeView> = members
             .into_iter()
             .map(|member| {
@@ -87,7 +98,9 @@ impl Overview {
                 });
                 let applied = report.as_ref().map(|report| report.applied);
                 let behind_seconds = applied.and_then(|applied| behind(&led, applied));
+                let reported = report.as_ref().map(|report| &report.version);
                 NodeView {
+                    version: reported.or_else(|| announced(member.id)).cloned(),
                     is_late: findings::is_late(member.role, lacks, behind_seconds),
                     behind_seconds,
                     id: member.id,
@@ -186,6 +199,7 @@ mod tests {
             report(2, Some(1), 4, 80),
             answers.into(),
             &Protections::new(),
+            &PeerVersions::new(),
         );
         assert_eq!(overview.leader, Some(3));
         let order: Vec<_> = overview
@@ -194,6 +208,26 @@ mod tests {
             .map(|node| (node.id, node.lacks))
             .collect();
         assert_eq!(order, [(3, Some(0)), (1, Some(20)), (2, Some(10))]);
+    }
+
+    /// Another node may not have heard of a member since before its upgrade.
+    #[test]
+    fn the_leader_knows_the_version_of_an_unreachable_member() {
+        let heard = |version: &str| BTreeMap::from([(1, version.to_owned())]);
+        let answers = [
+            (1, Err("refused".to_owned())),
+            (3, Ok(report(3, Some(3), 5, 90))),
+        ];
+        let version = |versions: PeerVersions| {
+            let own = report(2, Some(3), 5, 90);
+            let overview =
+                Overview::new(own, answers.clone().into(), &Protections::new(), &versions);
+            overview.nodes[1].version.clone()
+        };
+        let both = [(2, heard("old")), (3, heard("new"))];
+        assert_eq!(version(both.into()).as_deref(), Some("new"));
+        assert_eq!(version([(2, heard("old"))].into()).as_deref(), Some("old"));
+        assert_eq!(version(PeerVersions::new()), None);
     }
 
     /// Lag in seconds comes from the leader's commit history, and is unknown beyond that history.

@@ -131,8 +131,8 @@ function nodes() {
         node.id === told.id && told.nodes.length > 1 && make("span", { class: "soft" }, " serving this page"),
         make("small", {}, plain(node.address))),
       make("div", {}, way(node), progress(node)),
-      make("div", { class: "end" }, node.report && [
-        make("span", {}, node.report.version), make("small", {}, `up for ${span(node.report.up_seconds)}`)])))),
+      make("div", { class: "end" }, node.version && [
+        make("span", {}, node.version), make("small", {}, node.report ? `up for ${span(node.report.up_seconds)}` : "when last seen")])))),
     leader?.leader_changes > 0 && make("p", { class: "soft" }, `The leader changed ${leader.leader_changes === 1 ? "once" : `${leader.leader_changes} times`} in the last hour.`));
 }
 

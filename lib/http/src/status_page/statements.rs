@@ -52,6 +52,8 @@ pub(super) struct ReportWithStatements {
     /// `None` if the node's release does not keep these apart.
     #[serde(default)]
     pub(super) attached: Option<AttachedActivity>,
+    #[serde(default)]
+    pub(super) peer_versions: BTreeMap<u64, String>,
 }
 
 impl ReportWithStatements {
