@@ -157,6 +157,10 @@ pub struct Options {
     pub resources: Option<Arc<ferrolite_sql::Resources>>,
 }
 
+// Part of the API. They are not derived, because shared resources contain a trait object.
+impl std::panic::UnwindSafe for Options {}
+impl std::panic::RefUnwindSafe for Options {}
+
 impl Default for Options {
     fn default() -> Self {
         Self {

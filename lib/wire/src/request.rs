@@ -277,9 +277,6 @@ pub enum Request {
     },
     /// Requests the node's status. The response is [`Response::Status`](crate::Response::Status).
     Status,
-    /// Requests the node's statement statistics. The response is [`Response::Status`](crate::Response::Status), from an earlier release
-    /// with its status instead.
-    Statements,
     /// Requests a [`History`] in each message of the connection's next feed. The response is POSITION without a
     /// position. A Ferrolite extension.
     History {
@@ -309,6 +306,9 @@ pub enum Request {
         /// The parameters of each run in turn.
         params: Vec<Value>,
     },
+    /// Requests the node's statement statistics. The response is [`Response::Status`](crate::Response::Status), from an earlier release
+    /// with its status instead.
+    Statements,
 }
 
 /// Where a change feed starts.

@@ -177,6 +177,10 @@ pub struct Sorter {
     runs: Vec<(u64, u64)>,
 }
 
+// Part of the API. They are not derived, because the spill file is a trait object.
+impl std::panic::UnwindSafe for Sorter {}
+impl std::panic::RefUnwindSafe for Sorter {}
+
 impl Sorter {
     /// Creates a sorter that keeps about `memory_bytes` of records in memory. It needs exclusive use of `spill` for its
     /// lifetime, and overwrites the file's content.

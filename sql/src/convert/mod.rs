@@ -185,6 +185,10 @@ pub struct Conversion<'c> {
     skipped: Vec<SchemaEntry>,
 }
 
+// Part of the API. They are not derived, because a path's file system is a trait object.
+impl std::panic::UnwindSafe for Conversion<'_> {}
+impl std::panic::RefUnwindSafe for Conversion<'_> {}
+
 impl<'c> Conversion<'c> {
     /// Prepares a conversion with the arguments of [`convert`].
     #[must_use]
