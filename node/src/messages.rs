@@ -32,6 +32,7 @@ pub(crate) mod history;
 pub(crate) mod pacing;
 pub(crate) mod spare;
 pub(crate) mod upgraded;
+pub(crate) mod versions;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::message::codec;

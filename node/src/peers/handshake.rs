@@ -21,7 +21,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ferrolite_consensus::{ClusterId, Index, NodeId};
 use tokio::sync::watch;
 
-use super::versions::Version;
+use crate::messages::versions::Version;
 
 const MAGIC: &[u8; 4] = b"FRLP";
 const VERSION: u16 = 1;

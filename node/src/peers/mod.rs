@@ -22,7 +22,6 @@ mod inbound;
 mod outbound;
 mod send_queue;
 mod trust_watch;
-mod versions;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -39,7 +38,6 @@ pub(crate) use self::inbound::{Inbound, accept};
 use self::outbound::Outbound;
 use self::send_queue::SendQueue;
 pub(crate) use self::trust_watch::Watched;
-pub(crate) use self::versions::PeerVersions;
 use crate::liveness::Redial;
 use crate::messages::{PeerMessage, SUPPORTS_VIRTUAL_TABLES};
 use crate::replica::handle::Handle;

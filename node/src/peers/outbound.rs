@@ -254,7 +254,7 @@ impl Outbound {
             incarnation: self.identity.incarnation,
             files_done: self.handle.store.mark.done(),
             functions: super::handshake::functions_checksum(&self.handle.store.functions()),
-            version: Some(super::versions::Version::own()),
+            version: Some(crate::messages::versions::Version::own()),
         };
         put_frame(&mut out, &hello.encode())?;
         socket.write_all(&out).await?;

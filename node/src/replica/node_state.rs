@@ -10,7 +10,7 @@ use crate::databases::live::Registry;
 use crate::databases::read_index::ReadIndex;
 use crate::databases::upgrade_gate::UpgradeGate;
 use crate::journal::Journal;
-use crate::peers::PeerVersions;
+use crate::messages::versions::PeerVersions;
 use crate::replica::SpareInbox;
 use crate::replica::drain::Drain;
 use crate::replica::lease::Lease;

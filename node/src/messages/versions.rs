@@ -1,7 +1,7 @@
 //! The Ferrolite versions that peers announce in their handshakes.
 //!
 //! A version stays known while its node is down, until this node restarts. It is only reported: what a peer understands
-//! is decided by its [capabilities](crate::messages).
+//! is decided by its [capabilities](super).
 
 use std::collections::BTreeMap;
 
@@ -15,20 +15,20 @@ const MAX_BYTES: usize = 64;
 
 /// A version, in the alphabet of semantic versioning. It is safe to print.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Version(String);
+pub(crate) struct Version(String);
 
 impl Version {
-    pub(super) fn own() -> Self {
+    pub(crate) fn own() -> Self {
         Self(env!("CARGO_PKG_VERSION").to_owned())
     }
 
-    pub(super) fn encode(&self, hello: &mut BytesMut) {
+    pub(crate) fn encode(&self, hello: &mut BytesMut) {
         hello.put_u8(u8::try_from(self.0.len()).unwrap_or(u8::MAX));
         hello.put_slice(self.0.as_bytes());
     }
 
     /// Decodes the rest of a hello. Returns `None` if it is malformed.
-    pub(super) fn decode(rest: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(rest: &[u8]) -> Option<Self> {
         let Some((&length, rest)) = rest.split_first() else {
             return Some(Self(UNANNOUNCED.to_owned()));
         };
@@ -45,7 +45,7 @@ pub(crate) struct PeerVersions(Mutex<BTreeMap<NodeId, Version>>);
 
 impl PeerVersions {
     /// Replaces what is known about a peer.
-    pub(super) fn note(&self, peer: NodeId, version: Option<Version>) {
+    pub(crate) fn note(&self, peer: NodeId, version: Option<Version>) {
         let mut versions = self.0.lock();
         match version {
             Some(version) => versions.insert(peer, version),
