@@ -45,7 +45,17 @@ pub(crate) struct Thresholds {
 }
 
 /// The time that a statement may spend on a network thread.
-pub(crate) const MAX_INLINE_TIME: Duration = Duration::from_millis(100);
+pub(crate) const MAX_INLINE_TIME: Duration = time_limit(100);
+/// An inline statement that takes longer than this is heavy.
+pub(crate) const LIGHT_TIME: Duration = time_limit(2);
+
+/// The unit tests assert where a statement runs, which must not depend on whether its thread was preempted.
+const fn time_limit(milliseconds: u64) -> Duration {
+    match cfg!(test) {
+        true => Duration::MAX,
+        false => Duration::from_millis(milliseconds),
+    }
+}
 
 impl Thresholds {
     const STANDARD: Self = Self {

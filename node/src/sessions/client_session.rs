@@ -24,7 +24,6 @@ mod transaction;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use ferrolite_sql::{BorrowedThread, Error, Functions, Session, Slice, WriteLock};
 use ferrolite_wire::ErrorCode;
@@ -50,10 +49,7 @@ use crate::databases::follower_reads::Attached;
 use crate::databases::live::{LiveDatabase, Opening};
 use crate::replica::handle::Handle;
 use crate::scheduling::permits::{Permit, Working};
-use crate::thresholds::{MAX_INLINE_TIME, Thresholds};
-
-/// An inline statement that takes longer than this is heavy.
-const LIGHT_TIME: Duration = Duration::from_millis(2);
+use crate::thresholds::{LIGHT_TIME, MAX_INLINE_TIME, Thresholds};
 
 /// New writes wait while more uncommitted bytes than this are in flight.
 pub(super) const MAX_BEHIND_BYTES: u64 = 64 << 20;

@@ -13,7 +13,7 @@ pub(super) fn current(answer: &NodeProbe) -> Option<&str> {
 /// The version with which a node last connected to the leader, or else to another node.
 pub(super) fn announced<'a>(answer: &NodeProbe, probe: &'a ClusterProbe) -> Option<&'a str> {
     let id = answer.id()?.to_string();
-    let of = |state: &'a Json| state["peer_versions"][&id].as_str();
+    let of = |state: &'a Json| state.get("peer_versions")?.get(&id)?.as_str();
     let leaders = super::states(probe).filter(|state| state["leads"] == true);
     leaders.chain(super::states(probe)).find_map(of)
 }
