@@ -20,14 +20,23 @@ def cluster(*words):
     return subprocess.run([CLUSTER, *map(str, words)], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
 
 
-def wait_for(what, condition):
+def wait_for(what, condition, interval=0.05):
     """Returns the first true result of `condition`."""
     deadline = time.monotonic() + DEADLINE_SECONDS
     while not (result := condition()):
         if time.monotonic() > deadline:
             raise TimeoutError(f"timed out waiting for {what}")
-        time.sleep(0.05)
+        time.sleep(interval)
     return result
+
+
+def is_stopped(pid):
+    try:
+        # The state follows the parenthesized name.
+        return all(stat.read_text().rpartition(") ")[2][0] in "TZ" for stat in Path(f"/proc/{pid}/task").glob("*/stat"))
+    except (FileNotFoundError, ProcessLookupError):
+        # A thread has just exited.
+        return False
 
 
 class Nodes:
@@ -58,8 +67,10 @@ class Nodes:
         cluster("kill", node)
 
     def pause(self, *nodes):
+        """Returns when the nodes have stopped. On a busy machine, their threads keep running for a while after the signal."""
         for node in nodes:
             os.kill(self.pids[node], signal.SIGSTOP)
+        wait_for("the nodes to stop", lambda: all(is_stopped(self.pids[node]) for node in nodes), interval=0.002)
 
     def resume(self, *nodes):
         for node in nodes:
