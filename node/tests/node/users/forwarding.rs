@@ -13,6 +13,7 @@ use tokio::net::TcpStream;
 use super::revocation::without_timeouts;
 use super::web::{pipeline, response, soon};
 use super::{Wire, found, stop};
+use crate::support::eventually;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
@@ -25,6 +26,12 @@ async fn connect(node: &Node, files: &Certificates) -> Socket {
     socket
 }
 
+async fn ask(node: &Node, files: &Certificates, request: &str) -> (u16, Vec<u8>) {
+    let socket = connect(node, files).await;
+    socket.write_all(request.as_bytes()).await.unwrap();
+    response(socket).await
+}
+
 /// Runs a Hrana pipeline. It always claims to be forwarded for ann, which only a node may do.
 async fn hrana(node: &Node, files: &Certificates, baton: &Value, sql: &[&str]) -> (u16, Value) {
     let body = pipeline(baton, sql);
@@ -32,9 +39,7 @@ async fn hrana(node: &Node, files: &Certificates, baton: &Value, sql: &[&str]) -
         "POST /app/v2/pipeline HTTP/1.0\r\nx-ferrolite-user: ann\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
-    let socket = connect(node, files).await;
-    socket.write_all(request.as_bytes()).await.unwrap();
-    let (status, body) = response(socket).await;
+    let (status, body) = ask(node, files, &request).await;
     (status, serde_json::from_slice(&body).unwrap())
 }
 
@@ -57,7 +62,7 @@ async fn streams_follow_the_forwarded_user() {
         files
     };
     let own = issue("localhost", Purpose::Node);
-    let [ann, bob] = ["ann", "bob"].map(|name| issue(name, Purpose::Client));
+    let [ann, bob, eve] = ["ann", "bob", "eve"].map(|name| issue(name, Purpose::Client));
     let builder = |id| without_timeouts(root.path(), id).certificates(own.clone());
     let leader = builder(1).bootstrap().start().await.unwrap();
     let follower = builder(2).join([leader.address()]).start().await.unwrap();
@@ -68,6 +73,12 @@ async fn streams_follow_the_forwarded_user() {
     assert_eq!(as_node().await.opens("secret").await, None);
     found(as_node().await).await;
     assert_eq!(users.opens(DATABASE).await, None);
+    // Until then the follower grants all rights, and ends a request when it learns that its sender has fewer.
+    eventually("the follower knows the users", async || {
+        let (status, _) = ask(&follower, &eve, "GET /status HTTP/1.0\r\n\r\n").await;
+        (status == 401).then_some(())
+    })
+    .await;
 
     let (_, refused) = hrana(&follower, &ann, &Value::Null, &["ATTACH secret AS s"]).await;
     assert_eq!(refused["results"][0]["error"]["code"], "SQLITE_AUTH");
