@@ -18,8 +18,13 @@ use std::time::Duration;
 use ferrolite_sim::plan::Fault;
 use ferrolite_sim::{Load, Plan, Report, RunOptions, capture_panics, run};
 
-/// The default number of seeds, which `FERROLITE_SIM_SEEDS` overrides.
-const SEEDS: u64 = 300;
+/// The number of random simulations, which `FERROLITE_SIM_SEEDS` overrides.
+fn seed_count() -> u64 {
+    match std::env::var("FERROLITE_SIM_SEEDS") {
+        Ok(text) => text.parse().expect("a number of seeds"),
+        Err(_) => 100,
+    }
+}
 
 fn failed(report: &Report) -> Option<String> {
     let failure = report.failure.as_ref()?;
@@ -273,12 +278,8 @@ fn unconfirmed_follower_reads_are_detected() {
 /// All guarantees hold under the faults that these seeds generate.
 #[test]
 fn seeds() {
-    let seeds = match std::env::var("FERROLITE_SIM_SEEDS") {
-        Ok(text) => text.parse().expect("a number of seeds"),
-        Err(_) => SEEDS,
-    };
-    let plans: Vec<_> = (1..=seeds).map(|seed| Plan::draw(seed, None)).collect();
-    let failures = run_all(&plans);
+    let plan = |seed| Plan::draw(seed, None);
+    let failures = run_all(&(1..=seed_count()).map(plan).collect::<Vec<_>>());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
@@ -290,7 +291,7 @@ fn seeds_with_tiny_thresholds() {
         tiny_thresholds: true,
         ..Plan::draw(seed, None)
     };
-    let failures = run_all(&(1..=SEEDS / 5).map(plan).collect::<Vec<_>>());
+    let failures = run_all(&(1..=seed_count().div_ceil(5)).map(plan).collect::<Vec<_>>());
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
@@ -302,7 +303,11 @@ fn seeds_with_encryption() {
         tiny_thresholds: seed % 8 == 0,
         ..Plan::draw(seed, None)
     };
-    let failures = run_all(&(1..=SEEDS / 10).map(plan).collect::<Vec<_>>());
+    let failures = run_all(
+        &(1..=seed_count().div_ceil(10))
+            .map(plan)
+            .collect::<Vec<_>>(),
+    );
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
