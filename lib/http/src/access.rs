@@ -2,13 +2,17 @@
 //!
 //! A request carries credentials, which the node maps to rights. A follower checks them, and the leader checks them
 //! again when the request is forwarded. The leader may authenticate the connection as a node, which has all rights, so
-//! the follower forwards the sender's rights and the leader allows no more than those. Both nodes end the request if
-//! its [permit](crate::Permit) is revoked.
+//! the follower forwards the sender's rights and the leader allows no more than those. The follower's users may be out
+//! of date, so it also [describes the caller](crate::Permit::with_caller), whose rights the leader determines itself.
+//! Both nodes end the request if its [permit](crate::Permit) is revoked.
+
+use std::borrow::Cow;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, Method, StatusCode};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
 use crate::forward::{self, FORWARDED};
 use crate::refusal::Refusal;
@@ -118,10 +122,20 @@ pub enum AccessLevel {
 
 /// The names of the rights in the forwarding header.
 const NAMES: [&str; 5] = ["read", "write", "replace", "status", "cluster"];
+/// Precedes the caller's description in the forwarding header. A header of its own could be forged through a node of
+/// an earlier release, which replaces only this one.
+const CALLER: &str = "caller=";
+
+/// The unverified description of the caller in a forwarded request.
+pub(crate) fn described_caller(headers: &HeaderMap) -> Option<Cow<'_, str>> {
+    let mut words = headers.get(FORWARDED)?.to_str().ok()?.split(' ');
+    let encoded = words.find_map(|word| word.strip_prefix(CALLER))?;
+    Some(percent_decode_str(encoded).decode_utf8_lossy())
+}
 
 impl Rights {
-    /// Encodes the rights for the header of a forwarded request.
-    pub(crate) fn to_header(self) -> HeaderValue {
+    /// Encodes the rights and the caller's description for the header of a forwarded request.
+    pub(crate) fn to_header(self, caller: Option<&str>) -> HeaderValue {
         let has = [
             self.read,
             self.write,
@@ -130,8 +144,13 @@ impl Rights {
             self.cluster,
         ];
         let names = NAMES.iter().zip(has).filter(|(_, has)| *has);
-        let names: Vec<&str> = names.map(|(name, _)| *name).collect();
-        HeaderValue::try_from(names.join(" ")).unwrap_or_else(|_| HeaderValue::from_static(""))
+        let caller =
+            caller.map(|it| format!("{CALLER}{}", utf8_percent_encode(it, NON_ALPHANUMERIC)));
+        let words: Vec<&str> = names
+            .map(|(name, _)| *name)
+            .chain(caller.as_deref())
+            .collect();
+        HeaderValue::try_from(words.join(" ")).unwrap_or_else(|_| HeaderValue::from_static(""))
     }
 
     /// Intersects these rights with those in the `header` of a forwarded request.
@@ -250,10 +269,20 @@ mod tests {
             status: true,
             ..Rights::default()
         };
-        assert_eq!(Rights::ALL.limit_to_header(&reads.to_header()), reads);
-        assert_eq!(reads.limit_to_header(&Rights::ALL.to_header()), reads);
+        assert_eq!(Rights::ALL.limit_to_header(&reads.to_header(None)), reads);
+        assert_eq!(reads.limit_to_header(&Rights::ALL.to_header(None)), reads);
         let unreadable = HeaderValue::from_bytes(b"\xff write,cluster").unwrap();
         assert_eq!(Rights::ALL.limit_to_header(&unreadable), Rights::default());
+    }
+
+    /// A certificate's name stays a name, whatever it contains.
+    #[test]
+    fn callers_on_their_way() {
+        for caller in [None, Some(""), Some("client:a cluster caller=local\n%41é")] {
+            let headers = HeaderMap::from_iter([(FORWARDED, Rights::READ.to_header(caller))]);
+            assert_eq!(described_caller(&headers).as_deref(), caller);
+            assert_eq!(Forwarded::of(&headers).rights, Some(Rights::READ));
+        }
     }
 
     /// Parses the headers that clients send, including clients without credentials.

@@ -129,6 +129,17 @@ pub trait Node: Send + Sync + 'static {
         }
     }
 
+    /// Returns the client for which `caller` forwards a request, from its [description](Permit::with_caller). Anyone can
+    /// send a description, so it must be trusted only if `caller` has all rights. By default it is ignored.
+    fn forwarded_caller(
+        &self,
+        caller: &Self::Caller,
+        description: &str,
+    ) -> impl Future<Output = Option<Self::Caller>> + Send {
+        let _ = (caller, description);
+        async { None }
+    }
+
     /// Returns the reason why no client can log in on this node, if there is one. An anonymous client that lacks a right
     /// then receives it with status 403, instead of a request for credentials. By default there is none.
     fn login_error(&self) -> Option<String> {

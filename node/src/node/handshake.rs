@@ -50,6 +50,7 @@ pub(super) async fn admit(
         may_be_node: false,
         address: stream.peer_addr().ok().map(|from| from.ip()),
         is_local,
+        client: None,
     };
     let Some(certificates) = certificates else {
         let socket = Socket::new(stream);

@@ -1,10 +1,12 @@
 //! The identity that the transport establishes for a connection.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::net::IpAddr;
 
 use ferrolite_users::Principal;
 
+use super::Users;
 use crate::certificates::Details;
 
 /// The peer of a connection.
@@ -18,11 +20,16 @@ pub(crate) struct Caller {
     pub(crate) is_local: bool,
     /// The source address, if it distinguishes callers.
     pub(crate) address: Option<IpAddr>,
+    /// The client for which this node forwards a request.
+    pub(crate) client: Option<Principal>,
 }
 
 impl Caller {
     /// The caller's identity before any login.
     pub(super) fn person(&self) -> Principal {
+        if let Some(client) = &self.client {
+            return client.clone();
+        }
         match &self.certificate {
             _ if self.is_local => Principal::Local,
             Some(certificate) => Principal::Holder {
@@ -31,6 +38,51 @@ impl Caller {
             },
             None => Principal::Stranger,
         }
+    }
+
+    /// Describes the identity for a node that receives a forwarded request: `anonymous`, `local`, or `client` or `server`
+    /// for a certificate, followed by a colon and its name if it has one.
+    pub(crate) fn description(&self) -> Cow<'static, str> {
+        match self.person() {
+            Principal::Local => "local".into(),
+            Principal::Holder { name, is_node } => {
+                let kind = if is_node { "server" } else { "client" };
+                name.map_or(kind.into(), |name| format!("{kind}:{name}").into())
+            }
+            _ => "anonymous".into(),
+        }
+    }
+}
+
+impl Users {
+    /// The client that `caller` [describes](Caller::description), unless `caller` is neither a node nor local. An unknown
+    /// kind of client is anonymous.
+    pub(crate) async fn forwarded_caller(
+        &self,
+        caller: &Caller,
+        description: &str,
+    ) -> Option<Caller> {
+        let known = self.known().await;
+        let is_node = known.directory.is_some() && self.is_node(&known, &caller.person());
+        if !is_node && !caller.is_local {
+            return None;
+        }
+        let (kind, name) = match description.split_once(':') {
+            Some((kind, name)) => (kind, Some(name.to_owned())),
+            None => (description, None),
+        };
+        let client = match kind {
+            "local" => Principal::Local,
+            "client" | "server" => Principal::Holder {
+                name,
+                is_node: kind == "server",
+            },
+            _ => Principal::Stranger,
+        };
+        Some(Caller {
+            client: Some(client),
+            ..caller.clone()
+        })
     }
 }
 

@@ -156,6 +156,13 @@ impl Node for NodeAdapter {
         .await
     }
 
+    async fn forwarded_caller(&self, caller: &HttpCaller, description: &str) -> Option<HttpCaller> {
+        let users = &self.context().users;
+        let mut original = caller.clone();
+        original.caller = users.forwarded_caller(&caller.caller, description).await?;
+        Some(original)
+    }
+
     fn login_error(&self) -> Option<String> {
         self.context().users.login_error()
     }

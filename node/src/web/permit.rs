@@ -52,8 +52,8 @@ pub(super) async fn issue(
         caller.end_check(true);
         return Permit::new(credentials, None, forwarded.limit(granted)).provisional(true);
     }
-    // A node has all rights, so it is the client behind it whose rights have to be watched. A client without a name is anonymous,
-    // unless it has more rights than that: then it is local to the forwarding node, or a node itself.
+    // A proxy or a node of 0.1.0 does not describe the client whose rights have to be watched. A client without a name is then
+    // anonymous, unless it has more rights than that: then it is local to the forwarding node, or a node itself.
     if let Some(client) = subject.forwarding_for(forwarded.user) {
         let is_client = match forwarded.rights {
             _ if forwarded.user.is_some() => true,
@@ -69,6 +69,7 @@ pub(super) async fn issue(
     caller.end_check(granted != Rights::default());
     let permit = Permit::new(credentials, subject.name().await, forwarded.limit(granted));
     let permit = permit.provisional(is_unchecked || is_provisional);
+    let permit = permit.with_caller(caller.caller.description());
     let database = database.to_owned();
     // The forwarded rights concern one database. On others, only an administrator has the rights of the node.
     let is_limited = forwarded.rights.is_some_and(|granted| !granted.cluster);

@@ -4,6 +4,7 @@ pub(crate) mod keepalive;
 mod losses;
 mod pool;
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,12 +27,14 @@ use crate::compatibility::Tenant;
 use crate::cross_origin::BROWSER_HEADERS;
 use crate::heartbeat::SILENCE_TIMEOUT;
 use crate::node::{Leader, Node};
+use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::{self, Refusal};
 use crate::upload::BufferedBody;
 use crate::{changes, hrana, members, replicas, route, rqlite};
 
-/// Marks a request as forwarded, so that it is not forwarded again. The value lists the sender's rights.
+/// Marks a request as forwarded, so that it is not forwarded again. The value lists the sender's rights, and
+/// describes the caller.
 pub(crate) const FORWARDED: HeaderName = HeaderName::from_static("x-ferrolite-forwarded");
 /// The user for whom a request is forwarded. Trusted only if the caller is a node.
 const USER: HeaderName = HeaderName::from_static("x-ferrolite-user");
@@ -49,6 +52,18 @@ pub(crate) struct Sender {
     pub(crate) rights: Rights,
     /// The authenticated user, if any.
     pub(crate) user: Option<Arc<str>>,
+    /// Describes the identity that the transport has established.
+    caller: Option<Cow<'static, str>>,
+}
+
+impl Sender {
+    pub(crate) fn of(permit: &Permit) -> Self {
+        Self {
+            rights: permit.rights(),
+            user: permit.user().cloned(),
+            caller: permit.caller().cloned(),
+        }
+    }
 }
 
 /// The unverified user name in a forwarded request.
@@ -179,9 +194,8 @@ impl Forwarder {
         for header in HOP_BY_HOP.iter().chain(&BROWSER_HEADERS) {
             request.headers_mut().remove(header);
         }
-        request
-            .headers_mut()
-            .insert(FORWARDED, sender.rights.to_header());
+        let forwarded = sender.rights.to_header(sender.caller.as_deref());
+        request.headers_mut().insert(FORWARDED, forwarded);
         request.headers_mut().remove(USER);
         // A name that is not a valid header value is omitted.
         let user = sender.user.as_ref();
@@ -262,7 +276,7 @@ impl Forwarder {
         leader: u64,
         path: &str,
         headers: HeaderMap,
-        user: Option<Arc<str>>,
+        permit: &Permit,
         body: Bytes,
     ) -> Result<Body, Refusal> {
         let uri = path
@@ -272,11 +286,10 @@ impl Forwarder {
         *request.method_mut() = Method::POST;
         *request.uri_mut() = uri;
         *request.headers_mut() = headers;
-        let rights = Rights {
-            write: true,
-            ..Rights::default()
+        let sender = Sender {
+            rights: Rights::WRITE,
+            ..Sender::of(permit)
         };
-        let sender = Sender { rights, user };
         let response = self.forward(node, leader, &sender, request).await?;
         let status = response.status();
         if status.is_success() {

@@ -3,6 +3,7 @@
 mod guard;
 
 use std::any::Any;
+use std::borrow::Cow;
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -34,6 +35,7 @@ pub struct Permit {
     user: Option<Arc<str>>,
     /// Identifies a sender who has no user name.
     token: Option<Arc<str>>,
+    caller: Option<Cow<'static, str>>,
     /// None if the rights never change.
     authority: Option<Arc<dyn Authority>>,
     extension: Option<Arc<dyn Any + Send + Sync>>,
@@ -53,7 +55,7 @@ impl fmt::Debug for Permit {
 /// Permits are equal if they give the same sender the same rights.
 impl PartialEq for Permit {
     fn eq(&self, other: &Self) -> bool {
-        self.has_sender_of(other) && self.rights == other.rights
+        self.has_sender_of(other) && self.caller == other.caller && self.rights == other.rights
     }
 }
 
@@ -70,6 +72,7 @@ impl Permit {
             rights,
             user,
             token,
+            caller: None,
             authority: None,
             extension: None,
             is_provisional: false,
@@ -88,6 +91,20 @@ impl Permit {
 
     pub(crate) fn is_provisional(&self) -> bool {
         self.is_provisional
+    }
+
+    /// The same permit with a description of the identity that the transport has established. If the request is
+    /// forwarded, the other node receives it in [`Node::forwarded_caller`](crate::Node::forwarded_caller).
+    #[must_use]
+    pub fn with_caller(self, description: Cow<'static, str>) -> Self {
+        Self {
+            caller: Some(description),
+            ..self
+        }
+    }
+
+    pub(crate) fn caller(&self) -> Option<&Cow<'static, str>> {
+        self.caller.as_ref()
     }
 
     /// The same permit, which `authority` can revoke.

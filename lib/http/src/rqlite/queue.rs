@@ -404,9 +404,9 @@ async fn write<N: Node>(
             let mut headers = HeaderMap::new();
             headers.extend(origin.authorization.clone().map(|it| (AUTHORIZATION, it)));
             origin.foreign_keys.add_to(&mut headers);
-            let (user, body) = (origin.permit.user().cloned(), statements.to_json());
+            let body = statements.to_json();
             forwarder
-                .post(node, leader, &path, headers, user, body.into())
+                .post(node, leader, &path, headers, &origin.permit, body.into())
                 .await?
         }
         Leader::Unknown => return Err(Refusal::no_leader()),

@@ -16,7 +16,7 @@ use hyper::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use tokio::time::Instant;
 
 pub(crate) use self::relay::Client;
-use crate::access::{Credentials, Forwarded, Rights};
+use crate::access::{Credentials, Forwarded, Rights, described_caller};
 use crate::body::Body;
 use crate::body_budget::BodyBudget;
 use crate::changes::event_source;
@@ -255,11 +255,15 @@ impl<N: Node> Service<N> {
             .ok_or_else(|| Refusal::new(StatusCode::NOT_FOUND, ""))?;
         let credentials = Credentials::of(request.headers());
         let forwarded = Forwarded::of(request.headers());
+        let original = match described_caller(request.headers()) {
+            Some(description) => self.node.forwarded_caller(caller, &description).await,
+            None => None,
+        };
+        let caller = original.as_ref().unwrap_or(caller);
         let permit = self
             .node
             .authorize(caller, &credentials, forwarded, &target.database);
         let permit = permit.await;
-        let (rights, user) = (permit.rights(), permit.user().cloned());
         let reconnects =
             event_source::reconnects(route, request.method(), request.headers(), &parameters);
         let needed = match self.check_access(route, request.method(), &permit) {
@@ -276,15 +280,15 @@ impl<N: Node> Service<N> {
                 node: &*self.node,
                 caller,
                 credentials: &credentials,
-                rights,
+                rights: permit.rights(),
             };
-            return status_page::disclose(self, route, &head, &parameters, viewer).await;
+            return status_page::disclose(self, route, &head, &parameters, viewer, &permit).await;
         }
         let is_endless = is_endless(route, &parameters);
         let authorized = AuthorizedRequest {
             route,
             database: &target.database,
-            sender: Sender { rights, user },
+            sender: Sender::of(&permit),
             permit: &permit,
             parameters,
         };

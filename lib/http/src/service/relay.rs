@@ -72,10 +72,7 @@ impl<N: Node> Client<N> {
         let authorized = AuthorizedRequest {
             route,
             database: &self.database,
-            sender: Sender {
-                rights: permit.rights(),
-                user: permit.user().cloned(),
-            },
+            sender: Sender::of(&permit),
             permit: &permit,
             parameters: QueryString::default(),
         };

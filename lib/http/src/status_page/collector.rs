@@ -41,7 +41,7 @@ type Reports = (
 );
 /// One round of requests to the other nodes, and when it ended.
 type Round = OnceCell<(Instant, Reports)>;
-/// Identifies a [`Sender`] without keeping its password: a keyed hash of its `Authorization` header, and its rights.
+/// Identifies a [`Sender`] without keeping its password: a keyed hash of its `Authorization` header and its caller, and its rights.
 type SenderKey = (u64, Rights);
 
 /// The client on whose behalf nodes are queried. Each node checks the credentials itself and allows no more than
@@ -49,6 +49,7 @@ type SenderKey = (u64, Rights);
 #[derive(Clone, Copy)]
 pub(super) struct Sender<'r> {
     pub(super) authorization: Option<&'r HeaderValue>,
+    pub(super) caller: Option<&'r str>,
     pub(super) rights: Rights,
 }
 
@@ -78,7 +79,10 @@ impl Collector {
     /// The sender's round that is in progress or still fresh, or else a new one.
     fn round_of(&self, sender: Sender<'_>) -> Arc<Round> {
         let mut state = self.0.lock();
-        let key = (state.hasher.hash_one(sender.authorization), sender.rights);
+        let key = (
+            state.hasher.hash_one((sender.authorization, sender.caller)),
+            sender.rights,
+        );
         state.recent.retain(|(_, round)| match round.get() {
             Some((ended, _)) => ended.elapsed() < CACHE_TTL,
             None => Arc::strong_count(round) > 1,
@@ -149,7 +153,7 @@ fn request(method: Method, path: &'static str, sender: Sender<'_>, json: Bytes) 
     let headers = request.headers_mut();
     headers.insert(HOST, HeaderValue::from_static("node"));
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
-    headers.insert(FORWARDED, sender.rights.to_header());
+    headers.insert(FORWARDED, sender.rights.to_header(sender.caller));
     if let Some(authorization) = sender.authorization {
         headers.insert(AUTHORIZATION, authorization.clone());
     }

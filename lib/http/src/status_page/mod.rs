@@ -36,11 +36,11 @@ pub use self::report::{
 };
 use self::statements::ReportWithStatements;
 pub use self::statements::StatementStats;
-use crate::access::Rights;
 use crate::body::Body;
 use crate::forward::FORWARDED;
 use crate::metrics;
 use crate::node::Node;
+use crate::permit::Permit;
 use crate::query_string::QueryString;
 use crate::refusal::Refusal;
 use crate::reply::{self, reply};
@@ -90,6 +90,7 @@ pub(crate) async fn disclose<N: Node>(
     head: &request::Parts,
     parameters: &QueryString,
     viewer: Viewer<'_, N>,
+    permit: &Permit,
 ) -> Result<Response<Body>, Refusal> {
     if !matches!(head.method, Method::GET | Method::HEAD) {
         return Err(Refusal::new(StatusCode::METHOD_NOT_ALLOWED, ""));
@@ -113,7 +114,7 @@ pub(crate) async fn disclose<N: Node>(
         own.keep_top();
         return json(&own);
     }
-    let sender = sender(&head.headers, viewer.rights);
+    let sender = sender(&head.headers, permit);
     let (mut own, mut others) = service.page.0.reports(&service.node, sender).await;
     // Other nodes may have answered with this node's rights instead of the viewer's, or run a version that does not restrict.
     let mut reports: Vec<_> = others.values_mut().flatten().chain([&mut own]).collect();
@@ -138,10 +139,11 @@ pub(crate) async fn disclose<N: Node>(
     })
 }
 
-fn sender(headers: &HeaderMap, rights: Rights) -> Sender<'_> {
+fn sender<'r>(headers: &'r HeaderMap, permit: &'r Permit) -> Sender<'r> {
     Sender {
         authorization: headers.get(AUTHORIZATION),
-        rights,
+        caller: permit.caller().map(AsRef::as_ref),
+        rights: permit.rights(),
     }
 }
 
@@ -225,7 +227,7 @@ async fn end<N: Node>(service: &Service<N>, call: Call) -> Result<Response<Body>
         &*service.node,
         ending.node,
         "/overview/end?own",
-        sender(&call.headers, call.rights),
+        sender(&call.headers, &call.permit),
         body.bytes,
     );
     let (status, answer) = asked.await.map_err(|problem| {

@@ -112,7 +112,7 @@ async fn a_users_server_certificate_is_no_node() {
     shop.execute("SELECT * FROM t", params![]).await.unwrap();
     let error = shop.execute("DELETE FROM t", params![]).await.unwrap_err();
     assert_eq!(error.server_code(), Some(ErrorCode::READONLY));
-    let forged = "x-ferrolite-forwarded: read write status cluster\r\nx-ferrolite-user: root\r\n";
+    let forged = "x-ferrolite-forwarded: read write status cluster caller=local\r\nx-ferrolite-user: root\r\n";
     for database in ["hr", DATABASE] {
         assert_unauthorized(&client(&reader, &first, database).await).await;
         let path = format!("/{database}/db/query?q=SELECT+1");

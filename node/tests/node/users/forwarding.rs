@@ -1,13 +1,19 @@
 //! Forwarding for users identified by a certificate, which only the node that they connect to can see.
 
-use std::fs;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use std::{fs, io};
 
-use ferrolite_node::{Certificates, Node};
+use ferrolite_node::{Certificates, Listener, Node, Options};
 use ferrolite_socket::Socket;
 use ferrolite_tls::{Authority, ClientCredentials, Purpose};
 use ferrolite_users::schema::DATABASE;
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::revocation::without_timeouts;
@@ -16,6 +22,24 @@ use super::{Wire, found, stop};
 use crate::support::eventually;
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// Returns a function that issues certificates of one authority.
+fn issuer(root: &Path) -> impl Fn(&str, Purpose) -> Certificates {
+    let (authority, trusted) = Authority::new(YEAR).unwrap();
+    move |name, purpose| {
+        let names = [name.to_owned(), "127.0.0.1".to_owned()];
+        let issued = authority.issue(&names, purpose, YEAR).unwrap();
+        let files = Certificates {
+            certificate: root.join(format!("{name}.pem")),
+            key: root.join(format!("{name}.key")),
+            trusted: root.join("ca.pem"),
+        };
+        fs::write(&files.certificate, &issued.certificate).unwrap();
+        fs::write(&files.key, issued.key.as_bytes()).unwrap();
+        fs::write(&files.trusted, &trusted.certificate).unwrap();
+        files
+    }
+}
 
 async fn connect(node: &Node, files: &Certificates) -> Socket {
     let credentials = ClientCredentials::read(files.clone()).unwrap();
@@ -47,20 +71,7 @@ async fn hrana(node: &Node, files: &Certificates, baton: &Value, sql: &[&str]) -
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_follow_the_forwarded_user() {
     let root = tempfile::tempdir().unwrap();
-    let (authority, trusted) = Authority::new(YEAR).unwrap();
-    let issue = |name: &str, purpose| {
-        let names = [name.to_owned(), "127.0.0.1".to_owned()];
-        let issued = authority.issue(&names, purpose, YEAR).unwrap();
-        let files = Certificates {
-            certificate: root.path().join(format!("{name}.pem")),
-            key: root.path().join(format!("{name}.key")),
-            trusted: root.path().join("ca.pem"),
-        };
-        fs::write(&files.certificate, &issued.certificate).unwrap();
-        fs::write(&files.key, issued.key.as_bytes()).unwrap();
-        fs::write(&files.trusted, &trusted.certificate).unwrap();
-        files
-    };
+    let issue = issuer(root.path());
     let own = issue("localhost", Purpose::Node);
     let [ann, bob, eve] = ["ann", "bob", "eve"].map(|name| issue(name, Purpose::Client));
     let builder = |id| without_timeouts(root.path(), id).certificates(own.clone());
@@ -102,5 +113,110 @@ async fn streams_follow_the_forwarded_user() {
     let (_, refused) = hrana(&follower, &ann, &begun["baton"], &["COMMIT"]).await;
     assert_eq!(refused["code"], json!("STREAM_EXPIRED"));
     assert_eq!(app.count().await, Some(0));
+    stop(vec![leader, follower]).await;
+}
+
+/// A dialer whose connections stay open and deliver nothing once `is_cut` is set.
+fn cuttable(is_cut: Arc<AtomicBool>) -> impl Fn(&str) -> io::Result<OwnedFd> {
+    let runtime = tokio::runtime::Handle::current();
+    move |address| {
+        let (own, near) = UnixStream::pair()?;
+        near.set_nonblocking(true)?;
+        let (address, is_cut) = (address.to_owned(), Arc::clone(&is_cut));
+        runtime.spawn(async move {
+            let (mut from, mut back) = tokio::net::UnixStream::from_std(near)?.into_split();
+            let (mut replies, mut to) = TcpStream::connect(address).await?.into_split();
+            tokio::spawn(async move { tokio::io::copy(&mut replies, &mut back).await });
+            let mut bytes = [0; 4096];
+            while let len @ 1.. = from.read(&mut bytes).await? {
+                if !is_cut.load(Ordering::SeqCst) {
+                    to.write_all(&bytes[..len]).await?;
+                }
+            }
+            io::Result::Ok(())
+        });
+        Ok(own.into())
+    }
+}
+
+/// Sends a request without TLS, and returns the status.
+async fn status_without_tls(stream: impl super::Stream, request: &str) -> u16 {
+    let mut stream = Box::new(stream);
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut start = [0; 12];
+    stream.read_exact(&mut start).await.unwrap();
+    String::from_utf8_lossy(&start[9..]).parse().unwrap()
+}
+
+/// A follower that has not received the users grants all rights. The leader still gives each client only its own.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lagging_follower_does_not_lend_its_rights() {
+    let root = tempfile::tempdir().unwrap();
+    let issue = issuer(root.path());
+    let own = issue("localhost", Purpose::Node);
+    let mut options = Options::default();
+    // The follower keeps its leader for minutes without a heartbeat.
+    (options.voters, options.latency) = (1, Duration::from_secs(3));
+    let builder = |id: u64| {
+        let builder = Node::builder(id, "127.0.0.1:0", root.path().join(id.to_string()));
+        let builder = builder.options(options.clone());
+        builder.certificates(own.clone()).tls_optional()
+    };
+    let is_cut = Arc::<AtomicBool>::default();
+    let leader = builder(1).dial(cuttable(Arc::clone(&is_cut)));
+    let leader = leader.bootstrap().start().await.unwrap();
+    let mut app = Wire::over(connect(&leader, &own).await).await;
+    assert_eq!(app.opens("app").await, None);
+    assert_eq!(app.runs("CREATE TABLE t(a)", vec![]).await, None);
+    let local = root.path().join("socket");
+    let follower = builder(2).http([Listener::bind(&format!("unix:{}", local.display())).unwrap()]);
+    let follower = follower.join([leader.address()]).start().await.unwrap();
+    let stale = "GET /app/db/query?level=none&q=SELECT+a+FROM+t HTTP/1.0\r\n\r\n";
+    eventually("the follower replicates", async || {
+        let (_, body) = ask(&follower, &own, stale).await;
+        String::from_utf8_lossy(&body)
+            .contains("columns")
+            .then_some(())
+    })
+    .await;
+    is_cut.store(true, Ordering::SeqCst);
+    found(Wire::over(connect(&leader, &own).await).await).await;
+
+    let post = |path: &str, body: &str| {
+        let length = body.len();
+        format!(
+            "POST {path} HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
+        )
+    };
+    let insert = |query| {
+        post(
+            &format!("/app/db/execute{query}"),
+            r#"["INSERT INTO t VALUES (1)"]"#,
+        )
+    };
+    let end = post("/overview/end", r#"{"node":1,"transaction":1}"#);
+    let anonymous = async |request: &str| {
+        let stream = TcpStream::connect(follower.address()).await.unwrap();
+        status_without_tls(stream, request).await
+    };
+    assert_eq!(anonymous(stale).await, 200, "the follower knows no users");
+    assert_eq!(anonymous(&insert("")).await, 401);
+    assert_eq!(anonymous(&end).await, 401);
+    anonymous(&insert("?queue&wait")).await;
+    for reader in [issue("bob", Purpose::Node), issue("eve", Purpose::Client)] {
+        assert_eq!(ask(&follower, &reader, &insert("")).await.0, 401);
+        assert_eq!(ask(&follower, &reader, &end).await.0, 401);
+        ask(&follower, &reader, &insert("?queue&wait")).await;
+    }
+    assert_eq!(app.count().await, Some(0));
+
+    for query in ["", "?queue&wait"] {
+        for writer in [&own, &issue("ann", Purpose::Node)] {
+            assert_eq!(ask(&follower, writer, &insert(query)).await.0, 200);
+        }
+        let stream = tokio::net::UnixStream::connect(&local).await.unwrap();
+        assert_eq!(status_without_tls(stream, &insert(query)).await, 200);
+    }
+    assert_eq!(app.count().await, Some(6));
     stop(vec![leader, follower]).await;
 }
