@@ -48,6 +48,20 @@ fn form(json: &str) -> String {
     found.into_iter().collect()
 }
 
+/// The form of Prometheus metrics: each family's type, and each sample's name with the names of its labels.
+fn metrics_form(text: &str) -> String {
+    let lines = text.lines().filter(|line| !line.starts_with("# HELP"));
+    let forms = lines.map(|line| match line.strip_prefix("# TYPE ") {
+        Some(family) => format!("{family}\n"),
+        None => {
+            let (sample, _value) = line.rsplit_once(' ').unwrap();
+            let without_values: String = sample.split('"').step_by(2).collect();
+            format!("{without_values}\n")
+        }
+    });
+    forms.collect::<BTreeSet<_>>().into_iter().collect()
+}
+
 /// A golden file, and the sections that this run has produced for it.
 struct Golden {
     path: PathBuf,
@@ -253,5 +267,33 @@ async fn http_responses_keep_their_form() {
         let (head, body) = exchange(&address, request, body).await;
         assert!(golden.accepts(request, &format!("{head}\n{}", form(&body))));
     }
+    golden.finish();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn metrics_keep_their_names_and_labels() {
+    let backup = tempfile::tempdir().unwrap();
+    let location = backup.path().to_str().unwrap();
+    let options = ["--latency-ms", "50", "--backup", location];
+    let mut cluster = Cluster::with_options(3, &options).await;
+    let client = cluster.client().await;
+    client.execute("CREATE TABLE t(a)", ()).await.unwrap();
+    cluster.settled().await;
+    let leader = cluster.node(1).address.clone();
+    eventually("the first backup", async || {
+        let mut list = program();
+        let list = finished(list.args(["restore", location, "--list"])).await;
+        list.status.success().then_some(())
+    })
+    .await;
+    let mut golden = Golden::open("metrics");
+    // The first request is counted in the second response.
+    exchange(&leader, "GET /metrics", "").await;
+    eventually("the form of the metrics", async || {
+        let (head, body) = exchange(&leader, "GET /metrics", "").await;
+        let content = format!("{head}\n{}", metrics_form(&body));
+        golden.accepts("GET /metrics", &content).then_some(())
+    })
+    .await;
     golden.finish();
 }
