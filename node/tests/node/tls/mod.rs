@@ -24,17 +24,17 @@ use ferrolite_wire::{Request, Version};
 
 /// The timeout for a node's response.
 const TIMEOUT: Duration = Duration::from_secs(60);
-const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+pub const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// A certificate authority, and the files that it has issued.
-struct Issuer {
+pub struct Issuer {
     directory: tempfile::TempDir,
     authority: Authority,
     certificate: String,
 }
 
 impl Issuer {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let (authority, issued) = Authority::new(YEAR).unwrap();
         Self {
             directory: tempfile::tempdir().unwrap(),
@@ -43,7 +43,7 @@ impl Issuer {
         }
     }
 
-    fn issue(&self, names: &[&str], purpose: Purpose, validity: Duration) -> Certificates {
+    pub fn issue(&self, names: &[&str], purpose: Purpose, validity: Duration) -> Certificates {
         let owned: Vec<String> = names.iter().map(|name| (*name).to_owned()).collect();
         let issued = self.authority.issue(&owned, purpose, validity).unwrap();
         let files = files(&self.directory.path().join(names[0]));
@@ -53,7 +53,7 @@ impl Issuer {
         files
     }
 
-    fn node(&self) -> Certificates {
+    pub fn node(&self) -> Certificates {
         self.issue(&["localhost", "127.0.0.1"], Purpose::Node, YEAR)
     }
 

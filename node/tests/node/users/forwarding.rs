@@ -1,16 +1,15 @@
 //! Forwarding for users identified by a certificate, which only the node that they connect to can see.
 
+use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use std::{fs, io};
 
 use ferrolite_node::{Certificates, Listener, Node, Options};
 use ferrolite_socket::Socket;
-use ferrolite_tls::{Authority, ClientCredentials, Purpose};
+use ferrolite_tls::{ClientCredentials, Purpose};
 use ferrolite_users::schema::DATABASE;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -20,26 +19,7 @@ use super::revocation::without_timeouts;
 use super::web::{pipeline, response, soon};
 use super::{Wire, found, stop};
 use crate::support::eventually;
-
-const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
-
-/// Returns a function that issues certificates of one authority.
-fn issuer(root: &Path) -> impl Fn(&str, Purpose) -> Certificates {
-    let (authority, trusted) = Authority::new(YEAR).unwrap();
-    move |name, purpose| {
-        let names = [name.to_owned(), "127.0.0.1".to_owned()];
-        let issued = authority.issue(&names, purpose, YEAR).unwrap();
-        let files = Certificates {
-            certificate: root.join(format!("{name}.pem")),
-            key: root.join(format!("{name}.key")),
-            trusted: root.join("ca.pem"),
-        };
-        fs::write(&files.certificate, &issued.certificate).unwrap();
-        fs::write(&files.key, issued.key.as_bytes()).unwrap();
-        fs::write(&files.trusted, &trusted.certificate).unwrap();
-        files
-    }
-}
+use crate::tls::{Issuer, YEAR};
 
 async fn connect(node: &Node, files: &Certificates) -> Socket {
     let credentials = ClientCredentials::read(files.clone()).unwrap();
@@ -71,9 +51,10 @@ async fn hrana(node: &Node, files: &Certificates, baton: &Value, sql: &[&str]) -
 #[tokio::test(flavor = "multi_thread")]
 async fn streams_follow_the_forwarded_user() {
     let root = tempfile::tempdir().unwrap();
-    let issue = issuer(root.path());
-    let own = issue("localhost", Purpose::Node);
-    let [ann, bob, eve] = ["ann", "bob", "eve"].map(|name| issue(name, Purpose::Client));
+    let issuer = Issuer::new();
+    let own = issuer.node();
+    let [ann, bob, eve] =
+        ["ann", "bob", "eve"].map(|name| issuer.issue(&[name], Purpose::Client, YEAR));
     let builder = |id| without_timeouts(root.path(), id).certificates(own.clone());
     let leader = builder(1).bootstrap().start().await.unwrap();
     let follower = builder(2).join([leader.address()]).start().await.unwrap();
@@ -152,8 +133,8 @@ async fn status_without_tls(stream: impl super::Stream, request: &str) -> u16 {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lagging_follower_does_not_lend_its_rights() {
     let root = tempfile::tempdir().unwrap();
-    let issue = issuer(root.path());
-    let own = issue("localhost", Purpose::Node);
+    let issuer = Issuer::new();
+    let own = issuer.node();
     let mut options = Options::default();
     // The follower keeps its leader for minutes without a heartbeat.
     (options.voters, options.latency) = (1, Duration::from_secs(3));
@@ -203,7 +184,10 @@ async fn a_lagging_follower_does_not_lend_its_rights() {
     assert_eq!(anonymous(&insert("")).await, 401);
     assert_eq!(anonymous(&end).await, 401);
     anonymous(&insert("?queue&wait")).await;
-    for reader in [issue("bob", Purpose::Node), issue("eve", Purpose::Client)] {
+    for reader in [
+        issuer.server("bob"),
+        issuer.issue(&["eve"], Purpose::Client, YEAR),
+    ] {
         assert_eq!(ask(&follower, &reader, &insert("")).await.0, 401);
         assert_eq!(ask(&follower, &reader, &end).await.0, 401);
         ask(&follower, &reader, &insert("?queue&wait")).await;
@@ -211,7 +195,7 @@ async fn a_lagging_follower_does_not_lend_its_rights() {
     assert_eq!(app.count().await, Some(0));
 
     for query in ["", "?queue&wait"] {
-        for writer in [&own, &issue("ann", Purpose::Node)] {
+        for writer in [&own, &issuer.server("ann")] {
             assert_eq!(ask(&follower, writer, &insert(query)).await.0, 200);
         }
         let stream = tokio::net::UnixStream::connect(&local).await.unwrap();
