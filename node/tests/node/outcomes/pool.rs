@@ -258,7 +258,7 @@ async fn a_partly_committed_script_is_not_retryable() {
                 lock
             };
             let halfway = execute(format!("{insert}; SELECT pause(); {insert}"));
-            let (halfway, _lock) = tokio::join!(halfway, lock_halfway);
+            let (halfway, lock) = tokio::join!(halfway, lock_halfway);
             for (error, is_retryable) in [
                 (halfway, false),
                 (
@@ -272,6 +272,8 @@ async fn a_partly_committed_script_is_not_retryable() {
                 assert_eq!(error.is_outcome_unknown(), !is_retryable);
             }
             assert_eq!(fixture.committed("t").await, before + 1);
+            // A drop would roll back in the background, and the next round does not wait for locks.
+            lock.rollback().await.unwrap();
         }
     })
     .await;
