@@ -12,9 +12,8 @@ from dataclasses import dataclass, field
 import protocol
 from recording import Real, Value
 
-PATIENCE_S = 30.0
-# An HTTP request runs a whole script.
-SCRIPT_PATIENCE_S = 300.0
+# Detects a hang. A debug build on a busy machine needs minutes for the largest statements.
+PATIENCE_S = 300.0
 QUERY_SQL, ROWS = 9, 7
 MORE, LAST = 0xEEEE_EEEE_EEEE_EEEE, 0xFFFF_FFFF_FFFF_FFFF
 # The types of values in dqlite's protocol. It has the last three for columns that are declared as a time or a boolean.
@@ -118,7 +117,7 @@ def dqlite_shows(shown: set[int], declared: str | None, values: list[Value]) -> 
 
 
 def post(address: str, path: str, body: object) -> dict:
-    with contextlib.closing(http.client.HTTPConnection(address, timeout=SCRIPT_PATIENCE_S)) as connection:
+    with contextlib.closing(http.client.HTTPConnection(address, timeout=PATIENCE_S)) as connection:
         connection.request("POST", path, json.dumps(body), {"Content-Type": "application/json"})
         response = connection.getresponse()
         text = response.read()
