@@ -21,7 +21,7 @@ use self::keepalive::Keepalives;
 pub(crate) use self::losses::Losses;
 use self::losses::{Attempt, Sent};
 use self::pool::{ConnectionPool, PooledConnection};
-use crate::access::Rights;
+use crate::access::{Rights, unauthorized};
 use crate::body::Body;
 use crate::compatibility::Tenant;
 use crate::cross_origin::BROWSER_HEADERS;
@@ -294,6 +294,10 @@ impl Forwarder {
         let status = response.status();
         if status.is_success() {
             return Ok(response.into_body());
+        }
+        // This response has no body.
+        if status == StatusCode::UNAUTHORIZED {
+            return Err(unauthorized());
         }
         let answer = response.into_body().collect().await;
         let answer = answer.map_err(|error| lost(&error))?.to_bytes();

@@ -73,12 +73,21 @@ impl Progress {
     }
 }
 
+/// Writes the field `error`. It is never empty, because clients in Go take an empty error for a success.
+pub(super) fn error_field(out: &mut String, message: &str) {
+    json::field(out, "error");
+    match message {
+        "" => json::text(out, "unspecified error"),
+        message => json::text(out, message),
+    }
+}
+
 /// The result of a statement whose request has failed.
 ///
 /// pyrqlite's `executemany`, which always asks for a transaction, only logs errors. It raises one for a count that is `null`.
 pub(super) fn result(message: &str, has_null_count: bool) -> String {
-    let mut out = r#"{"error":"#.to_owned();
-    json::text(&mut out, message);
+    let mut out = "{".to_owned();
+    error_field(&mut out, message);
     if has_null_count {
         out.push_str(r#","rows_affected":null"#);
     }
@@ -97,8 +106,7 @@ pub(super) async fn respond(
     let result = result(message, has_null_count);
     Progress::new(out).fail(statements, &result, out).await?;
     out.push("]");
-    json::field(out.text(), "error");
-    json::text(out.text(), message);
+    error_field(out.text(), message);
     Ok(())
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ferrolite_wire::Value;
 
+use super::failure::error_field;
 use super::values::{ValueFormat, type_of};
 use crate::body::Output;
 use crate::json::{self, field};
@@ -164,8 +165,7 @@ impl<'o> ResultWriter<'o> {
             );
         }
         if let Err(error) = outcome {
-            field(out, "error");
-            json::text(out, error);
+            error_field(out, error);
         }
         if let Some(took) = took {
             field(out, "time");

@@ -153,8 +153,7 @@ pub(super) async fn answer(
     };
     out.push("]");
     if let Some(failure) = failure {
-        json::field(out.text(), "error");
-        json::text(out.text(), rqlite_message(&failure, options.form.kind));
+        failure::error_field(out.text(), rqlite_message(&failure, options.form.kind));
         if options.is_queued {
             let is_transient = Refusal::from(failure).status == StatusCode::SERVICE_UNAVAILABLE;
             json::field(out.text(), "transient");

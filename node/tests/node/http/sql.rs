@@ -95,6 +95,24 @@ async fn values() {
     );
 }
 
+/// Clients in Go take an empty error for a success.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_error_is_never_empty() {
+    let (_root, node) = alone().await;
+    let at = node.address();
+    let trigger = "CREATE TRIGGER g BEFORE INSERT ON t BEGIN SELECT RAISE(ABORT, ''); END";
+    post(at, "/db/execute", &json!(["CREATE TABLE t(a)", trigger])).await;
+    for path in [
+        "/db/execute",
+        "/db/execute?transaction",
+        "/db/execute?queue&wait",
+        "/db/request",
+    ] {
+        let said = post(at, path, &json!(["INSERT INTO t VALUES (1)"])).await;
+        assert_eq!(said["results"][0]["error"], "unspecified error", "{path}");
+    }
+}
+
 /// One client's session state is not visible to the next client.
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_are_clean() {

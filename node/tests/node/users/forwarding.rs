@@ -190,7 +190,10 @@ async fn a_lagging_follower_does_not_lend_its_rights() {
     ] {
         assert_eq!(ask(&follower, &reader, &insert("")).await.0, 401);
         assert_eq!(ask(&follower, &reader, &end).await.0, 401);
-        ask(&follower, &reader, &insert("?queue&wait")).await;
+        // Clients in Go take an empty error for a success.
+        let (_, body) = ask(&follower, &reader, &insert("?queue&wait")).await;
+        let body: Value = serde_json::from_slice(&body).unwrap();
+        assert_eq!(body["results"][0]["error"], "not authorized", "{body}");
     }
     assert_eq!(app.count().await, Some(0));
 
