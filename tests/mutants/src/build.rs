@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use crate::mutant::{ASKS, apply};
 
 /// Directories of the workspace that are not copied.
-const NO_SOURCES: &[&str] = &["target", "fuzz"];
+const NO_SOURCES: &[&str] = &["target"];
 
 /// The executables of a build with all mutants.
 pub struct Built {
