@@ -19,6 +19,7 @@ use ferrolite_node::Node;
 use serde::Serialize;
 use sqlx::FerrolitePool;
 use sqlx::ferrolite::{ErrorExt, FerroliteConnectOptions};
+use sqlx::migrate::MigrateError;
 use tokio::net::TcpListener;
 
 #[derive(Serialize)]
@@ -48,6 +49,20 @@ fn failure(error: sqlx::Error) -> (StatusCode, String) {
     }
 }
 
+/// A failover can interrupt a migration. Each is applied once, so it is safe to try again even if the outcome is unknown.
+async fn migrate(pool: &FerrolitePool) -> Result<(), MigrateError> {
+    loop {
+        match sqlx::migrate!().run(pool).await {
+            Err(MigrateError::Execute(error) | MigrateError::ExecuteMigration(error, _))
+                if error.is_retryable() || error.is_outcome_unknown() =>
+            {
+                eprintln!("migrating again: {error}");
+            }
+            result => return result,
+        }
+    }
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -63,7 +78,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     let options = FerroliteConnectOptions::from_client(node.client("notes"));
     let pool = FerrolitePool::connect_with(options).await?;
-    sqlx::migrate!().run(&pool).await?;
+    migrate(&pool).await?;
 
     let routes = Router::new().route("/notes", get(list).post(add));
     axum::serve(TcpListener::bind(listen).await?, routes.with_state(pool))
