@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 import protocol
 from recording import Real, Value
 
-# Detects a hang. A debug build on a busy machine needs minutes for the largest statements.
+# Detects a hang. A debug build on a busy machine can need more than 30 seconds for the largest statements.
 PATIENCE_S = 300.0
 QUERY_SQL, ROWS = 9, 7
 MORE, LAST = 0xEEEE_EEEE_EEEE_EEEE, 0xFFFF_FFFF_FFFF_FFFF
