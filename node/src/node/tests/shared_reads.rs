@@ -1,9 +1,12 @@
 //! Queries in [shared read sessions](crate::sessions::readers) give the results of the client's own session.
 
+use std::sync::atomic::Ordering;
+
 use tempfile::TempDir;
 
 use super::*;
 use crate::sessions::text::Text;
+use crate::thresholds::Thresholds;
 
 const SUM: &str = "SELECT sum(n) FROM t";
 
@@ -20,7 +23,10 @@ fn is_sharing(client: &mut ClientDatabase) -> bool {
     client.session().unwrap().ran_in_reader()
 }
 
+/// Runs a query as one of several clients, because a database's sole client does not share.
 async fn first(client: &mut ClientDatabase, sql: &str) -> Value {
+    let statements = &client.session().unwrap().database.statements;
+    statements.fetch_add(1, Ordering::Relaxed);
     let rows = query(client, sql, Vec::new()).await;
     rows.unwrap().remove(0).remove(0)
 }
@@ -88,9 +94,20 @@ async fn a_client_keeps_its_larger_cache() {
     share(&mut client, SUM).await;
     run(&mut client, "PRAGMA cache_size = -20000").await;
     for _ in 0..20 {
-        sum(&mut client).await;
+        first(&mut client, SUM).await;
         assert!(!is_sharing(&mut client));
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sole_client_shares_when_others_arrive() {
+    let (_directory, _node, mut client) = start().await;
+    for _ in 0..Thresholds::new(false).sole_client_statements {
+        sum(&mut client).await;
+    }
+    sum(&mut client).await;
+    assert!(!is_sharing(&mut client));
+    share(&mut client, SUM).await;
 }
 
 /// A reader's cache follows its share of the node's limit.
@@ -106,7 +123,7 @@ async fn readers_share_the_cache_limit() {
     others.iter_mut().for_each(ClientDatabase::rest);
     let settled = async {
         while node.handle.store.caches.granted_bytes() < READER_BYTES {
-            sum(&mut client).await;
+            first(&mut client, SUM).await;
             tokio::task::yield_now().await;
         }
     };
