@@ -9,3 +9,4 @@ mod pages;
 mod random_workload;
 mod read_errors;
 mod vacuum;
+mod write_gate;
