@@ -5,3 +5,4 @@ mod client_size;
 mod docs;
 mod layers;
 mod one_build;
+mod profiles;
