@@ -102,10 +102,9 @@ async fn a_client_keeps_its_larger_cache() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sole_client_shares_when_others_arrive() {
     let (_directory, _node, mut client) = start().await;
-    for _ in 0..Thresholds::new(false).sole_client_statements {
+    for _ in 0..2 * Thresholds::new(false).sole_client_statements {
         sum(&mut client).await;
     }
-    sum(&mut client).await;
     assert!(!is_sharing(&mut client));
     share(&mut client, SUM).await;
 }
