@@ -169,13 +169,8 @@ fn recompile(
 ) -> Result<Option<StatementInfo>> {
     budget::borrowed_thread::refuse_compilation()?;
     let sql = statement.get_sql();
-    let (compiled, findings) = crate::with_context(client, sql.as_ptr().addr(), || {
-        budget::compilation::interruptible(|| client.connection.consume_stmt(sql))
-    });
-    let (compiled, _) = compiled?.ok_or(LimboError::SchemaUpdated)?;
-    *client.attached.home.lock() = findings.as_ref().and_then(|it| it.attached.home);
-    let unknown = StatementInfo::default();
-    *statement = super::finish(client, compiled, findings.as_ref().unwrap_or(&unknown))?;
+    let (compiled, findings) = crate::with_stable_schema(client, || compile(client, sql))?;
+    *statement = compiled;
     // A check can fail after some rows have changed. Only the session knows whether temporary tables can have a journal.
     let program = statement.get_program().prepared();
     if program.change_cnt_on
@@ -186,4 +181,15 @@ fn recompile(
         journal.store(true, Ordering::Relaxed);
     }
     Ok(findings)
+}
+
+fn compile(client: &Arc<SessionContext>, sql: &str) -> Result<(Statement, Option<StatementInfo>)> {
+    let (compiled, findings) = crate::with_context(client, sql.as_ptr().addr(), || {
+        budget::compilation::interruptible(|| client.connection.consume_stmt(sql))
+    });
+    let (compiled, _) = compiled?.ok_or(LimboError::SchemaUpdated)?;
+    *client.attached.home.lock() = findings.as_ref().and_then(|it| it.attached.home);
+    let unknown = StatementInfo::default();
+    let finished = super::finish(client, compiled, findings.as_ref().unwrap_or(&unknown))?;
+    Ok((finished, findings))
 }

@@ -204,6 +204,15 @@ impl Session {
     }
 
     fn compile(&self, sql: &str, kind: Kind, marks: Marks) -> Result<Option<Statement>, Error> {
+        dialect::with_stable_schema(&self.client, || self.compile_once(sql, kind, marks))
+    }
+
+    fn compile_once(
+        &self,
+        sql: &str,
+        kind: Kind,
+        marks: Marks,
+    ) -> Result<Option<Statement>, Error> {
         let compile = || match self.connection.consume_stmt(sql) {
             Ok(Some((inner, tail))) => Ok(Some((Box::new(inner), tail))),
             Ok(None) => Ok(None),

@@ -1,4 +1,6 @@
-//! Transactions during which another session changes the schema.
+//! Transactions and compilations during which another session changes the schema.
+
+use std::collections::VecDeque;
 
 use ferrolite_sql::{Session, Statement, Step, ValueRef};
 
@@ -80,5 +82,70 @@ fn a_pragma_that_shows_the_schema_takes_the_snapshot() {
             "{pragma}"
         );
         assert_eq!(run(&mut reader, pragma).unwrap(), before);
+    }
+}
+
+/// Runs `act` again and again while another thread runs `change`, and returns its last results.
+fn beside_change<T>(writer: &mut Session, change: &[&str], mut act: impl FnMut() -> T) -> Vec<T> {
+    std::thread::scope(|scope| {
+        let changing = scope.spawn(|| {
+            for sql in change {
+                run(writer, sql).unwrap();
+            }
+        });
+        let mut results = VecDeque::new();
+        while !changing.is_finished() {
+            results.truncate(20);
+            results.push_front(act());
+        }
+        results.into()
+    })
+}
+
+#[test]
+fn a_statement_that_is_compiled_during_a_change_sees_the_new_view() {
+    let (_directory, database, mut writer) = open();
+    let mut reader = database.connect().unwrap();
+    run(&mut writer, "CREATE TABLE t AS SELECT 0 AS a").unwrap();
+    run(&mut writer, "CREATE VIEW v AS SELECT a FROM t").unwrap();
+    let sql = "SELECT x.a FROM v AS x JOIN v AS y ON x.a = y.a WHERE y.a >= 0";
+    let mut kept = reader.prepare(sql).unwrap().unwrap();
+    for round in 1..=200 {
+        let create = format!("CREATE VIEW v AS SELECT a + {round} AS a FROM t");
+        let change = ["BEGIN", "DROP VIEW v", &create, "COMMIT"];
+        if round % 2 == 0 {
+            let prepare = || reader.prepare(sql).unwrap().unwrap();
+            for mut statement in beside_change(&mut writer, &change, prepare) {
+                assert_eq!(first_value(&mut reader, &mut statement), round);
+            }
+        } else {
+            // The setting makes each run compile the statement again.
+            beside_change(&mut writer, &change, || {
+                run(&mut reader, "PRAGMA foreign_keys = OFF").unwrap();
+                first_value(&mut reader, &mut kept);
+                first_value(&mut reader, &mut kept)
+            });
+            assert_eq!(first_value(&mut reader, &mut kept), round);
+        }
+    }
+}
+
+#[test]
+fn a_write_that_is_compiled_during_a_change_finds_its_view() {
+    let (_directory, database, mut writer) = open();
+    let reader = database.connect().unwrap();
+    for sql in [
+        "CREATE TABLE t(a)",
+        "CREATE VIEW v AS SELECT a FROM t",
+        "CREATE TRIGGER g INSTEAD OF INSERT ON v BEGIN INSERT INTO t VALUES (NEW.a); END",
+    ] {
+        run(&mut writer, sql).unwrap();
+    }
+    for _ in 0..100 {
+        for change in ["CREATE TABLE u(a)", "DROP TABLE u"] {
+            beside_change(&mut writer, &[change], || {
+                reader.prepare("INSERT INTO v VALUES (1)").unwrap()
+            });
+        }
     }
 }
